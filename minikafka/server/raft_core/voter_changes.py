@@ -41,7 +41,9 @@ _NO_HIGH_WATERMARK: Final = (
 
 
 class _PendingChange:
-    """A voter change in progress. `offset` is UNKNOWN_OFFSET until its record is appended."""
+    """A request to add or remove a Raft voter that the leader is still processing. `offset` is the
+    offset of the new voter set's record, or UNKNOWN_OFFSET until that record is appended.
+    """
 
     __slots__ = ("deadline_ms", "offset", "request", "token")
 
@@ -58,7 +60,9 @@ class _PendingChange:
 
 
 class VoterChanges:
-    """Handles voter changes one at a time, and rejects them while this node is not the leader."""
+    """Handles requests to add, remove or update Raft voters, one at a time. It rejects them while
+    this node is not the leader.
+    """
 
     def __init__(self, quorum: QuorumState, listener_name: str) -> None:
         self._quorum = quorum
@@ -151,7 +155,8 @@ class VoterChanges:
     # --- removing
 
     def handle_remove_voter(self, token: object, request: RemoveRaftVoterRequest) -> None:
-        """Append a voter set without the given voter.
+        """Handle a RemoveRaftVoter request. If the request is valid, append a voter set without the
+        named voter to the metadata log.
 
         A leader that removes itself keeps leading until the change is committed.
         """
@@ -183,7 +188,9 @@ class VoterChanges:
     # --- updating
 
     def handle_update_voter(self, token: object, request: UpdateRaftVoterRequest) -> None:
-        """Record a voter's new endpoints or new range of supported kraft.version levels."""
+        """Handle an UpdateRaftVoter request. If the request is valid, record the voter's new
+        endpoints and its range of supported kraft.version levels.
+        """
         quorum = self._quorum
         error = self._update_error(request)
         if not error:
@@ -250,9 +257,10 @@ class VoterChanges:
         return voters if can_upgrade else None
 
     def upgrade_kraft_version(self, level: int) -> None:
-        """Append the new kraft.version and the voter set in one batch.
+        """Upgrade kraft.version by appending the new level and the voter set to the metadata log in
+        one batch.
 
-        The membership stays the same, so earlier changes need not be committed first.
+        The membership stays the same, so earlier voter changes need not be committed first.
         """
         quorum = self._quorum
         voters = self.voters_for_upgrade(level)
@@ -265,9 +273,8 @@ class VoterChanges:
     # --- tracking the pending change
 
     def _refusal(self, state: LeaderState, what: str) -> tuple[ErrorCode, str]:
-        """Return the error code and message if the voters cannot be changed now.
-
-        Return (NONE, "") if a change is allowed.
+        """Return the error code and message with which the Raft leader must reject a change of the
+        voter set right now. Return (NONE, "") if a change is allowed.
         """
         history, high_watermark = self._quorum.voter_set_history, state.high_watermark
         if self._pending is not None:
@@ -285,7 +292,9 @@ class VoterChanges:
         return ErrorCode.NONE, ""
 
     def _append(self, pending: _PendingChange | None, voters: VoterSet) -> None:
-        """Append the new voter set, which takes effect immediately."""
+        """Append a new voter set to the metadata log. It takes effect immediately, before it is
+        committed.
+        """
         quorum = self._quorum
         offset = quorum.next_offset
         quorum.append(ControlBatch((voters_record(voters),), offset, quorum.epoch))
@@ -294,7 +303,8 @@ class VoterChanges:
             pending.offset = offset
 
     def handle_high_watermark(self, high_watermark: int) -> bool:
-        """Respond to the pending change if it is committed.
+        """Respond to the pending AddRaftVoter or RemoveRaftVoter request if the high watermark
+        shows that its change is committed.
 
         Return True if this leader's own removal is committed, in which case it must resign.
         """
@@ -307,7 +317,9 @@ class VoterChanges:
         return NEVER if self._pending is None else self._pending.deadline_ms
 
     def tick(self) -> None:
-        """Fail the pending request if it has timed out. The change may still be committed later."""
+        """Fail the pending AddRaftVoter or RemoveRaftVoter request if it has timed out. The change
+        of the voter set may still be committed later.
+        """
         if self._quorum.now_ms >= self.deadline_ms():
             self._finish(ErrorCode.REQUEST_TIMED_OUT, ErrorCode.REQUEST_TIMED_OUT.message)
 
@@ -332,7 +344,9 @@ def _response(
 
 
 def _endpoints(request: AddRaftVoterRequest) -> str:
-    """Format the request's endpoints as Apache Kafka does in its error messages."""
+    """Format the endpoints in an AddRaftVoter request as Apache Kafka does in its error
+    messages.
+    """
     listed = [f"ListenerName({e.name})={e.host}/<unresolved>:{e.port}" for e in request.listeners]
     return f"Endpoints(endpoints={{{', '.join(listed)}}})"
 

@@ -92,7 +92,9 @@ class VoterSet:
         return len(self._by_id) // 2 + 1
 
     def is_voter(self, node_id: int, directory_id: UUID) -> bool:
-        """Return whether the replica is a voter. An unknown directory id matches any directory."""
+        """Return whether the replica with this node id and directory id is a voter. If either the
+        replica's or the voter's directory id is unknown, only the node ids are compared.
+        """
         voter = self._by_id.get(node_id)
         if voter is None:
             return False
@@ -147,7 +149,7 @@ class VoterSetHistory:
 
     @property
     def offset(self) -> int:
-        """The offset of the record that last changed the voter set.
+        """The offset of the record that last changed the voter set or kraft.version.
 
         It is -1 if the voters come from the settings or from a snapshot.
         """
@@ -191,5 +193,7 @@ class VoterSetHistory:
             self._entries.pop()
 
     def reset(self, voters: VoterSet | None, kraft_version: int) -> None:
-        """Restart the history from a snapshot. `voters` is None if the voters are static."""
+        """Discard the recorded changes of the voter set, and start again from the voters and
+        kraft.version of a snapshot. If `voters` is None, the voters are static and stay the same.
+        """
         self._entries = [(-1, kraft_version, voters if voters is not None else self.voters)]

@@ -49,7 +49,8 @@ class MetadataBatch(NamedTuple):
 def open_metadata_log(
     settings: BrokerSettings, disk: Disk, directory: str, wall_ms: int, keep_below: int = 0
 ) -> PartitionLog:
-    """Open or create the metadata log, and always validate it from the beginning.
+    """Open or create the metadata log. All of its segments are validated, even after a clean
+    shutdown.
 
     Raises `CorruptLogError` if the log is corrupt before the offset `keep_below`.
     """
@@ -72,7 +73,9 @@ def open_metadata_log(
 
 
 def read_batches(log: PartitionLog, offset: int) -> Iterator[MetadataBatch]:
-    """Yield every batch from `offset`, which must start a batch, to the current end of the log."""
+    """Yield the decoded batches of the metadata log from `offset` to the current end of the log.
+    `offset` must be the first offset of a batch.
+    """
     end_offset = log.log_end_offset
     while offset < end_offset:
         found = log.read(offset, _READ_BYTES, max_offset=end_offset, min_one_batch=True)

@@ -1,4 +1,5 @@
-"""Determines the cluster id for an empty directory if the user gave none, as Kafka would require.
+"""Determines the cluster id of a node whose directories are empty, if the user did not specify an
+id. Apache Kafka requires the user to specify it.
 
 - A sole voter generates an id and creates a new cluster.
 - Any other node asks the controllers with DescribeCluster.

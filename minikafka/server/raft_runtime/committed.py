@@ -38,7 +38,9 @@ class LogPosition(NamedTuple):
 
 
 def read_committed(disk: Disk, directory: str) -> LogPosition:
-    """Return the position in `committed-offset`, or offset 0 if the file is missing or torn."""
+    """Return the end offset and epoch that the `committed-offset` file records for the metadata
+    log. Return offset 0 and epoch 0 if the file is missing or malformed.
+    """
     try:
         end_offset, epoch = disk.read_bytes(f"{directory}/{COMMITTED_FILE}").split()
         return LogPosition(int(end_offset), int(epoch))
@@ -47,11 +49,12 @@ def read_committed(disk: Disk, directory: str) -> LogPosition:
 
 
 class CommittedOffset:
-    """Tracks `end_offset`, below which the metadata log is known to be committed.
+    """Remembers across restarts the offset below which the metadata log is known to be committed.
 
-    The file is written without an fsync before each change is published, so it survives a killed
-    process. It may be stale or missing after a power failure, or in a directory from Apache Kafka
-    or an earlier version. `infer_from` then derives a lower bound from the log.
+    The offset is written to the `committed-offset` file, without an fsync, before each metadata
+    change is published, so it survives a killed process. The file may be stale or missing after a
+    power failure, or in a directory from Apache Kafka or an earlier version. `infer_from` then
+    derives a lower bound from the log.
     """
 
     def __init__(self, disk: Disk, directory: str, log: PartitionLog) -> None:
@@ -65,7 +68,8 @@ class CommittedOffset:
         self.end_offset = end_offset if is_of_this_log else 0
 
     def infer_from(self, batch: MetadataBatch) -> None:
-        """Raise the committed offset if `batch` proves that an earlier record was committed.
+        """Increase the known committed offset of the metadata log if `batch` unfences a broker,
+        which proves that the broker's registration was committed.
 
         A broker is unfenced only after it has seen its registration committed, and the broker epoch
         is the offset of that registration. This holds even if `batch` itself is never committed.
@@ -77,7 +81,10 @@ class CommittedOffset:
                 self.end_offset = max(self.end_offset, record.broker_epoch + 1)
 
     def advance(self, position: LogPosition) -> None:
-        """Store `position` as committed. If the write fails, the next change tries again."""
+        """Record in the `committed-offset` file that the metadata log is committed up to
+        `position`, unless an equal or later position is already known. If the write fails, the next
+        metadata change tries again.
+        """
         if position.end_offset <= self.end_offset:
             return
         self.end_offset = position.end_offset

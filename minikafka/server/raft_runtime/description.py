@@ -39,7 +39,8 @@ def describe_quorum(
     wall_ms: int,
     now_ms: int,
 ) -> DescribeQuorumResponse:
-    """Describe `__cluster_metadata-0`. Other partitions get `UNKNOWN_TOPIC_OR_PARTITION`.
+    """Build the response to a DescribeQuorum request. If the request names any partition other than
+    `__cluster_metadata-0`, all of its partitions get `UNKNOWN_TOPIC_OR_PARTITION`.
 
     `image` provides the controllers' endpoints. `wall_ms` and `now_ms` are the current wall-clock
     and event loop times, which are needed to convert fetch times to timestamps.
@@ -68,7 +69,9 @@ def describe_quorum(
 
 
 class _Replicas:
-    """Converts the leader's view of each replica's progress to `ReplicaState` entries."""
+    """Converts the Raft leader's record of each replica's fetch progress to the `ReplicaState`
+    entries of a DescribeQuorum response.
+    """
 
     def __init__(
         self, node: RaftNode, log_end_offset: int, *, wall_ms: int, behind_ms: int

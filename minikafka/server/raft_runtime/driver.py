@@ -60,15 +60,16 @@ QUORUM_TASK = "metadata quorum"
 
 
 class RaftDriver:
-    """Runs one Raft state machine on its log.
+    """Runs the Raft state machine, which does no I/O itself. The driver passes events to it and
+    performs the resulting disk writes and network requests.
 
     The driver stops if one of its tasks fails, for example on a disk error, on records that this
     version cannot read, or on a conflicting metadata history.
 
     Args:
-        apply: Called with each `Apply` effect, in order.
+        apply: Called in order for each election, loss of leadership and commit.
         on_load: Called with the metadata delta when a snapshot has replaced the log.
-        on_step: Called after each step.
+        on_step: Called after the state machine has processed an event.
         on_end: Called once when the driver stops.
     """
 
@@ -122,12 +123,16 @@ class RaftDriver:
     # -- lifecycle --------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Join the quorum. A sole voter is already the leader when this method returns."""
+        """Start the Raft state machine, so that this node joins the metadata quorum. A sole voter
+        is already the leader when this method returns.
+        """
         self.step(Started())
         self._spawn(self._run(), "step")
 
     def end(self) -> None:
-        """Leave the quorum, and stop sending and answering requests."""
+        """Stop taking part in the metadata quorum. This node then neither sends Raft requests nor
+        responds to them.
+        """
         if self.is_open:
             self.is_open = False
             self._schedule_timer(None)
@@ -137,7 +142,9 @@ class RaftDriver:
             self._on_end()
 
     async def stop(self) -> None:
-        """Leave the quorum and wait for any flush in progress to finish."""
+        """Stop taking part in the metadata quorum, and wait for any flush of the metadata log that
+        is in progress.
+        """
         self.end()
         for what, task in self._tasks.items():
             if what != "flush":
@@ -160,8 +167,9 @@ class RaftDriver:
 
     @contextmanager
     def _failing_on_conflict(self) -> Iterator[None]:
-        """Convert a `HistoryConflictError` into a fatal `StorageError` that has recovery
-        instructions.
+        """Handle a conflict between this node's committed metadata and the quorum's metadata. If
+        the `with` block raises `HistoryConflictError`, leave the quorum, record the conflict on
+        disk, and raise a fatal `StorageError` with recovery instructions.
         """
         try:
             yield
@@ -183,7 +191,9 @@ class RaftDriver:
     # -- events -----------------------------------------------------------------------------------
 
     def enqueue(self, event: Event) -> None:
-        """Queue an event for the driver's task to pass to the state machine."""
+        """Queue an event for the Raft state machine. A background task processes the queued events
+        in order.
+        """
         self._events.append(event)
         self._has_events.set()
 
@@ -199,9 +209,11 @@ class RaftDriver:
             self.end()
 
     def _checked(self, event: Event) -> Event | None:
-        """Validate an event, and return the event to pass to the state machine, or None to skip it.
+        """Check a queued event before the Raft state machine receives it. Return the event to
+        process, or None if there is nothing to process yet.
 
-        Raises an exception if the event shows that this node cannot continue.
+        Raises an exception if a response shows that this node cannot continue, because it is in the
+        wrong cluster, is not authorized, or has conflicting metadata.
         """
         if not isinstance(event, (ResponseReceived, RequestFailed)):
             return event
@@ -234,9 +246,10 @@ class RaftDriver:
         raise StorageError(f"{self._log.directory}: {evidence}.")
 
     def _require_cluster_action(self, event: ResponseReceived) -> None:
-        """Handle a controller's refusal to authorize this node.
+        """Check whether a Raft response reports that this node lacks the CLUSTER_ACTION permission.
 
-        During startup, the refusal is fatal. A running node logs it and keeps retrying.
+        During startup, that is fatal and raises `CLUSTER_AUTHORIZATION_FAILED`. A running node logs
+        the error and keeps retrying.
         """
         code = getattr(event.response, "error_code", 0)
         if code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
@@ -253,7 +266,9 @@ class RaftDriver:
             _LOG.error("%s", reason)
 
     def step(self, event: Event) -> None:
-        """Step the state machine and execute its effects in the order persist, send, apply."""
+        """Pass one event to the Raft state machine. Then perform the resulting disk writes, send
+        the resulting messages, and report any election or commit, in that order.
+        """
         self._execute(self._node.step(event, int(self._loop.time() * 1000)))
 
     @property
@@ -317,9 +332,11 @@ class RaftDriver:
                 self._spawn(self._install(persist.snapshot), "install")
 
     def _schedule_timer(self, at_ms: int | None) -> None:
-        """Make sure that the next step of the state machine runs no later than `at_ms`.
+        """Set a timer that wakes the Raft state machine at `at_ms`, or cancel the timer if `at_ms`
+        is None.
 
-        Running a step earlier is harmless.
+        An existing timer that fires earlier is kept, because waking the state machine early is
+        harmless.
         """
         if self._timer is not None and at_ms is not None and self._timer_at_ms <= at_ms:
             return

@@ -51,10 +51,11 @@ class HistoryConflictError(Exception):
 
 
 class _Fetch(NamedTuple):
-    """A Fetch request from the state machine, and the committed position when it was created.
+    """A Raft Fetch request in progress, and the position up to which this node knew the metadata
+    log to be committed when the request was created.
 
-    The leader must have all records up to that position. If `compared` is set, the request is held
-    back while that batch is fetched for comparison.
+    The leader must have all records up to that position. If `compared` holds the header of a local
+    batch, the request is delayed while the leader's copy of that batch is fetched for comparison.
     """
 
     request: FetchRequest
@@ -67,7 +68,9 @@ class _Fetch(NamedTuple):
 
 
 class HistoryCheck:
-    """Forwards the state machine's requests to `send`, and checks the responses to its fetches."""
+    """Detects a Raft leader that lacks metadata that this node has seen committed. It passes the
+    Raft state machine's requests on to `send`, and inspects the responses to Fetch requests.
+    """
 
     def __init__(self, node: RaftNode, log: RaftLog, send: Callable[[int, Message], None]) -> None:
         self._node = node
@@ -79,7 +82,9 @@ class HistoryCheck:
 
     @property
     def committed(self) -> LogPosition:
-        """The end of the committed records, which this node must never discard."""
+        """The end offset and epoch of the committed part of the metadata log, which this node must
+        never discard.
+        """
         log = self._log
         end_offset = max(log.committed.end_offset, self._node.high_watermark)
         snapshot = LogPosition(*log.latest_snapshot or ())
@@ -126,10 +131,12 @@ class HistoryCheck:
     def receive(
         self, outcome: ResponseReceived | RequestFailed
     ) -> ResponseReceived | RequestFailed | None:
-        """Check a request's outcome, and return the event for the state machine.
+        """Check the response to a Raft request for signs that the leader lacks committed metadata.
+        Return the response or failure event that the Raft state machine should process.
 
-        Return None if the state machine must keep waiting. Raises `HistoryConflictError` if the
-        leader has a different history.
+        Return None if the response only served to compare the two logs, and another fetch has been
+        sent. Raises `HistoryConflictError` if the leader's log conflicts with this node's committed
+        records.
         """
         fetch, node_id = self._in_flight.pop(id(outcome.request), None), outcome.node_id
         if fetch is None:
@@ -151,7 +158,8 @@ class HistoryCheck:
         return ResponseReceived(node_id, fetch.request, response)
 
     def _check_epoch(self, node_id: int, data: PartitionData, committed: LogPosition) -> None:
-        """Raise `HistoryConflictError` if a majority follows a leader of an outdated epoch.
+        """Raise `HistoryConflictError` if a majority of the voters follows a leader whose epoch is
+        older than that of this node's last committed record.
 
         A majority has reached the epoch of each committed record, and epochs never decrease. A
         single node, however, may simply be behind.
@@ -180,8 +188,11 @@ class HistoryCheck:
                 )
 
     def _compare(self, node_id: int, data: PartitionData, fetch: _Fetch) -> _Fetch:
-        """Compare the leader's batch with this node's batch in `fetch.compared`. Return the next
-        fetch to send.
+        """Compare a batch of this node's metadata log with the leader's batch at the same offset,
+        and raise `HistoryConflictError` if the logs conflict.
+
+        Return the fetch to send next. That is the delayed regular fetch, or a fetch of a later
+        batch to compare if the leader has deleted this batch.
         """
         ours, records = fetch.compared, data.records or b""
         assert ours is not None
@@ -247,8 +258,8 @@ class HistoryCheck:
 
 
 def _has_same_registration(own: MetadataImage, snapshot: MetadataImage, node_id: int) -> bool:
-    """Return whether both metadata images contain a registration of the same process of this
-    controller.
+    """Return whether two metadata images both contain a registration of controller `node_id` with
+    the same incarnation id.
 
     A controller process registers only once, so a match proves that the images have a common
     history.
@@ -276,7 +287,9 @@ def _have_common_history(
 
 
 def explain_conflict(evidence: str, image: MetadataImage) -> str:
-    """Return the error message that explains a history conflict and how to recover from it."""
+    """Return the error message for a node whose committed metadata conflicts with the quorum's
+    metadata. The message includes recovery instructions.
+    """
     names = sorted(image.topics, key=lambda name: (name.startswith("__"), name))
     shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
     return (

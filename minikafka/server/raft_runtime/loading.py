@@ -51,10 +51,11 @@ def load_node(
 
 
 def _replay_log(settings: BrokerSettings, log: RaftLog, replay: MetadataReplay) -> VoterSetHistory:
-    """Load the snapshot and the log, and return the history of the voter set.
+    """Load the newest metadata snapshot and the metadata log at startup, and return the changes of
+    the voter set that they contain.
 
-    The snapshot is committed. The log's batches stay pending until the quorum reports them as
-    committed.
+    The snapshot is applied immediately. The log's batches are applied only once the quorum reports
+    them as committed.
     """
     log.require_snapshot_before_start()
     voters, kraft_version = configured_voters(settings), 0

@@ -57,10 +57,10 @@ written.
 
 
 class RaftLog:
-    """The on-disk implementation of `ReplicatedLog`.
+    """A node's metadata log on disk, together with its snapshots and its `quorum-state` file.
 
     `initial_snapshot` is the newest snapshot at the time the log was opened. `committed` tracks the
-    records that must never be discarded.
+    offset below which records must never be discarded.
     """
 
     def __init__(
@@ -89,7 +89,8 @@ class RaftLog:
         self.committed = CommittedOffset(disk, directory, self.log)
 
     def _open(self, settings: BrokerSettings) -> PartitionLog:
-        """Open the log, truncating it at any corruption so that the leader resends the rest.
+        """Open the metadata log, and truncate it at any corruption. The node fetches the removed
+        records from the leader again.
 
         A sole voter cannot get the records back, so it fails to start instead of losing committed
         records.
@@ -202,14 +203,17 @@ class RaftLog:
     # -- batches ----------------------------------------------------------------------------------
 
     def batches(self) -> Iterator[MetadataBatch]:
-        """Return an iterator over the batches that follow the newest snapshot."""
+        """Return an iterator over the batches of the metadata log that follow the newest snapshot,
+        or over all batches if there is no snapshot.
+        """
         start = 0 if self.latest_snapshot is None else self.latest_snapshot[0]
         return read_batches(self.log, start)
 
     def write(self, batch: Batch) -> list[MetadataBatch]:
-        """Append a batch and return its decoded form.
+        """Append one or more batches to the metadata log, and return them in decoded form.
 
-        For a `DataBatch` the result is empty, because the caller already has the records.
+        For the active controller's own records (a `DataBatch`), return an empty list, because the
+        controller already has them.
         """
         wall_ms = self._wall_clock.now_ms()
         assert batch.base_offset == self.log.log_end_offset, (
@@ -244,7 +248,9 @@ class RaftLog:
         return data[:end]
 
     def header_before(self, end_offset: int) -> BatchHeader | None:
-        """Return the header of the batch that contains `end_offset - 1`, or None."""
+        """Return the header of the metadata log batch that contains the offset `end_offset - 1`, or
+        None if that offset is not in the log.
+        """
         if not self.log_start_offset < end_offset <= self.log_end_offset:
             return None
         segment = self.log.segments.at(end_offset - 1)
@@ -268,7 +274,9 @@ class RaftLog:
         return await self.log.flush()
 
     def close(self, *, clean: bool = True) -> list[str]:
-        """Close the files, and return the paths that the caller must sync to disk."""
+        """Close the files of the metadata log, and return the paths that the caller must sync to
+        disk.
+        """
         if self._partial_snapshot is not None:
             self._partial_snapshot.close()
         return [*self.log.close(clean), f"{self.directory}/{COMMITTED_FILE}"]
@@ -310,10 +318,11 @@ class RaftLog:
     async def install_snapshot(
         self, end_offset: int, epoch: int, check: Callable[[Snapshot], None]
     ) -> Snapshot:
-        """Install the fetched snapshot and restart the log at its end offset.
+        """Replace the metadata log with the snapshot that was fetched from the leader, and return
+        the decoded snapshot. The log then starts at the snapshot's end offset.
 
-        If the snapshot is corrupt (`ValueError`) or `check` raises an exception, the log is
-        unchanged.
+        The function `check` is first called with the snapshot. If it raises an exception, or if the
+        snapshot is corrupt (`ValueError`), the log is unchanged.
         """
         part, self._partial_snapshot = self._partial_snapshot, None
         assert part is not None, "the snapshot's chunks must be written first"
@@ -333,7 +342,8 @@ class RaftLog:
     def read_snapshot(
         self, end_offset: int, epoch: int, position: int, max_bytes: int
     ) -> tuple[int, bytes] | None:
-        """Return the total size of a snapshot and its bytes from `position` on.
+        """Return the total size of a snapshot file, and up to `max_bytes` of its content from
+        `position` on.
 
         Return None if the snapshot does not exist.
         """

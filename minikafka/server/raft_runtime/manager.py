@@ -134,7 +134,9 @@ class RaftManager:
 
     @property
     def node(self) -> RaftNode:
-        """The Raft state machine. Callers may read it but must not step it."""
+        """This node's Raft state machine. Callers may read its state but must not pass events to
+        it.
+        """
         return self._node
 
     @property
@@ -167,7 +169,9 @@ class RaftManager:
         return self._log.log_end_offset
 
     def has_caught_up(self) -> bool:
-        """Return whether `image` includes all records committed before this node started."""
+        """Return whether this node has applied all metadata records that were committed before it
+        started.
+        """
         return 0 <= self._node.initial_high_watermark <= self.image.offset + 1
 
     async def serve(self, request: Message, version: int) -> Message:
@@ -237,7 +241,8 @@ class RaftManager:
         snapshots.start()
 
     async def resign(self, timeout_s: float) -> None:
-        """Resign as leader and wait until another voter is elected.
+        """If this node leads a quorum of several voters, resign and wait until another voter is
+        elected.
 
         Stop waiting after `timeout_s`, or as soon as too few voters are running to elect a leader.
         """
@@ -274,7 +279,9 @@ class RaftManager:
         return len(node.voters.ids) - sum(refusals) >= node.voters.majority
 
     async def stop(self) -> None:
-        """Flush and close the log. Callers that are waiting for a commit get `NOT_CONTROLLER`."""
+        """Leave the metadata quorum, and flush and close the metadata log. Callers that are waiting
+        for a commit get `NOT_CONTROLLER`.
+        """
         driver = self._driver
         if driver is None or not driver.is_open:
             return
@@ -368,8 +375,8 @@ class RaftManager:
                 deposed(item.epoch)
 
     def _publish(self, delta: MetadataDelta) -> None:
-        """Pass a metadata change to the callbacks, and wake the callers that wait for its records
-        to be committed.
+        """Pass a committed metadata change to the callbacks that were registered with `on_publish`,
+        and wake the tasks that are waiting for those records to be committed.
         """
         if delta.features_changed and not self.is_leader:
             self._require_supported(self.image)

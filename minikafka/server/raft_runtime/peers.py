@@ -66,7 +66,9 @@ class QuorumPeers:
         self.failures: dict[int, str | None] = {}
 
     def send(self, node_id: int, message: Message) -> None:
-        """Send a request. The outcome is reported later through `on_outcome`."""
+        """Send a Raft request to another node, connecting first if necessary. The response or
+        failure is later passed to the `on_outcome` callback.
+        """
         address = self._address_of(node_id)
         if address is None:
             self._fail_soon(node_id, message)
@@ -84,9 +86,9 @@ class QuorumPeers:
             self._scope.spawn(self._connect(peer), f"connect to node {node_id}")
 
     def send_api_versions(self, requested: SendApiVersions) -> None:
-        """Ask a new voter for its kraft.version range.
+        """Ask a new voter which kraft.version levels it supports, using an ApiVersions request.
 
-        The result is reported through `on_outcome`.
+        The result is later passed to the `on_outcome` callback.
         """
         self._scope.spawn(
             self._find_kraft_versions(requested), f"versions of node {requested.voter_id}"
@@ -106,7 +108,9 @@ class QuorumPeers:
         self._report(ApiVersionsReceived(requested.voter_id, found))
 
     def close(self) -> None:
-        """Close all connections and stop reporting outcomes."""
+        """Close all connections to other quorum nodes. No further responses or failures are
+        reported.
+        """
         self._is_closed = True
         for peer in self._peers.values():
             peer.close()

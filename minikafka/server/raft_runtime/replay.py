@@ -54,13 +54,17 @@ class MetadataReplay:
         return self._loader.transaction_offset >= 0
 
     def append(self, batch: MetadataBatch) -> None:
-        """Add a newly appended batch to the pending batches."""
+        """Queue a batch that was just appended to the metadata log, so that it is applied to the
+        metadata image once it is committed. If this node is the leader, also apply it to the
+        controller immediately.
+        """
         self._pending.add(batch.last_offset + 1, batch)
         if self._is_leading:
             self._replay_into_controller(batch)
 
     def truncate(self, end_offset: int) -> None:
-        """Discard the pending batches from `end_offset` on.
+        """Discard the uncommitted metadata batches from `end_offset` on, after the metadata log was
+        truncated.
 
         The controller is unaffected, because only followers truncate and their controllers see only
         committed records.
@@ -70,7 +74,9 @@ class MetadataReplay:
         self._pending.truncate(end_offset)
 
     def elected(self) -> None:
-        """Replay the pending batches into the controller after this node becomes the leader."""
+        """Apply the uncommitted batches of the metadata log to this node's controller, after the
+        node has become the Raft leader.
+        """
         self._is_leading = True
         for batch in self._pending:
             self._replay_into_controller(batch)
@@ -83,7 +89,9 @@ class MetadataReplay:
             controller.reload(self._loader)
 
     def commit(self, high_watermark: int) -> MetadataDelta:
-        """Apply the pending batches below `high_watermark`, and return the resulting delta."""
+        """Apply the newly committed batches, which are those below `high_watermark`, to the
+        metadata image and to a standby controller. Return the changes to the image.
+        """
         delta = MetadataDelta()
         loader = self._loader
         for batch in self._pending.take_committed(high_watermark):
@@ -96,7 +104,9 @@ class MetadataReplay:
         return delta
 
     def image_at(self, end_offset: int) -> MetadataImage:
-        """Return a copy of the image with the pending batches below `end_offset` applied."""
+        """Return a copy of this node's metadata image to which the uncommitted batches below
+        `end_offset` have also been applied.
+        """
         loader = self._loader.copy()
         for batch in self._pending:
             if batch.last_offset < end_offset:
@@ -104,7 +114,9 @@ class MetadataReplay:
         return loader.image
 
     def load(self, end_offset: int, epoch: int, snapshot: Snapshot) -> MetadataDelta:
-        """Replace the metadata with a snapshot that ends at `end_offset`, and return the delta."""
+        """Replace this node's metadata with the content of a snapshot that ends at `end_offset`.
+        Return the differences between the old and the new metadata.
+        """
         image = image_of_snapshot(end_offset, epoch, snapshot)
         delta = difference(self.image, image)
         self.image.replace_with(image)

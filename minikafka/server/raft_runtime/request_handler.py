@@ -86,7 +86,10 @@ class RaftRequestHandler:
         return ErrorCode.NONE
 
     def complete(self, reply: Response | RecordsResponse | SnapshotResponse) -> None:
-        """Send the state machine's response to a request, adding log or snapshot data if needed."""
+        """Complete an incoming Raft request with the response that the state machine produced. For
+        Fetch and FetchSnapshot, first read the records or snapshot data from disk into the
+        response.
+        """
         if isinstance(reply, RecordsResponse):
             assert isinstance(reply.message, FetchResponse)
             data = reply.message.responses[0].partitions[0]
@@ -101,7 +104,9 @@ class RaftRequestHandler:
             answer.set_result(reply.message)
 
     def close(self) -> None:
-        """Cancel the pending requests and reject all future requests."""
+        """Cancel the incoming Raft requests that are still waiting for a response, and reject all
+        later requests with `NOT_CONTROLLER`.
+        """
         self._is_closed = True
         for answer in self._waiting:
             answer.cancel()

@@ -80,7 +80,10 @@ class MetadataSnapshots:
         self._image: MetadataImage | None = None
 
     def start(self) -> None:
-        """Start the snapshot interval timer, which runs until the age clock is closed."""
+        """Start the timer that triggers a metadata snapshot every
+        `metadata.log.max.snapshot.interval.ms`, unless that setting is 0. The timer runs until the
+        node shuts down.
+        """
         if self._settings.metadata_log_max_snapshot_interval_ms > 0:
             self._wait_for_interval()
 
@@ -95,7 +98,10 @@ class MetadataSnapshots:
             await asyncio.wait([task])
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Start a snapshot if enough records have been written since the last snapshot."""
+        """Handle a metadata commit by starting to write a snapshot if enough bytes have been
+        appended since the last snapshot. No snapshot is started while another is being written or a
+        metadata transaction is open.
+        """
         self._image = image
         new_bytes = self._log.segments.size_bytes - self._size_at_snapshot
         if new_bytes >= self._settings.metadata_log_max_record_bytes_between_snapshots:
@@ -148,8 +154,8 @@ class MetadataSnapshots:
         _LOG.info("wrote snapshot %s with %d records, %d bytes", name, len(records), len(data))
 
     async def _clean(self) -> None:
-        """Apply retention by deleting the oldest snapshots and the segments that are no longer
-        needed.
+        """Enforce the retention limits of the metadata log by deleting the oldest snapshots and the
+        log segments that the remaining snapshots cover.
         """
         present = self._snapshots_on_disk()
         total = self._log.segments.size_bytes + sum(status.size for _, _, status in present)

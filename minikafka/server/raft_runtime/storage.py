@@ -181,8 +181,10 @@ def _read_meta(disk: Disk, path: str) -> MetaProperties | None:
 def _agreed_cluster_id(
     node_id: int, found: dict[str, MetaProperties | None], given: str | None
 ) -> str | None:
-    """Return the cluster id that all formatted directories share. If none is formatted, return
-    `given`.
+    """Return the cluster id that all formatted log directories share, or `given` (from
+    `--cluster-id`) if none is formatted.
+
+    Raises `StorageError` if the ids disagree or a directory belongs to another node.
     """
     agreed, source = given, "--cluster-id"
     for path, meta in found.items():
@@ -203,7 +205,9 @@ def _agreed_cluster_id(
 
 
 def lacks_cluster_id(settings: BrokerSettings, disk: Disk) -> bool:
-    """Return whether the node must discover its cluster id before calling `prepare_storage`."""
+    """Return whether this node must ask the controllers for the cluster id. That is the case if
+    none of its directories is formatted and it is not the only voter.
+    """
     if is_sole_voter(settings):
         return False
     for path in dict.fromkeys((*settings.log_dirs, settings.metadata_log_dir or "")):
@@ -250,7 +254,9 @@ class OwnControllerAddresses:
 def _first_metadata(
     settings: BrokerSettings, directory_id: UUID, wall_ms: int
 ) -> FirstMetadata | None:
-    """Return the initial metadata for a controller, or None for a broker-only node."""
+    """Return the initial records and voters with which to format a controller's metadata directory,
+    or None for a broker-only node.
+    """
     if not settings.is_controller:
         return None
     voters = None
@@ -302,7 +308,9 @@ def _write_metadata_files(disk: Disk, path: str, first: FirstMetadata) -> None:
 
 
 def own_voter(settings: BrokerSettings, directory_id: UUID) -> Voter:
-    """Return this node as the initial dynamic voter, with its advertised controller listeners."""
+    """Return this node's entry for the initial voter set of a dynamic quorum. The entry lists the
+    node's advertised controller listeners.
+    """
     advertised = {listener.name: listener for listener in settings.advertised_listeners}
     listeners = [advertised.get(each.name, each) for each in settings.controller_listeners()]
     endpoints = [

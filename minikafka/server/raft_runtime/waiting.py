@@ -41,7 +41,9 @@ class LeaderWaitLogger:
         self._was_reported = False
 
     def update(self) -> None:
-        """Start or stop the warning timer after a step of the Raft state machine."""
+        """Start the timer for "waiting for a leader" warnings if the quorum has no live leader, and
+        stop the timer once it has one. This method is called after each Raft event.
+        """
         node, state = self._node, self._node.state
         if not (node.is_leader or (isinstance(state, FollowerState) and state.has_live_leader)):
             if self._timer is None:

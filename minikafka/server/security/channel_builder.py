@@ -37,9 +37,10 @@ class ChannelBuilder:
         self._tls_failures: dict[tuple[str, int], str] = {}
 
     async def open(self, host: str, port: int, *, client_id: str, timeout_s: float) -> Channel:
-        """Connect, negotiate API versions and authenticate, allowing `timeout_s` for each step.
+        """Open a connection to another node, negotiate API versions, and authenticate if the
+        listener uses SASL.
 
-        Raises `ConnectFailed` if any step fails.
+        Each step may take up to `timeout_s`. Raises `ConnectFailed` if any step fails.
         """
         if self._login is None:
             return await self._connect(Channel, (host, port), client_id, timeout_s)
@@ -72,8 +73,9 @@ class ChannelBuilder:
         return channel
 
     def _report_tls_failure(self, address: tuple[str, int], error: BaseException) -> None:
-        """Log a TLS handshake failure that has not been reported yet. Without this message, callers
-        would retry the connection silently.
+        """Log a failed connection attempt if it was caused by a TLS error that differs from the
+        last one for this address. Without this message, callers would retry the connection
+        silently.
         """
         while not isinstance(error, ssl.SSLError):
             if error.__cause__ is None:

@@ -74,8 +74,9 @@ class NodeSecurity:
         return any(each is security for each in self._listeners.values())
 
     async def start(self, image: MetadataImage) -> None:
-        """Connect the security configuration to the metadata image, and wait for the public keys of
-        any OAuth providers. Call this method before the node accepts connections.
+        """Give SASL authentication access to the credentials in the cluster metadata, and wait for
+        the public keys of any OAuth providers. Call this method before the node accepts
+        connections.
 
         Raises `SecurityConfigError` if the keys cannot be loaded.
         """
@@ -85,7 +86,8 @@ class NodeSecurity:
             await self._sasl.keys_loaded()
 
     def validate(self, settings: BrokerSettings, altered_keys: Collection[str] = ()) -> None:
-        """Raise `SecurityConfigError` if `reconfigure` would be unable to apply `settings`.
+        """Check a dynamic change of the node's TLS and SASL settings without applying it. Raises
+        `SecurityConfigError` if the new `settings` cannot be used.
 
         `altered_keys` holds the names of the settings that the change sets, even if their values
         stay the same.
@@ -104,7 +106,9 @@ class NodeSecurity:
             self._node_sasl().validate(settings)
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Apply new settings to future connections. Open connections are not affected."""
+        """Apply new TLS and SASL settings to future connections. Open connections are not affected.
+        Unusable settings are logged and not applied.
+        """
         self._settings = settings
         for key in self._listeners.keys() - _in_use(settings):
             del self._listeners[key]  # A listener that is added again starts from scratch.
@@ -132,7 +136,9 @@ class NodeSecurity:
         return self._sasl
 
     def _ssl_factory(self, name: str, protocol: str) -> SslFactory | None:
-        """Return a listener's TLS factory, which incoming and outgoing connections share."""
+        """Return the object that holds a listener's SSL contexts, or None if the listener does not
+        use TLS. Incoming and outgoing connections share it.
+        """
         if protocol.endswith("SSL") and (name, protocol) not in self._tls:
             self._tls[name, protocol] = _new_ssl_factory(self._settings, name, protocol)
         return self._tls.get((name, protocol))

@@ -63,7 +63,9 @@ class Caller:
         return KafkaError(permission.denial)
 
     def require(self, permission: Permission, name: str = CLUSTER_NAME) -> None:
-        """Raise the resource type's authorization error if the caller lacks the permission."""
+        """Raise an authorization error, such as `TOPIC_AUTHORIZATION_FAILED`, if the sender of the
+        request lacks `permission` on the named resource.
+        """
         error = self.denial(permission, name)
         if error is not None:
             raise error

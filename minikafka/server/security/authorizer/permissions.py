@@ -91,9 +91,10 @@ ALTER_CONFIGS: Final = (
 def permission_for_configs(
     permissions: tuple[Permission, Permission, Permission], kind: int, name: str
 ) -> tuple[Permission, str]:
-    """Return the permission and the resource name to check for access to a config resource.
+    """Return the ACL permission and the resource name to check when a client describes or alters
+    the configs of a resource.
 
-    The first argument is `DESCRIBE_CONFIGS` or `ALTER_CONFIGS`. Broker, broker logger and client
+    `permissions` is either `DESCRIBE_CONFIGS` or `ALTER_CONFIGS`. Broker, broker logger and client
     metrics resources are authorized as the cluster.
     """
     of_topic, of_group, of_cluster = permissions

@@ -96,10 +96,11 @@ class StandardAuthorizer:
     def operations(
         self, principal: KafkaPrincipal, host: str, resource_type: int, name: str
     ) -> int:
-        """Return the operations that `principal` may perform on a resource from `host`.
+        """Return a bit field of the operations that `principal` may perform on a resource from
+        `host`.
 
-        Bit n of the result represents the operation with code n. Until the ACLs are loaded, this
-        raises `NOT_CONTROLLER`, which makes nodes and tools retry.
+        Bit n represents the operation with code n. Until the ACLs are loaded, this method raises
+        `NOT_CONTROLLER` for everyone except super users, which makes nodes and tools retry.
         """
         generation = self.image.acls.generation
         if generation is not self._generation:
@@ -118,8 +119,10 @@ class StandardAuthorizer:
         """Return whether a principal has a permission on at least one resource of the permission's
         type (KIP-679).
 
-        This is the case if an ALLOW ACL grants the permission and no DENY ACL covers all the
-        resources that the ALLOW ACL matches.
+        This is the case for a super user, or if an ALLOW ACL grants the permission and no DENY ACL
+        covers all the resources that the ALLOW ACL matches. With `allow.everyone.if.no.acl.found`,
+        it is also the case if no ACL applies to the placeholder resource name that Kafka checks
+        first.
         """
         if self.operations(principal, host, permission.resource_type, _ANY_NAME) & permission.bit:
             return True

@@ -54,8 +54,10 @@ class Mechanism(NamedTuple):
 
 
 class Reply(NamedTuple):
-    """The authenticator's reply to one frame. It holds the frame to send to the client, if any. If
-    `refusal` is set, it is the reason why authentication failed, and the connection is then closed.
+    """The result of processing one client message during SASL authentication.
+
+    `frame` is the response to send to the client, if any. If authentication failed, `refusal` holds
+    the reason, and the connection must be closed.
     """
 
     frame: bytes | None
@@ -71,10 +73,11 @@ class _State(Enum):
 
 
 class SaslAuthenticator:
-    """The authentication state of one connection. `principal` is None until it authenticates.
+    """Runs the server side of SASL authentication on one connection. `principal` is None until the
+    client has authenticated.
 
-    `mechanisms` is called at each handshake, because the settings can change. `now_ms` arguments
-    are event loop times.
+    The function `mechanisms` returns the enabled SASL mechanisms. It is called at each handshake,
+    because the settings can change. `now_ms` arguments are event loop times.
     """
 
     def __init__(self, mechanisms: Callable[[], Mapping[str, Mechanism]]) -> None:
@@ -97,9 +100,10 @@ class SaslAuthenticator:
         return self._state is _State.SESSION
 
     def admits(self, frame: memoryview, now_ms: int) -> bool:
-        """Return whether `frame` is a normal request from a client that has a valid session.
+        """Return whether the broker may handle a request normally. That is the case if the client
+        has an unexpired SASL session and the request does not start a re-authentication.
 
-        If it is not, the caller must pass the frame to `receive`.
+        Otherwise the caller must pass the request to `receive`.
         """
         return (
             self._state is _State.SESSION
@@ -184,7 +188,8 @@ class SaslAuthenticator:
         return Reply(_encoded(header, response))
 
     def _evaluate(self, token: bytes, now_ms: int, wall_ms: int) -> bytes:
-        """Pass a token to the mechanism and return its reply, starting a session on success.
+        """Pass a client's SASL message to the selected mechanism, and return the mechanism's reply.
+        If this completes the authentication, start the client's session.
 
         Raises `SaslAuthenticationError` if authentication fails.
         """

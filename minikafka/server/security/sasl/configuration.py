@@ -35,7 +35,8 @@ class JaasFile:
         self._sections: dict[str, list[JaasEntry]] | None = None if self.path else {}
 
     def section(self, name: str) -> list[JaasEntry]:
-        """Return the entries of a section, or an empty list if the section does not exist.
+        """Return the login module entries in a section of the JAAS file, or an empty list if the
+        section does not exist.
 
         Raises `SecurityConfigError` if the file cannot be read or parsed.
         """
@@ -80,8 +81,9 @@ class MechanismConfig:
         self.options = {k: v for entry in reversed(own) for k, v in entry.options.items()}
 
     def value(self, key: str) -> Any:
-        """Return the value of a setting. A value set for this mechanism takes precedence over a
-        value set for the listener, which takes precedence over the general value.
+        """Return the value of a setting for one SASL mechanism on one listener. A value set for the
+        mechanism takes precedence over a value set for the listener, which takes precedence over
+        the general value.
         """
         text = self._settings.originals.get(self.prefix + key)
         if text is None:
@@ -89,8 +91,8 @@ class MechanismConfig:
         return self._settings.declarations[key].parse(text)
 
     def own_text(self, key: str) -> str | None:
-        """Return the text of a setting whose name must be prefixed with the listener and the
-        mechanism. Return None if the setting is not set.
+        """Return the text of the setting `listener.name.<listener>.<mechanism>.<key>`, or None if
+        it is unset or blank. Settings with a shorter prefix are not considered.
         """
         return self._settings.originals.get(self.prefix + key, "").strip() or None
 

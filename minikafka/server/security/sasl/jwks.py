@@ -63,7 +63,9 @@ class ProviderKeys:
         )
 
     def current(self) -> list[VerificationKey]:
-        """Return the cached keys, after reloading them if their file has changed."""
+        """Return the OAuth provider's cached public keys. If the keys come from a file that has
+        changed, reload them first.
+        """
         if self._endpoint.path is not None:
             self._follow_file(self._endpoint.path)
         return self._keys
@@ -84,7 +86,9 @@ class ProviderKeys:
             raise SecurityConfigError(self._failure)
 
     async def run(self) -> None:
-        """Refresh the keys periodically until the task is cancelled."""
+        """Download the OAuth provider's public keys periodically, and also when a token refers to
+        an unknown key. Run until cancelled.
+        """
         while True:
             try:
                 fetch = self._endpoint.fetch(

@@ -69,7 +69,9 @@ def offer(
 
 
 def accepts_unsigned_tokens(config: MechanismConfig) -> bool:
-    """Return whether the mechanism accepts unsigned tokens, which anyone can forge."""
+    """Return whether `config` describes an OAUTHBEARER mechanism that accepts unsigned tokens,
+    which anyone can forge.
+    """
     handler = config.own_text("sasl.server.callback.handler.class")
     return config.mechanism == "OAUTHBEARER" and handler != JWT_VALIDATOR
 

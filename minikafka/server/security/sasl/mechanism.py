@@ -6,7 +6,9 @@ from minikafka.protocol.principal import KafkaPrincipal
 
 
 class Authenticated(NamedTuple):
-    """A successful authentication, with the final reply and the credential's expiry time."""
+    """The result of a successful SASL authentication: the client's principal, the last message to
+    send to the client, and the time at which the credential expires, if it does.
+    """
 
     principal: KafkaPrincipal
     reply: bytes = b""

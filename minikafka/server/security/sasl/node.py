@@ -86,7 +86,9 @@ class NodeSasl:
             await keys.loaded()
 
     def validate(self, settings: BrokerSettings) -> None:
-        """Check that new settings are usable, without applying them."""
+        """Raise `SecurityConfigError` if the SASL configuration in `settings` is unusable. The
+        settings are not applied.
+        """
         self._changes(settings)
 
     def reconfigure(self, settings: BrokerSettings) -> None:

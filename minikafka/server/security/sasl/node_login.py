@@ -33,7 +33,9 @@ _WARNING_INTERVAL_S: Final = 10.0
 
 
 class NodeLogin:
-    """Authenticates outgoing channels, and re-authenticates them before their sessions expire."""
+    """Authenticates this node's connections to other nodes with SASL, and re-authenticates them
+    before their sessions expire.
+    """
 
     def __init__(self, mechanism: str, new_exchange: NewExchange, scope: Scope) -> None:
         self.mechanism = mechanism
@@ -42,10 +44,11 @@ class NodeLogin:
         self._warn_at: dict[tuple[str, int], float] = {}
 
     async def log_in(self, channel: SaslChannel, timeout_s: float, busy_s: float = 0) -> None:
-        """Authenticate `channel`. Raises `ChannelError` on failure.
+        """Authenticate this node with SASL on a connection to another node. Raises `ChannelError`
+        on failure.
 
         Each step of the authentication may take up to `timeout_s`. `busy_s` is additional time that
-        allows for requests that are already in flight on the channel.
+        allows for requests that are already in flight on the connection.
         """
         try:
             exchange = await self.new_exchange()
@@ -82,7 +85,8 @@ class NodeLogin:
 def client_exchange_factory(
     config: MechanismConfig, wall_clock: WallClock, scope: Scope
 ) -> NewExchange:
-    """Return a factory for this node's client-side SASL exchanges.
+    """Return a function that starts a new SASL exchange, in which this node authenticates as a
+    client to another node.
 
     Raises `SecurityConfigError` for invalid options. Missing credentials cause an error only on
     authentication, because a single node never needs to authenticate.

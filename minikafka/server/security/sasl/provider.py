@@ -33,7 +33,7 @@ class Endpoint:
     """
 
     def __init__(self, config: MechanismConfig, key: str) -> None:
-        """Parse the URL in setting `key`.
+        """Read the URL of an OAuth provider from the setting named `key`.
 
         Raises `SecurityConfigError` if the URL is invalid or a TLS store cannot be read.
         """
@@ -56,10 +56,11 @@ class Endpoint:
         backoff_s: float = 0,
         retry_for_s: float = 0,
     ) -> bytes:
-        """Return the content of the file or of the HTTP response. Raises `OSError` on failure.
+        """Return the content at the OAuth provider's URL, which is an HTTP response body or a local
+        file. Raises `OSError` on failure.
 
-        Failed requests are retried for `retry_for_s`, with an exponential backoff that starts at
-        `backoff_s`.
+        After a network error or a temporary HTTP error, the request is retried for `retry_for_s`,
+        with an exponential backoff that starts at `backoff_s`.
         """
         if self.path is not None:
             return self.path.read_bytes()
@@ -86,7 +87,8 @@ class Endpoint:
 
 
 def _tls_context(config: MechanismConfig) -> SSLContext:
-    """Build the TLS context for the provider from the `ssl.…` options in the JAAS entry.
+    """Build the TLS context for HTTPS connections to an OAuth provider from the `ssl.…` options in
+    the JAAS entry.
 
     As in Kafka, the listener's TLS settings are not used.
     """

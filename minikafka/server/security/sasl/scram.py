@@ -119,7 +119,9 @@ class ScramServer:
         self._transcript = ""
 
     def evaluate(self, message: bytes, wall_ms: int) -> bytes | Authenticated:
-        """Return the challenge for the client's first message, or verify its final message."""
+        """Process a client's SCRAM message. Return the server's challenge for the first message.
+        For the final message, verify the client's proof and return the authenticated principal.
+        """
         if not self._transcript:
             return self._challenge(_parse(_CLIENT_FIRST, message), wall_ms)
         return self._verify(_parse(_CLIENT_FINAL, message), wall_ms)

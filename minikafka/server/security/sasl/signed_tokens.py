@@ -47,7 +47,9 @@ class KeySource(Protocol):
     """A source of an OAuth provider's public keys."""
 
     def current(self) -> Sequence[VerificationKey]:
-        """Return the keys that are currently known, without waiting for the provider."""
+        """Return the OAuth provider's public keys that are currently known, without contacting the
+        provider.
+        """
         ...
 
     def key_is_missing(self) -> None:

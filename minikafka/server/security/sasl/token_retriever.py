@@ -45,7 +45,8 @@ class TokenRetriever:
         self._retrieval: asyncio.Task[None] | None = None
 
     async def token(self) -> str:
-        """Return a valid token, using the cached token while the provider is unreachable.
+        """Return an unexpired OAuth token for this node, requesting a new token if the cached one
+        is due for renewal. The cached token stays in use while the provider is unreachable.
 
         Raises `AuthenticationFailed` if there is no unexpired token.
         """

@@ -43,13 +43,17 @@ class SslConfig(NamedTuple):
 
     @property
     def keystore_name(self) -> str:
-        """The setting that identifies the key store, for use in error messages."""
+        """The setting that configures the key store, with its path if it is a file, for use in
+        error messages.
+        """
         location = self.keystore_location
         return f"ssl.keystore.location={location}" if location else "ssl.keystore.key"
 
     @property
     def truststore_name(self) -> str:
-        """The setting that identifies the trust store, for use in error messages."""
+        """The setting that configures the trust store, with its path if it is a file, for use in
+        error messages.
+        """
         location = self.truststore_location
         return f"ssl.truststore.location={location}" if location else "ssl.truststore.certificates"
 
@@ -70,7 +74,9 @@ def ssl_config(settings: BrokerSettings, listener: str, protocol: str) -> SslCon
 
 
 def ssl_config_of(value: Callable[[str], Any], client_auth: str = "none") -> SslConfig:
-    """Build an `SslConfig` by calling `value` with the name of each setting."""
+    """Collect the `ssl.*` settings into an `SslConfig`. The function `value` returns the value of a
+    setting, given its name.
+    """
     return SslConfig(
         keystore_location=value("ssl.keystore.location") or None,
         keystore_password=value("ssl.keystore.password") or None,

@@ -31,7 +31,9 @@ class SslContexts:
     """
 
     def __init__(self, config: SslConfig, stores: Stores) -> None:
-        """Create the server context. Raises `SecurityConfigError` if the settings are invalid."""
+        """Create the SSL context with which a listener accepts clients. Raises
+        `SecurityConfigError` if the TLS settings are invalid.
+        """
         algorithm = config.endpoint_identification_algorithm
         if algorithm is not None and algorithm.lower() != "https":
             raise SecurityConfigError(

@@ -24,7 +24,9 @@ class Element(NamedTuple):
     encoded: bytes
 
     def children(self, tag: int = SEQUENCE) -> "list[Element]":
-        """Return the nested values. Raises `DerError` if this value does not have `tag`."""
+        """Return the values that are nested in this DER sequence or set. Raises `DerError` if this
+        value's tag is not `tag`.
+        """
         if self.tag != tag:
             raise DerError(f"found DER tag {self.tag:#x}, expected {tag:#x}")
         found, position = [], 0

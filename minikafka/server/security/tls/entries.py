@@ -7,7 +7,9 @@ from minikafka.server.security.tls.certificate import Certificate
 
 
 class StoreError(ValueError):
-    """Raised when a store cannot be read. The message never reveals its content or password."""
+    """Raised when a key store or trust store cannot be read. The message never reveals the store's
+    content or password.
+    """
 
 
 class KeyEntry(NamedTuple):

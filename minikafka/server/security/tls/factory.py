@@ -29,7 +29,9 @@ class SslFactory:
     """
 
     def __init__(self, settings: BrokerSettings, listener: str, protocol: str) -> None:
-        """Load the listener's stores. Raises `SecurityConfigError` if they are unusable."""
+        """Load the listener's key store and trust store. Raises `SecurityConfigError` if they are
+        unusable.
+        """
         self.is_closed = False
         self._listener = listener
         self._protocol = protocol
@@ -46,10 +48,12 @@ class SslFactory:
         self._log_warnings()
 
     def validate(self, settings: BrokerSettings, altered_keys: Collection[str]) -> None:
-        """Raise `SecurityConfigError` if a settings change must be rejected. Nothing is modified.
+        """Raise `SecurityConfigError` if a dynamic change of a listener's TLS settings must be
+        rejected. Nothing is modified.
 
-        Brokers are updated one after another, so the old and new stores must accept each other.
-        `reconfigure` skips that check, because after a restart it applies several changes at once.
+        Brokers are updated one after another, so on the inter-broker listener the old and new key
+        stores and trust stores must accept each other. `reconfigure` skips that check, because
+        after a restart it applies several changes at once.
         """
         present, renewed = self.contexts, self._renewed(settings, altered_keys)
         if renewed is present:
@@ -61,10 +65,12 @@ class SslFactory:
                 renewed.require_handshake_with(present)
 
     def _renewed(self, settings: BrokerSettings, altered_keys: Collection[str]) -> SslContexts:
-        """Return the contexts for `settings`. Raises `SecurityConfigError` if they are unusable.
+        """Return the listener's SSL contexts for new `settings`, which are the current contexts if
+        nothing has changed. Raises `SecurityConfigError` if the settings are unusable.
 
-        The files are reloaded if a setting has changed or if `altered_keys` includes a TLS setting
-        of this listener. Operators reload an overwritten file by setting the same path again.
+        The key store and trust store are read again if a TLS setting has changed or if
+        `altered_keys` includes a TLS setting of this listener. Operators reload an overwritten file
+        by setting the same path again.
         """
         present = self.contexts
         config = ssl_config(settings, self._listener, self._protocol)
@@ -83,9 +89,12 @@ class SslFactory:
     def reconfigure(
         self, settings: BrokerSettings, altered_keys: Collection[str], *, is_starting: bool = False
     ) -> None:
-        """Apply new settings. If they are invalid, log an error and keep the current contexts.
+        """Apply new TLS settings to a listener. If they are invalid, log an error and keep the
+        current SSL contexts.
 
-        If `is_starting` is true, changes that require a restart are also accepted.
+        If `is_starting` is true, changes that require a restart are also accepted. In that case,
+        invalid settings make the listener reject all clients if they would have changed which
+        clients are accepted or which principals they get.
         """
         try:
             renewed = self._renewed(settings, altered_keys)

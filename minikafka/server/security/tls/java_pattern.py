@@ -46,7 +46,9 @@ _GROUP_NAME: Final = re.compile(r"(\(\?|\\k)<([a-zA-Z][a-zA-Z0-9]*)>")
 
 
 def compile_java(pattern: str) -> re.Pattern[str]:
-    """Compile a Java pattern. Raises `re.error` if it is invalid or cannot be translated."""
+    """Compile a regular expression that is written in Java's syntax. Raises `re.error` if it is
+    invalid or cannot be translated to Python's syntax.
+    """
     unquoted = _QUOTED.sub(lambda m: m[0] if m[1] is None else re.escape(m[1]), pattern)
     translator = _Translator(unquoted)
     translated = translator.alternatives()
@@ -59,7 +61,7 @@ def compile_java(pattern: str) -> re.Pattern[str]:
 
 
 class _Translator:
-    """A recursive descent translator for one Java pattern."""
+    """Translates one regular expression from Java's syntax to Python's, using recursive descent."""
 
     def __init__(self, pattern: str) -> None:
         self._pattern = pattern

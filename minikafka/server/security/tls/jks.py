@@ -45,7 +45,8 @@ def read_keys(content: bytes, password: str | None, key_password: str) -> list[K
 
 
 def read_trusted(content: bytes, password: str | None) -> list[Certificate]:
-    """Return the certificates that Java would trust: trusted entries and each key's certificate.
+    """Return the certificates in a JKS store that Java would trust. These are the trusted
+    certificate entries and each private key's own certificate.
 
     Without a `password`, the integrity check is skipped. Raises `StoreError` or `DerError` on
     failure.

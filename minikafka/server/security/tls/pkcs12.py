@@ -20,13 +20,16 @@ def is_pkcs12(content: bytes) -> bool:
 
 
 def read_keys(content: bytes, password: str | None) -> list[KeyEntry]:
-    """Return the store's first key, if it has one. Raises `StoreError` or `DerError` on failure."""
+    """Return a list with the first private key in a PKCS12 store, or an empty list if the store has
+    no key with a certificate. Raises `StoreError` or `DerError` on failure.
+    """
     entry, _ = _open(content, password)
     return [] if entry is None else [entry]
 
 
 def read_trusted(content: bytes, password: str | None) -> list[Certificate]:
-    """Return the trusted certificates. As in Java, the issuers in a key's chain are excluded.
+    """Return the trusted certificates in a PKCS12 store. As in Java, the issuers in a private key's
+    chain are excluded.
 
     Raises `StoreError` or `DerError` on failure.
     """

@@ -20,7 +20,9 @@ _REPLACEMENT_PART: Final = re.compile(r"\$([0-9]+)|\$\{(\w+)\}|\\(.)|(.)", re.DO
 
 
 class _Rule(NamedTuple):
-    """One mapping rule. `replacement` consists of literal strings and group numbers."""
+    """One rule from `ssl.principal.mapping.rules`. `replacement` consists of literal strings and
+    the numbers of groups in `pattern`.
+    """
 
     pattern: re.Pattern[str]
     replacement: tuple[str | int, ...]

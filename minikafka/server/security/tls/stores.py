@@ -44,7 +44,8 @@ def read_stores(config: SslConfig) -> Stores:
 
 
 def load_keys(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> None:
-    """Load the keys into `context`. If several keys share an algorithm, the first is used.
+    """Load a key store's private keys and certificate chains into an SSL context. If several keys
+    use the same algorithm, the first is used.
 
     Raises `SecurityConfigError` if OpenSSL rejects a key.
     """
@@ -61,7 +62,8 @@ def load_keys(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> Non
 
 
 def load_trusted(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> None:
-    """Load the trusted certificates into `context`. Raises `SecurityConfigError` on failure.
+    """Load a trust store's certificates into an SSL context, or the system's CAs if there is no
+    trust store. Raises `SecurityConfigError` on failure.
 
     As in Java, every certificate is a trust anchor, even if it is not a root.
     """
@@ -135,7 +137,7 @@ def _read_trusted(config: SslConfig) -> list[Certificate]:
 
 
 def _read_file(path: str) -> bytes:
-    """Read a store file, rejecting pipes, devices and very large files.
+    """Read a key store or trust store file, rejecting pipes, devices and very large files.
 
     Clients can set the path at run time, and reading such a file could block the broker.
     """
