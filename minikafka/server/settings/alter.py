@@ -33,7 +33,9 @@ class Operation(IntEnum):
 
 
 class UnknownOperationError(SettingRequestError):
-    """A request has an unknown operation. As in Kafka, it is reported as UNKNOWN_SERVER_ERROR."""
+    """Raised when an IncrementalAlterConfigs request has an unknown operation. As in Kafka, it is
+    reported as UNKNOWN_SERVER_ERROR.
+    """
 
     error_code: ClassVar[int] = -1
 
@@ -43,13 +45,14 @@ def apply_operations(
     operations: Iterable[Alteration],
     definitions: Mapping[str, Setting[Any]],
 ) -> dict[str, str]:
-    """Apply `operations` to the configs and return the result, without validating the values.
+    """Apply the operations of an IncrementalAlterConfigs request to a resource's `current` configs,
+    and return the new configs without validating their values.
 
     `definitions` determines which keys are lists. APPEND adds an element at the end unless it is
     already present, and starts from the key's default if the key is not set.
 
-    Raises SettingRequestError for a duplicate key or a missing value, and SettingError for APPEND
-    or SUBTRACT on a key that is not a list.
+    Raises SettingRequestError for a duplicate key, an unknown operation or a missing value, and
+    SettingError for APPEND or SUBTRACT on a key that is not a list.
     """
     alterations = list(operations)
     _require_well_formed(alterations)
@@ -107,7 +110,9 @@ def _with_elements(
 def alter_topic(
     current: Mapping[str, str], operations: Iterable[Alteration], broker: BrokerSettings
 ) -> dict[str, str]:
-    """Return a topic's configs after `operations`. Raises SettingError if the result is invalid."""
+    """Apply IncrementalAlterConfigs operations to a topic's configs, and return the new configs.
+    Raises SettingError if they are invalid.
+    """
     altered = apply_operations(current, operations, TopicSettings.declarations)
     validate_topic_configs(altered, broker)
     return altered
@@ -116,7 +121,9 @@ def alter_topic(
 def alter_group(
     current: Mapping[str, str], operations: Iterable[Alteration], broker: BrokerSettings
 ) -> dict[str, str]:
-    """Return a group's configs after `operations`. Raises SettingError if the result is invalid."""
+    """Apply IncrementalAlterConfigs operations to a group's configs, and return the new configs.
+    Raises SettingError if they are invalid.
+    """
     altered = apply_operations(current, operations, group_settings())
     validate_group_configs(altered, broker)
     return altered
@@ -125,8 +132,8 @@ def alter_group(
 def alter_client_metrics(
     current: Mapping[str, str], operations: Iterable[Alteration]
 ) -> dict[str, str]:
-    """Return a client metrics subscription's configs after `operations`. Raises SettingError if the
-    result is invalid.
+    """Apply IncrementalAlterConfigs operations to a client metrics subscription, and return its new
+    configs. Raises SettingError if they are invalid.
 
     APPEND and SUBTRACT are not supported for subscriptions.
     """
@@ -142,7 +149,8 @@ def alter_broker(
     *,
     cluster_wide: bool,
 ) -> dict[str, str]:
-    """Return the dynamic configs of one broker, or the cluster-wide defaults, after `operations`.
+    """Apply IncrementalAlterConfigs operations to the dynamic configs of one broker or to the
+    cluster-wide defaults, and return the new configs.
 
     As in Kafka, unknown keys are accepted, because a plugin might read them. APPEND or SUBTRACT on
     a key that is not a list raises SettingError. All other invalid changes raise
@@ -172,7 +180,8 @@ def alter_broker(
 
 
 def _require_connections(broker: BrokerSettings) -> None:
-    """Reject a connection creation rate of 0 in a dynamic change.
+    """Raise SettingError if `max.connection.creation.rate` would be 0 for the broker or for any
+    listener after a dynamic config change.
 
     Kafka accepts that rate only at startup, where it means one connection per second.
     """

@@ -86,10 +86,11 @@ class BrokerSettings(NodeSettings):
         return BrokerSettings.parse(values, self.system_properties)
 
     def value(self, key: str, dynamic: DynamicConfigs | None = None) -> Any:
-        """Return the value of any known broker key, including keys that minikafka accepts but does
-        not use.
+        """Return the value of any known broker setting, including settings that minikafka accepts
+        but does not use.
 
-        If the key can be changed at run time, a value in `dynamic` takes precedence.
+        If the setting can be changed at run time, a value in the dynamic broker configs `dynamic`
+        takes precedence.
         """
         declared = find_setting(key)
         assert declared is not None, f"{key} is not a broker key"

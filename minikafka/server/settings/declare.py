@@ -144,12 +144,12 @@ class Setting(Generic[T]):
                 raise SettingError(self.key, word, reason)
 
     def text(self, value: T | None) -> str | None:
-        """Format a parsed value as DescribeConfigs shows it."""
+        """Format a parsed value of this setting as DescribeConfigs shows it."""
         return None if value is None else self.kind.text(value)
 
     def normal(self, text: str) -> str | None:
-        """Normalize a string value for DescribeConfigs: trim it, and format numbers and booleans as
-        Java does.
+        """Normalize the text of a setting's value for DescribeConfigs: trim it, and format numbers
+        and booleans as Java does.
         """
         if self.kind.config_type == LIST_TYPE:
             return ",".join(parse_list(text))
@@ -224,7 +224,7 @@ def setting(
 
 
 def optional(key: str, *, kind: Kind[T], **rest: Any) -> Setting[T | None]:
-    """Declare a key whose value is None if it is not set."""
+    """Declare a setting whose value is None if it is not configured."""
     return setting(key, None, kind=cast(Kind[T | None], kind), **rest)
 
 
@@ -236,7 +236,9 @@ def filled(key: str, *, kind: Kind[T], **rest: Any) -> Setting[T]:
 
 
 def one_of_any_case(*choices: str) -> Callable[[str], str | None]:
-    """Create a `check` function that accepts the given uppercase choices in any letter case."""
+    """Return a validator for a setting whose value must be one of the uppercase `choices`, in any
+    letter case. The validator returns an error message, or None if the value is valid.
+    """
 
     def reason(word: str) -> str | None:
         if word.upper() in choices:

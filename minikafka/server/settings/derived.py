@@ -19,7 +19,8 @@ _HOUR_MS = 60 * _MINUTE_MS
 
 
 def standalone(values: dict[str, str]) -> dict[str, str]:
-    """Complete `values` for a standalone node, which is a broker, a controller and the only voter.
+    """Return the raw settings in `values`, completed with the settings of a standalone node. Such a
+    node is a broker, a controller and the only voter.
 
     Unless `values` says otherwise, the node id is 1, clients connect to port 9092 on any interface,
     and the controller listens on a free loopback port.
@@ -64,9 +65,11 @@ def with_node_and_broker_id(values: dict[str, str]) -> dict[str, str]:
 
 
 def fill_from_others(settings: NodeSettings) -> None:
-    """Compute the values of the unset keys that were declared with `filled`, and normalize names.
+    """Compute the unset settings whose defaults depend on other settings, such as
+    `log.retention.ms`. Also normalize the names of listeners and assignors.
 
-    Raises SettingError if a required key is missing or a listener has no security protocol.
+    Raises SettingError if a required setting is missing, a listener has no security protocol, or
+    the inter-broker listener settings conflict.
     """
     held = settings.__dict__
     given = settings.originals

@@ -51,8 +51,9 @@ class ConfigEntry(NamedTuple):
 
 
 class _BrokerSources:
-    """The sources of a broker key in order of precedence: per-broker, cluster-wide, static and
-    default.
+    """Finds all the values that are configured for a broker setting. In order of precedence, these
+    are the per-broker dynamic config, the cluster-wide dynamic config, the static configuration and
+    the default.
     """
 
     __slots__ = ("maps",)
@@ -70,10 +71,11 @@ class _BrokerSources:
         )
 
     def chain(self, key: str) -> tuple[Synonym, ...]:
-        """Return the configured and default values of `key` and its synonyms, in order of
+        """Return the synonyms that DescribeConfigs lists for the broker setting `key`. These are
+        the configured and default values of the setting and of its fallback settings, in order of
         precedence.
 
-        As in Kafka, the list starts at the first entry for `key` itself. A synonym with a coarser
+        As in Kafka, the list starts at the first entry for `key` itself. A fallback with a coarser
         unit, such as `log.retention.hours`, therefore never comes first.
         """
         base = unprefixed(key)
@@ -143,8 +145,8 @@ def describe_new_topic(
 
 
 def _is_in_file(key: str, broker: BrokerSettings) -> bool:
-    """Return whether the broker's static configuration sets the default of a topic key, in any
-    unit.
+    """Return whether the broker's static configuration sets the default for the topic config `key`.
+    For `retention.ms`, for example, both `log.retention.ms` and `log.retention.hours` count.
     """
     for default_key in TopicSettings.declarations[key].synonyms:
         declared = find_setting(default_key)
@@ -224,7 +226,9 @@ def describe_client_metrics(
 
 
 def is_sensitive(name: str) -> bool:
-    """Return whether the value of a broker key must be hidden. Unknown keys count as sensitive."""
+    """Return whether the value of a broker setting is a secret that must not be shown. Unknown
+    settings count as secrets.
+    """
     declared = find_setting(unprefixed(name))
     return declared is None or declared.sensitive
 

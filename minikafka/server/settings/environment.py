@@ -42,8 +42,8 @@ STORE_VARIABLES: Final = {
 
 
 def key_of(variable: str) -> str | None:
-    """Return the key that an environment variable sets, or None if the variable is
-    not a setting.
+    """Return the name of the setting that a `KAFKA_*` environment variable maps to, or None if the
+    variable serves another purpose. The name is not checked against the known settings.
     """
     if not variable.startswith(PREFIX) or variable in _SCRIPT_VARIABLES | STORE_VARIABLES.keys():
         return None
@@ -59,8 +59,10 @@ def key_of(variable: str) -> str | None:
 def from_environment(
     environ: Mapping[str, str],
 ) -> tuple[dict[str, str], list[tuple[str, str | None]]]:
-    """Return the known settings in `environ`, and (variable, suggested key) for each
-    likely typo.
+    """Convert the `KAFKA_*` environment variables to settings.
+
+    Return a dict of the known settings, and a list with a (variable, suggested setting) pair for
+    each variable that is probably misspelled.
     """
     variables = {key: name for name in sorted(environ) if (key := key_of(name)) is not None}
     found = {key: environ[variable] for key, variable in variables.items()}

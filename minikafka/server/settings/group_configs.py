@@ -33,8 +33,8 @@ class DeliveryConfig(NamedTuple):
 
 
 class GroupConfigs:
-    """Looks up group configs in the current metadata, so that a change applies to the
-    next request.
+    """Looks up the effective configs of consumer, share and streams groups. It reads the current
+    cluster metadata, so a config change applies to the next request.
     """
 
     __slots__ = ("_broker", "_deliveries", "_source")
@@ -64,7 +64,9 @@ class GroupConfigs:
         return value if lowest is None else max(value, int(broker.value(lowest)))
 
     def delivery(self, group_id: str) -> DeliveryConfig:
-        """Return the effective delivery configs of a share group."""
+        """Return the effective configs that control how records are delivered to a share group,
+        such as the lock duration and the delivery count limit.
+        """
         own = self._source.group_configs(group_id)
         texts = tuple(own.items())
         if texts in self._deliveries:

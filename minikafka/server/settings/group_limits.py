@@ -42,8 +42,10 @@ def require_group_limits(given: Mapping[str, str], value: Callable[[str], Any]) 
 
 
 def _ordered(prefix: str, bounded: Iterable[str]) -> Iterable[tuple[str, str, bool]]:
-    """Yield (smaller key, larger key, whether they may be equal) for each constraint of a group
-    type.
+    """Yield the pairs of broker settings for one group type in which the first value must not
+    exceed the second, such as a minimum and a maximum session timeout.
+
+    Each item is a tuple of (first setting, second setting, whether their values may be equal).
     """
     for name in bounded:
         lowest, highest = f"{prefix}min.{name}", f"{prefix}max.{name}"

@@ -19,8 +19,8 @@ LONG_MIN, LONG_MAX = -(2**63), 2**63 - 1
 
 
 class Kind(Generic[T]):
-    """A value type, with its name, its number in DescribeConfigs, and its parse and format
-    functions.
+    """The value type of a setting, such as int or list. It holds the type's name, its number in
+    DescribeConfigs, and the functions that parse and format values.
     """
 
     __slots__ = ("config_type", "name", "parse", "text")
@@ -38,7 +38,9 @@ class Kind(Generic[T]):
 
 
 def parse_boolean(text: str) -> bool:
-    """Parse "true" or "false" in any letter case. Raises ValueError for any other text."""
+    """Parse "true" or "false" in any letter case, ignoring surrounding whitespace. Raises
+    ValueError for any other text.
+    """
     word = text.strip().lower()
     if word == "true":
         return True
@@ -129,8 +131,8 @@ def _strip(text: str) -> str:
 
 
 def parse_class(text: str) -> str:
-    """Accept the name of one of Kafka's own security classes. Raises ValueError for any other
-    class.
+    """Parse a setting's value that names a Java class. Raises ValueError unless the name starts
+    with `org.apache.kafka.common.security.`, because minikafka cannot load other classes.
     """
     name = text.strip()
     if not name.startswith("org.apache.kafka.common.security."):

@@ -57,8 +57,8 @@ def _require_bare(key: str) -> None:
 
 
 def _logical_lines(text: str) -> Iterator[str]:
-    """Yield the lines with continuations joined, skipping comments and blank lines. Escapes are
-    kept.
+    """Yield the lines of a properties file, skipping comments and blank lines. A line that ends
+    with a backslash is joined with the next line. Other escape sequences are not decoded.
     """
     joined = ""
     continuing = False

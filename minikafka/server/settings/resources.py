@@ -99,7 +99,9 @@ def offset_reset_reason(word: str) -> str | None:
 
 
 def offset_reset_duration_ms(word: str) -> int:
-    """Return the duration of a valid `by_duration:…` value in milliseconds."""
+    """Return the duration in a valid `share.auto.offset.reset` value such as `by_duration:PT1H`, in
+    milliseconds.
+    """
     match = _DURATION.fullmatch(word)
     assert match is not None, "the value was validated when it was set"
     units_ms = {1: 86_400_000, 3: 3_600_000, 4: 60_000, 5: 1000}
@@ -130,8 +132,8 @@ def client_metrics_settings() -> dict[str, Setting[Any]]:
 
 @cache
 def limits(key: str) -> tuple[str | None, str | None]:
-    """Return the broker keys that set the minimum and maximum of a group config. Either can be
-    None.
+    """Return the names of the broker settings that define the minimum and the maximum of a group
+    config. A name is None if there is no such limit.
     """
     kind, _, rest = key.partition(".")
     bounds = (f"group.{kind}.{which}.{rest.removeprefix('num.')}" for which in ("min", "max"))

@@ -90,8 +90,8 @@ def _server_default(
 def validate_topic_configs(
     configs: Mapping[str, str | None], broker: BrokerSettings | None = None
 ) -> None:
-    """Raise SettingError if a topic's configs are invalid. `broker` supplies the defaults of other
-    keys.
+    """Raise SettingError if a topic's configs are invalid. `broker` supplies the defaults for the
+    configs that the topic does not set.
 
     The checks run in Kafka's order: null values, unknown keys, individual values, and then
     combinations.

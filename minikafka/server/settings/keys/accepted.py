@@ -55,14 +55,18 @@ REMOVED: Final = frozenset(
 
 @cache
 def accepted_settings() -> dict[str, Setting[Any]]:
-    """Return the declarations of all accepted but unused keys, by key."""
+    """Return the declarations of the Kafka settings that minikafka accepts but does not use, keyed
+    by setting name.
+    """
     tables = (accepted_security.TABLE, accepted_coordinators.TABLE, accepted_operation.TABLE)
     found = (each for table in tables for each in read_table(table))
     return {each.key: each for each in found}
 
 
 def read_table(table: str) -> list[Setting[Any]]:
-    """Parse a text table of settings into declarations."""
+    """Parse a text table in which each entry gives a setting's name, type, default and description.
+    Return a `Setting` declaration for each entry.
+    """
     declarations: list[Setting[Any]] = []
     for line in table.splitlines():
         if line.startswith(" "):

@@ -69,8 +69,8 @@ def system_properties(environ: Mapping[str, str]) -> dict[str, str]:
 
 
 def require_allowed_urls(values: Mapping[str, str], properties: Mapping[str, str]) -> None:
-    """Raise SettingError if an OAuth endpoint that is in use is not on the allow list in
-    `KAFKA_OPTS`.
+    """Raise SettingError if the settings use an OAuth provider's URL that is not listed in the
+    system property `org.apache.kafka.sasl.oauthbearer.allowed.urls` in `KAFKA_OPTS`.
     """
     classes = {value.strip() for value in values.values()}
     used = tuple(key for name, key in _URL_KEYS.items() if name in classes)
