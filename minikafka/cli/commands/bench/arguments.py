@@ -51,22 +51,7 @@ def parser() -> ArgumentParser:
     )
 
     profile = actions.add_parser("profile", help="create a flame graph of a broker under load")
-    profile.add_argument(
-        "load",
-        nargs="?",
-        default="produce-16k",
-        help="a workload from `minikafka bench list` (default: %(default)s)",
-    )
-    profile.add_argument(
-        "--seconds", type=int, default=10, help="how many seconds to sample (default: %(default)s)"
-    )
-    profile.add_argument(
-        "-o",
-        "--output",
-        type=Path,
-        metavar="FILE",
-        help="the file to write (default: LOAD.svg in the results directory)",
-    )
+    _add_profile(profile)
 
     for action in (run, report, profile):
         action.add_argument(
@@ -83,3 +68,22 @@ def parser() -> ArgumentParser:
             help="exit with status 1 if the results contradict a claim that an experiment makes",
         )
     return found
+
+
+def _add_profile(profile: ArgumentParser) -> None:
+    profile.add_argument(
+        "load",
+        nargs="?",
+        default="produce-16k",
+        help="a workload from `minikafka bench list` (default: %(default)s)",
+    )
+    profile.add_argument(
+        "--seconds", type=int, default=10, help="how many seconds to sample (default: %(default)s)"
+    )
+    profile.add_argument(
+        "-o",
+        "--output",
+        type=Path,
+        metavar="FILE",
+        help="the file to write (default: LOAD.svg in the results directory)",
+    )

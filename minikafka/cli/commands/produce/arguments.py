@@ -59,6 +59,17 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "-Z", "--null", action="store_true", help="send empty values and keys as null"
     )
+    _add_input_format(found)
+    found.add_argument(
+        "--copy",
+        action="store_true",
+        help="send all records to TOPIC, even if an input line names another topic",
+    )
+    found.add_argument("-q", "--quiet", action="store_true", help="do not show progress")
+    return found
+
+
+def _add_input_format(found: ArgumentParser) -> None:
     layout = found.add_mutually_exclusive_group()
     layout.add_argument(
         "-f",
@@ -72,10 +83,3 @@ def parser() -> ArgumentParser:
         action="store_true",
         help="read one JSON object per line, as written by `consume --json` or `kcat -J`",
     )
-    found.add_argument(
-        "--copy",
-        action="store_true",
-        help="send all records to TOPIC, even if an input line names another topic",
-    )
-    found.add_argument("-q", "--quiet", action="store_true", help="do not show progress")
-    return found

@@ -54,16 +54,7 @@ def parser() -> ArgumentParser:
     offsets = actions.add_parser(
         "offsets", help="show the earliest or latest offsets, or the offsets at a time"
     )
-    offsets.add_argument("topics", nargs="+", metavar="TOPIC", help="the names of the topics")
-    offsets.add_argument(
-        "-t",
-        "--time",
-        default="latest",
-        metavar="TIME",
-        help="which offsets to show: 'earliest', 'latest', 'max-timestamp', or the offsets at a "
-        "time, given in milliseconds since the epoch, as a date, or as a relative time such "
-        "as -2h (default: latest)",
-    )
+    _add_offsets(offsets)
 
     sizes = actions.add_parser("sizes", help="show the disk usage of topics, largest first")
     sizes.add_argument(
@@ -145,3 +136,16 @@ def _add_records(records: ArgumentParser) -> None:
         "kafka-delete-records or has lines of the form topic,partition,offset",
     )
     add_yes(records)
+
+
+def _add_offsets(offsets: ArgumentParser) -> None:
+    offsets.add_argument("topics", nargs="+", metavar="TOPIC", help="the names of the topics")
+    offsets.add_argument(
+        "-t",
+        "--time",
+        default="latest",
+        metavar="TIME",
+        help="which offsets to show: 'earliest', 'latest', 'max-timestamp', or the offsets at a "
+        "time, given in milliseconds since the epoch, as a date, or as a relative time such "
+        "as -2h (default: latest)",
+    )
