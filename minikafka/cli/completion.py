@@ -68,7 +68,8 @@ To load the script, add one of these lines to your shell's startup file:
 def complete(
     words: Sequence[str], usage: str, parser_of: Callable[[str], ArgumentParser | None]
 ) -> int:
-    """Print the completion script for a shell, or the candidates for `--line TEXT`.
+    """Run `minikafka completion` and return its exit status. Print the tab completion script for a
+    shell or, with `--line TEXT`, the possible completions of that command line.
 
     `usage` is the top-level help text, from which the command names are taken.
     """

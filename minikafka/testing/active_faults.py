@@ -22,10 +22,10 @@ from minikafka.testing.timing import Duration, expect
 
 
 class Outage(NamedTuple):
-    """The effect of a fault that takes a node out of service.
+    """Describes an injected fault that takes a node out of service.
 
-    If `is_pause` is true, the node's process is paused. Otherwise the process does not run until
-    the fault ends.
+    If `is_pause` is true, the node's process is paused. Otherwise the process is killed, and
+    restarted when the fault ends.
     """
 
     node: int
@@ -33,9 +33,10 @@ class Outage(NamedTuple):
 
 
 class Undo(NamedTuple):
-    """A callback that reverts a change when its fault ends.
+    """A callback that reverts the change that an injected fault made, when that fault ends.
 
-    A reset or `Faults.end_all` calls the callback only if `is_due_at_reset` is true.
+    When all faults are ended together, by a cluster reset or by `Faults.end_all`, the callback runs
+    only if `is_due_at_reset` is true.
     """
 
     run: Callable[[], None]
@@ -159,10 +160,11 @@ class ActiveFaults:
     def begin(
         self, text: str, *effects: Effect, first: Callable[[], object] | None = None
     ) -> Fault:
-        """Start a fault and return it.
+        """Inject a fault into the test cluster, and return the object that represents the fault.
 
-        This method logs `text` as an event, calls the optional callback `first`, and then applies
-        `effects` to the nodes.
+        This method adds `text` to the event log and calls the optional callback `first`. It then
+        applies `effects`, which describe the node outages and the network, disk or request failures
+        that last until the fault ends.
         """
         with self._lock:
             if any(map(_impairs_nodes, effects)) and not self.impairs_nodes:
@@ -177,7 +179,9 @@ class ActiveFaults:
             return fault
 
     def end_outages(self, node: int) -> bool:
-        """End the faults that keep `node` down, and return whether there were any such faults."""
+        """End the injected faults that have killed or stopped `node`, and return whether there were
+        any. A pause is not ended.
+        """
         found = [fault for fault in self._faults if Outage(node) in fault.effects]
         for fault in found:
             fault.end()
@@ -239,7 +243,8 @@ class ActiveFaults:
         return node in running and has_quorum and not is_hindered
 
     def _create_internal_topics(self) -> None:
-        """Create the coordinators' topics while all brokers are still available to host replicas.
+        """Create `__consumer_offsets` and `__transaction_state` in a multi-broker test cluster
+        while all brokers are still available to host replicas.
 
         A cluster that has been in use would already have these topics when a node fails.
         """

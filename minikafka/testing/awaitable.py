@@ -47,8 +47,8 @@ async def in_thread(call: Callable[[], T]) -> T:
 
 
 def is_abandoned() -> bool:
-    """Return whether the current code was started by `in_thread` for a task that has since been
-    cancelled.
+    """Return whether the current code runs in a worker thread on behalf of an async task that has
+    been cancelled and no longer waits for the result.
     """
     abandoned = _ABANDONED.get(None)
     return abandoned is not None and abandoned.is_set()
@@ -57,7 +57,9 @@ def is_abandoned() -> bool:
 def awaitable(
     method: Callable[Concatenate[Any, P], T],
 ) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
-    """Create a coroutine method that calls `method` on `self.blocking` in a worker thread."""
+    """Wrap a blocking method as a coroutine method of a wrapper class. The coroutine runs `method`
+    in a worker thread, on the object in the wrapper's `blocking` attribute.
+    """
 
     async def call(self: Any, /, *arguments: P.args, **options: P.kwargs) -> T:
         return await in_thread(partial(method, self.blocking, *arguments, **options))

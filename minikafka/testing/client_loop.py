@@ -142,9 +142,11 @@ def result_of(future: Future[T]) -> T:
 
 
 def _limit_clock_skew(time_ns: Callable[[], int]) -> Callable[[], int]:
-    """Wrap the clock that timestamps records, so that brokers accept the timestamps.
+    """Wrap the clock that a producer uses to timestamp records, so that brokers accept the
+    timestamps.
 
-    The wrapper returns real time if the test has set its clock too far into the future.
+    The wrapper returns real time if the test has set its clock 3,500 seconds or more into the
+    future.
     """
 
     def now_ns() -> int:

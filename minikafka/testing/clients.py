@@ -130,7 +130,9 @@ class ClientProxy:
 
 
 class _Pending:
-    """An awaitable for a call that has already started and runs even if it is never awaited."""
+    """An awaitable for the result of a client method that is running in a background thread. The
+    method runs even if this object is never awaited.
+    """
 
     def __init__(self, future: Future[Any]) -> None:
         self._future = future
@@ -145,10 +147,10 @@ class _Pending:
 
 
 async def _read(begin: Callable[[], Awaitable[Any]], reader: ClientProxy | None) -> Any:
-    """Await `begin()` and return its result.
+    """Await `begin()`, a call to a client method, and return its result.
 
-    If `reader`, the proxy of a consumer, is given, raise WaitTimeout when `reader.read_timeout`
-    expires.
+    If the call reads from a consumer, `reader` is the proxy of that consumer. WaitTimeout is then
+    raised when the proxy's `read_timeout` expires.
     """
     if reader is None:
         return await begin()
@@ -300,10 +302,11 @@ def connect(client: Callable[..., Any], /, *arguments: Any, **options: Any) -> C
 def connect_fixture(
     kind: str, bootstrap: str, topics: Sequence[str], options: Mapping[str, Any]
 ) -> Connection[Any, Any]:
-    """Create the client of a pytest fixture. `kind` is the name of the SDK class.
+    """Return a context manager that opens the client of a pytest fixture. `kind` is "Producer",
+    "Consumer" or "Admin".
 
-    The client's timeouts are set so that a call raises the SDK's error shortly after the test kit's
-    timeout.
+    The client's delivery timeout or API timeout is set to 15 seconds more than the test kit's
+    default timeout.
     """
     client = getattr(real_import(f"minikafka_client.{kind.lower()}"), kind)
     limit = "delivery_timeout_ms" if kind == "Producer" else "api_timeout_ms"

@@ -626,9 +626,11 @@ def _launch(
     launcher: Launcher | None,
     resources: ExitStack,
 ) -> tuple[Nodes, Keys | None]:
-    """Start the nodes and wait until they serve requests. Closing `resources` kills them.
+    """Start the nodes of a test cluster and wait until they serve requests. Closing the exit stack
+    `resources` kills them.
 
-    Return the nodes and, for a secured cluster, its keys.
+    Return the object that controls the nodes, and the object that holds the cluster's certificates
+    and security settings. The latter is None if the cluster is not secured.
     """
     if launcher is None:
         launcher = Launcher()

@@ -6,10 +6,10 @@ class ClusterError(Exception):
 
 
 class NotReadyError(ClusterError):
-    """A node cannot handle a command yet, because it is starting, loading state or no longer the
-    leader.
+    """The test cluster is not yet in the state that an operation needs. For example, a node is
+    still starting, or a partition has no leader.
 
-    The test kit retries commands that raise this error.
+    The test kit retries operations that raise this error.
     """
 
 

@@ -20,12 +20,12 @@ from minikafka.testing.timing import Duration, retry, seconds
 
 
 class Connections(TypedDict, total=False):
-    """Keyword arguments that select the connections of a network fault. By default all are
-    selected.
+    """Keyword arguments that select the connections that an injected network fault affects. By
+    default, all connections are selected.
 
     Attributes:
         peers: The other end of the connections: a node id, "clients", or a list of these.
-        client: Select only the connections of this client id.
+        client: Select only the client connections that use this client id.
         direction: "in" for the data that the node receives, "out" for the data that it sends, or
             "both".
     """
@@ -77,7 +77,8 @@ class Faults:
         self._numbers = itertools.count()
 
     def end_all(self) -> None:
-        """End all faults and wait until all replicas are in sync.
+        """End all injected faults. If any fault was active, wait until all replicas
+        are in sync.
 
         Leaders and coordinators that were moved are not moved back.
 

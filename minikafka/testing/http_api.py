@@ -61,7 +61,8 @@ class HttpApi(ThreadingTCPServer):
                 keys.write(path, as_properties_file(cluster.client_settings("java", user)))
 
     def describe(self) -> dict[str, object]:
-        """Return the addresses of the brokers and of this server.
+        """Return the addresses of the test cluster's brokers, of their metrics endpoints if there
+        are any, and of this HTTP server.
 
         For a secured cluster, also return the path of each user's Java properties file.
         """
@@ -74,9 +75,11 @@ class HttpApi(ThreadingTCPServer):
         }
 
     def answer(self, method: str, path: str, arguments: dict[str, Any]) -> object:
-        """Call the `Cluster` method that an HTTP request asks for, and return the method's result.
+        """Perform the operation on the test cluster or on an injected fault that an HTTP request
+        asks for, and return the result as JSON-compatible values.
 
-        Exceptions from that method are not caught here.
+        An unknown route or id raises `_Refused` with the status 404. Exceptions from the operation
+        are not caught here.
         """
         match method, path.strip("/").split("/"):
             case "GET", [""]:

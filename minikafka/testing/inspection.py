@@ -1,5 +1,7 @@
-"""Reads records, leaders and groups over the control channel, which network faults
-do not affect.
+"""Reads the records, partition leaders and groups of a test cluster.
+
+The queries use the test kit's private socket to each node, so injected network faults do not affect
+them.
 """
 
 from __future__ import annotations
@@ -66,7 +68,7 @@ class _Queue(NamedTuple):
 
 
 class Inspector:
-    """Queries the nodes for the state of the cluster.
+    """Queries the nodes of a test cluster for records, partition leaders and group states.
 
     A method raises NotReadyError if the node that it must query is unavailable.
     """
@@ -106,14 +108,18 @@ class Inspector:
         return topic, nodes.call(nodes.running[0], "agent.partition_for", key, count)
 
     def coordinator(self, group: str | None, transactional_id: str | None = None) -> int:
-        """Return the coordinator's node id according to the metadata, even if that node is down."""
+        """Return the node id of the coordinator of a group or transactional id according to the
+        cluster metadata, even if that node is down.
+        """
         partition = self.coordinator_partition(group, transactional_id)
         return self._nodes.view().leader(*partition)
 
     def records(self, topic: str, partition: int | None, *, committed: bool) -> list[Record]:
-        """Return the records of a topic, ordered by partition and offset.
+        """Return the records of one partition, or of the whole topic if `partition` is None,
+        ordered by partition and offset.
 
-        Raises ValueError for an unknown topic or partition.
+        If `committed` is true, use the isolation level `read_committed`. Raises ValueError for an
+        unknown topic or partition.
         """
         view = self._nodes.view()
         indexes = range(len(view.partitions(topic))) if partition is None else [partition]
@@ -126,12 +132,13 @@ class Inspector:
         ]
 
     def records_if_any(self, topic: str, *, committed: bool) -> list[Record]:
-        """Return the records of all partitions, or an empty list if the topic does not exist."""
+        """Return the records of all partitions of a topic, or an empty list if the topic does not
+        exist.
+        """
         exists = topic in self._nodes.view().topics
         return self.records(topic, None, committed=committed) if exists else []
 
     def group(self, group: str) -> Group:
-        """Fetch the description of a group from its coordinator."""
         return self._describe(group)[0]
 
     def _describe(self, name: str) -> tuple[Group, _Queue | None]:
@@ -180,10 +187,11 @@ class Inspector:
                     )
 
     def require_stable(self, name: str, member_count: int) -> Group:
-        """Return the group if it is stable with `member_count` members that have all started
-        fetching.
+        """Return the description of a group if the group is stable and has exactly `member_count`
+        members, each with a position in its assigned partitions. Otherwise raise NotReadyError.
 
-        Otherwise raise NotReadyError.
+        A member has a position if it has fetched the partition or the group has committed an offset
+        for it. If `member_count` is 0, the group may be in any state.
         """
         group, queue = self._describe(name)
         if len(group.members) != member_count or (member_count and group.state != "Stable"):

@@ -105,7 +105,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Configure the run before a conftest.py or another plugin can import the application."""
+    """Parse the plugin's options, and start the test cluster if they require it, before a
+    conftest.py or another plugin can import the application under test.
+
+    Also stop pytest from rewriting the assertions in minikafka's own modules.
+    """
     finder = _PlainImports()
     sys.meta_path.insert(0, finder)
 
@@ -117,7 +121,9 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the `kafka` marker, and configure the run if that has not happened yet."""
+    """Register the `kafka` marker with pytest, and parse the plugin's options if that has not
+    happened yet.
+    """
     config.addinivalue_line(
         "markers",
         "kafka(brokers=1, config={}, topics=[], ...): run this test on a minikafka Cluster with "
@@ -178,9 +184,11 @@ def _stash(config: Any) -> Any:
 
 
 def pytest_collectstart(collector: pytest.Collector) -> None:
-    """Start the fork server early if a test file uses a kafka fixture.
+    """Start the helper process that forks the brokers as soon as pytest begins to collect a test
+    file that uses a kafka fixture.
 
-    The broker's code then loads in parallel with the test file's imports.
+    The broker's code then loads in parallel with the test file's imports. Only the first 16 files
+    are scanned, and nothing is started if an option such as `-k` may deselect tests.
     """
     config = collector.config
     if not hasattr(config, "stash"):
@@ -194,7 +202,9 @@ def pytest_collectstart(collector: pytest.Collector) -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Start the fork server during collection as soon as a test depends on a kafka fixture."""
+    """Start the helper process that forks the brokers as soon as pytest collects a test that
+    depends on a kafka fixture, unless an option such as `-k` may deselect tests.
+    """
     names = getattr(item, "fixturenames", ())
     if "_minikafka_pool" in names and _all_will_run(item.config):
         with suppress(OSError):  # The fixture will try again, and then only its test fails.

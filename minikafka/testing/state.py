@@ -88,10 +88,11 @@ class StateKeeper:
     def restore(
         self, snapshot: Snapshot, keep: Collection[str], *, spare_producers: bool
     ) -> list[str]:
-        """Restore `snapshot`, and return the ids of the connected clients that are not in `keep`.
+        """Restore the test cluster to `snapshot`, and return the ids of the connected clients that
+        are not in `keep`.
 
-        Those clients are disconnected, except for idle producers if `spare_producers` is true (see
-        `node.left_over`).
+        Those clients are disconnected. If `spare_producers` is true and the cluster has a single
+        broker, idle producers stay connected (see `node.left_over`).
         """
         nodes, keep = self._nodes, tuple(keep)
         # With several brokers, a producer that stays connected could remember the wrong leader, and
@@ -147,11 +148,11 @@ class StateKeeper:
         logs: Mapping[TopicPartition, LogState],
         followed: Collection[str],
     ) -> list[str]:
-        """Restore the snapshot's topics, and return the names of the topics that had to be deleted
-        or replaced.
+        """Restore the topics that a snapshot of the test cluster contains, and return the names of
+        the topics that had to be deleted or replaced.
 
-        A topic that is not in the snapshot is normally deleted. If it is listed in `followed`, it
-        is emptied instead.
+        A topic that is not in the snapshot is normally deleted. It is emptied instead if it is in
+        `followed`, the topics that clients which stay connected are reading.
         """
         nodes, present = self._nodes, _layouts(view)
         emptied = [name for name in followed if name in present and name not in snapshot.topics]

@@ -56,7 +56,9 @@ class TimeMachine:
         retry(partial(_require_file_time_after, nodes.directory, since_ms))
 
     def set_offset(self, offset_ms: int) -> None:
-        """Set the clock offset to the value that a snapshot recorded."""
+        """Set the clocks of all nodes to `offset_ms` ahead of real time, when the test cluster is
+        restored to a snapshot.
+        """
         earlier = tuple(each for each in self._history if each[1] <= offset_ms)
         if offset_ms != (earlier[-1][1] if earlier else 0):
             earlier += ((self._nodes.real_time_ms(), offset_ms),)

@@ -57,8 +57,8 @@ def timeout_s(given: Duration | None) -> float:
 
 
 def set_defaults(timeout: str, *, whole_log: bool) -> Callable[[], None]:
-    """Apply pytest's options to the test kit's defaults, where they take precedence over
-    environment variables.
+    """Set the test kit's default timeout and log verbosity from pytest's command-line and ini
+    options, which take precedence over environment variables.
 
     Return a function that restores the previous defaults. Raises ValueError if `timeout` is not a
     valid duration.
@@ -97,7 +97,8 @@ def block(duration_s: float) -> None:
 def retry(attempt: Callable[[], T], limit_s: float | None = None) -> T:
     """Call `attempt` until it stops raising NotReadyError, and return its result.
 
-    After `limit_s` seconds, the last NotReadyError propagates.
+    The last NotReadyError propagates after `limit_s` seconds, or earlier if the async caller has
+    been cancelled. The default limit is the test kit's timeout, but at least 30 seconds.
     """
     deadline_s = monotonic_s() + (node_timeout_s() if limit_s is None else limit_s)
     pause_s = _FIRST_PAUSE_S
@@ -127,8 +128,8 @@ def expect(attempt: Callable[[], T], timeout: Duration | None) -> T:
 
 
 def keep_checking(check: Callable[[], None], duration_s: float) -> None:
-    """Call `check` repeatedly for `duration_s` seconds, and once more at the end. Exceptions from
-    `check` are not caught.
+    """Call `check` repeatedly for `duration_s` seconds, and once more at the end. The repetition
+    stops early if the async caller has been cancelled. Exceptions from `check` are not caught.
     """
     __tracebackhide__ = True
     deadline_s = monotonic_s() + duration_s

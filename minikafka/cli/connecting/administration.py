@@ -23,7 +23,9 @@ SurveyAction = Callable[[Survey, Namespace], Awaitable[None]]
 
 
 def run_admin(options: Namespace, actions: Mapping[str, Action]) -> int:
-    """Connect an admin client, run the selected action and return its exit status."""
+    """Connect an admin client, call the function in `actions` for the subcommand that the user
+    chose, and return that function's exit status.
+    """
     arguments = configured_arguments(options, ADMIN)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
 
@@ -35,7 +37,8 @@ def run_admin(options: Namespace, actions: Mapping[str, Action]) -> int:
 
 
 def run_survey(options: Namespace, actions: Mapping[str, SurveyAction]) -> int:
-    """Run the selected action, allowing it to print partial results when brokers are unavailable.
+    """Run the chosen subcommand of an admin command, and let it print partial results if some
+    brokers are unavailable.
 
     Raises IncompleteError afterwards if any information could not be fetched.
     """
@@ -60,10 +63,12 @@ def run_survey(options: Namespace, actions: Mapping[str, SurveyAction]) -> int:
 
 
 def new_survey(admin: Admin, bootstrap: str, arguments: Arguments) -> Survey:
-    """Create the `Survey` through which an admin command sends its requests.
+    """Wrap an admin client in a `Survey`, an object that records which requests failed so that a
+    command can continue with partial results.
 
-    The survey waits only briefly while a broker is down, and longer if the cluster is merely slow.
-    If the user set `default.api.timeout.ms`, that timeout applies to every request instead.
+    Requests through this object wait only briefly while a broker is down, and longer if the cluster
+    is merely slow. If the user set `default.api.timeout.ms`, that timeout applies to every request
+    instead.
     """
     if "api_timeout_ms" in arguments:
         return Survey(admin, arguments["api_timeout_ms"] / 1000)
@@ -73,8 +78,8 @@ def new_survey(admin: Admin, bootstrap: str, arguments: Arguments) -> Survey:
 
 
 def gap_lines(gaps: Iterable[Gap]) -> list[str]:
-    """Return one line per failure reason, listing the items that could not be fetched for that
-    reason.
+    """Format the failed requests of an admin command as one line per failure reason. Each line
+    names the brokers, partitions or other resources that were affected.
     """
     subjects: dict[str, list[str]] = {}
     for gap in gaps:

@@ -19,7 +19,9 @@ class DefaultBootstrap(str):
 
 
 def add_connection(parser: ArgumentParser) -> None:
-    """Add the `-b`, `-X` and `-F` options to a parser."""
+    """Add the options that say how to connect to a cluster: `-b` for the bootstrap servers, `-X`
+    for a client setting and `-F` for a client properties file.
+    """
     default = os.environ.get(BOOTSTRAP_VARIABLE, _DEFAULT)
     parser.add_argument(
         "-b",
@@ -33,7 +35,9 @@ def add_connection(parser: ArgumentParser) -> None:
 
 
 def add_client_settings(parser: ArgumentParser) -> None:
-    """Add the `-X` and `-F` options to a parser."""
+    """Add the options that configure a Kafka client: `-X` for a single setting and `-F` for a
+    properties file.
+    """
     parser.add_argument(
         "-X",
         "--config",
@@ -52,7 +56,9 @@ def add_client_settings(parser: ArgumentParser) -> None:
 
 
 def add_admin_connection(parser: ArgumentParser) -> None:
-    """Add the `-b`, `-X`, `-F` and `--json` options to a parser."""
+    """Add the options that all admin commands share: bootstrap servers, client settings and
+    `--json` output.
+    """
     add_connection(parser)
     parser.add_argument("--json", action="store_true", help="print one JSON document")
 

@@ -30,9 +30,11 @@ _Table = Mapping[str, tuple[str, _Parse]]
 
 
 def configured_arguments(options: Namespace, table: _Table) -> Arguments:
-    """Return the SDK arguments from the properties file, overridden by `-b` and `-X`.
+    """Return the keyword arguments for a client from the command-line options.
 
-    Raises UsageError if the file or a setting is invalid.
+    The settings come from the properties file given with `-F`, and those given with `-X` override
+    them. The file's bootstrap servers are ignored if the user gave `-b`. Raises UsageError if the
+    file or a setting is invalid.
     """
     found = {} if options.command_config is None else _from_file(options.command_config, table)
     if not isinstance(options.bootstrap_server, DefaultBootstrap):

@@ -23,7 +23,8 @@ def matching(names: Iterable[str], patterns: Sequence[str]) -> list[str]:
 
 
 def select_names(names: Iterable[str], words: Sequence[str], *, regex: bool) -> list[str]:
-    """Return the names that equal one of `words`, or that match one of them if `regex` is true.
+    """Filter `names` by the command-line arguments in `words`, which are literal names or, if
+    `regex` is true, RE2 patterns that must match a whole name.
 
     Return all names if `words` is empty.
     """

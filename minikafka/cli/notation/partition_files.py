@@ -35,7 +35,8 @@ _COLUMNS: Final = ["group", "topic", "partition", "offset"]
 
 
 def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
-    """Read a plan in the format of `kafka-reassign-partitions`. The path `-` means stdin.
+    """Read a partition reassignment plan in the JSON format of `kafka-reassign-partitions`, and
+    return the replicas of each partition. The path `-` means stdin.
 
     Raises ToolError or OSError if the file is invalid or unreadable.
     """
@@ -43,7 +44,8 @@ def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
 
 
 def read_offsets(path: str, group: str | None = None) -> dict[TopicPartition, int]:
-    """Read offsets from a JSON or delimited text file, skipping lines that belong to other groups.
+    """Read an offset for each partition from a JSON or delimited text file. If the file has a group
+    column, only the lines of `group` are used.
 
     Raises ToolError or OSError if the file is invalid or unreadable.
     """
@@ -56,7 +58,9 @@ def read_offsets(path: str, group: str | None = None) -> dict[TopicPartition, in
 
 
 def partitions_document(name: str, values: Mapping[TopicPartition, object]) -> dict[str, Any]:
-    """Build the JSON document that `read_replicas` and `read_offsets` accept."""
+    """Build a JSON document in the format of Kafka's tools, with one entry per partition. Each
+    entry stores the partition's value under the key `name`, such as "replicas" or "offset".
+    """
     return {
         "version": 1,
         "partitions": [
@@ -161,9 +165,10 @@ def _rows(text: str, delimiter: str) -> list[tuple[int, list[str]]]:
 
 
 def _whole(name: str, value: Any, at_least: int = 0) -> int:
-    """Parse an integer.
+    """Parse an integer from a file of replicas or offsets.
 
-    Values that a spreadsheet reformatted, like `1.23E+11`, raise ValueError.
+    Raises ValueError if the value is less than `at_least` or is not written as a plain integer,
+    such as the `1.23E+11` that a spreadsheet produces.
     """
     if not re.fullmatch(r"-?[0-9]{1,18}", str(value)) or int(value) < at_least:
         raise ValueError(f"the {name} must be an integer of at least {at_least}, not {value!r}")

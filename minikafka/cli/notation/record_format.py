@@ -46,10 +46,12 @@ def compile_format(text: str, null: bytes = b"") -> Format:
 
 
 def compile_input(text: str) -> tuple[Callable[[bytes], Line], bytes]:
-    """Return a function that parses one record, and the delimiter that follows each record.
+    """Compile the format string of `produce -f`. Return a function that parses one input record,
+    and the delimiter that follows each record.
 
-    The delimiter is the literal text at the end of the format string. The returned function raises
-    ValueError if its input does not match the format.
+    The delimiter is the literal text at the end of the format string. Raises UsageError if the
+    format is invalid. The returned function raises ValueError if its input does not match the
+    format.
     """
     parts = _parts(text)
     if not parts or not isinstance(parts[-1], bytes):
@@ -102,7 +104,9 @@ def _line(fields: dict[str, bytes]) -> Line:
 
 
 def _parts(text: str) -> list[bytes | str]:
-    """Split a format string into literal parts, as bytes, and tokens, as single letters."""
+    """Split a record format such as `%k: %s` into its literal text, as bytes, and its `%` tokens,
+    as one-letter strings. Raises UsageError for an unknown token.
+    """
     found: list[bytes | str] = []
     literal, position = b"", 0
     for token in _TOKENS.finditer(text):

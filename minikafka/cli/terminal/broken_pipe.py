@@ -11,7 +11,9 @@ from contextlib import asynccontextmanager
 
 @asynccontextmanager
 async def stop_on_broken_pipe(fd: int) -> AsyncIterator[None]:
-    """Interrupt the `with` block with BrokenPipeError when the reader closes the pipe `fd`."""
+    """Interrupt the `async with` block with BrokenPipeError when the reading end of the pipe `fd`
+    is closed. This has no effect if `fd` is not a pipe.
+    """
     if not stat.S_ISFIFO(os.fstat(fd).st_mode):
         yield
         return

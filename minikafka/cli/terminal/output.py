@@ -52,7 +52,6 @@ def print_table(titles: Sequence[str], rows: Rows) -> None:
 
 
 def joined(numbers: Iterable[int]) -> str:
-    """Join numbers with commas, as in `1,2,3`."""
     return ",".join(map(str, numbers))
 
 

@@ -22,8 +22,8 @@ class Progress:
         self._started = self._last = self._loop.time()
 
     def add(self, records: int, size_bytes: int) -> None:
-        """Add to the total numbers of records and bytes, and refresh the progress line at most four
-        times per second.
+        """Add to the total numbers of records and bytes. If the progress line is shown, refresh it
+        at most four times per second.
         """
         self.records += records
         self.size_bytes += size_bytes
@@ -32,7 +32,9 @@ class Progress:
             self._draw("\r")
 
     def end(self) -> None:
-        """Print the final numbers of records and bytes."""
+        """If the progress line is shown, update it with the final numbers of records and bytes, and
+        end it with a newline.
+        """
         if self._shown:
             self._draw("\r")
             sys.stderr.write("\n")

@@ -22,15 +22,14 @@ _ERRORS: Final = {kind.__name__: kind for kind in (ClusterError, NotReadyError, 
 
 
 def pack(value: object) -> bytes:
-    """Encode a value as one msgpack message."""
     packed: bytes = msgpack.packb(value)
     return packed
 
 
 def new_unpacker() -> Any:
-    """Create a streaming decoder.
+    """Create a streaming msgpack decoder.
 
-    Feed it bytes, and iterate over it to get the complete messages.
+    Feed bytes to the decoder, and iterate over it to get the complete messages.
     """
     return msgpack.Unpacker(
         use_list=False, strict_map_key=False, read_size=READ_BYTES, max_buffer_size=0
@@ -38,11 +37,12 @@ def new_unpacker() -> Any:
 
 
 class ControlChannel:
-    """The caller's end of a control channel. Calls block, and only one is in flight at a time.
+    """The test process's end of the socket over which it sends commands to a child process. Calls
+    block, and only one is in flight at a time.
 
-    The channel waits in `poll` instead of in blocking socket calls. blockbuster forbids those calls
-    inside an event loop. Under gevent they would switch to another greenlet, which a lock that was
-    created before monkey-patching would not keep out.
+    This class waits in `poll` instead of in blocking socket calls, for two reasons. The blockbuster
+    library forbids those calls inside an event loop. Under gevent, they would switch to another
+    greenlet, which could then enter code that is guarded by a lock created before monkey-patching.
     """
 
     def __init__(self, sock: socket.socket) -> None:
@@ -52,7 +52,9 @@ class ControlChannel:
         self._number = 0
 
     def send(self, command: str, *arguments: object, descriptors: Sequence[int] = ()) -> None:
-        """Send a call, optionally with file descriptors. Raises OSError if sending fails."""
+        """Send a command to the child process, optionally with file descriptors, without waiting
+        for the reply. Raises OSError if sending fails.
+        """
         self._number += 1
         data = pack((self._number, command, arguments))
         while data:
@@ -64,10 +66,10 @@ class ControlChannel:
             data = data[sent:]
 
     def receive(self) -> Any:
-        """Wait for the reply to the last call and return its result, or raise the error in the
-        reply.
+        """Wait for the child process to reply to the last command. Return the command's result, or
+        raise the error that the reply contains.
 
-        Raises OSError if the other process has exited or does not reply in time.
+        Raises OSError if the child process has exited or does not reply in time.
         """
         while True:
             for number, kind, value in self._unpacker:
@@ -85,7 +87,7 @@ class ControlChannel:
             self._unpacker.feed(data)
 
     def close(self) -> None:
-        """Close the channel, which makes the process at the other end exit."""
+        """Close the control socket, which makes the child process at the other end exit."""
         self._socket.close()
 
     def _wait_for(self, event: int) -> None:

@@ -40,7 +40,7 @@ class Event(NamedTuple):
 
 
 class EventLog:
-    """One process's handle on the event log of the cluster in `directory`.
+    """One process's handle on the event log file that all processes of a test cluster append to.
 
     The list `start_log` holds the lines that the brokers logged during startup. `clear` does not
     change that list.
@@ -55,7 +55,8 @@ class EventLog:
         self.start_log: list[Event] = []
 
     def add(self, kind: str, text: str) -> None:
-        """Append an event. Once the log is full, only the test process can add events.
+        """Append an event to the test cluster's event log. Once the log has reached 8 MiB, events
+        from nodes are dropped, and only the test process can add events.
 
         Raises ClusterError if the cluster is closed.
         """
@@ -68,9 +69,9 @@ class EventLog:
             )
 
     def read(self, since_s: float = 0.0) -> list[Event]:
-        """Return the events since the last `clear`, oldest first.
+        """Return the events that were logged since the event log was last cleared, oldest first.
 
-        Events from before `since_s`, which is a value of `monotonic_s`, are left out.
+        Events that happened before the monotonic time `since_s` are left out.
         """
         unpacker = new_unpacker()
         unpacker.feed(real_os.pread(self._descriptor, self._size(), 0))
@@ -82,8 +83,8 @@ class EventLog:
         return sorted(events, key=lambda event: event.time_s)
 
     def begin(self) -> None:
-        """Clear the event log after the cluster has started, and keep the lines that the brokers
-        have logged so far in `start_log`.
+        """Restart the event log once the test cluster is up. Only the lines that the brokers logged
+        during startup are kept, with the time 0, and they are also saved in `start_log`.
         """
         self.start_log = [each._replace(time_s=0.0) for each in self.read() if each.kind == "log"]
         self.clear()
@@ -91,7 +92,7 @@ class EventLog:
             real_os.write(self._descriptor, pack((0.0, *each[1:])))
 
     def clear(self) -> None:
-        """Remove all events and measure the time of later events from now."""
+        """Empty the event log. The times of new events are measured from this call."""
         real_os.ftruncate(self._descriptor, 0)
         self._began_s = monotonic_s()
 
@@ -109,9 +110,10 @@ class EventLog:
 
 
 def format_events(events: Sequence[Event], *, whole: bool = False) -> str:
-    """Format the events one per line, and collapse consecutive duplicates into a count.
+    """Format a test cluster's events one per line, and collapse consecutive duplicates into one
+    line with a count.
 
-    The middle of a long list is omitted unless `whole` is true.
+    If there are more than 200 lines, the middle ones are omitted unless `whole` is true.
     """
     lines = []
     for _, same in groupby(events, key=lambda event: event[1:]):
@@ -126,7 +128,9 @@ def format_events(events: Sequence[Event], *, whole: bool = False) -> str:
 
 
 def increment(counter: str) -> int:
-    """Add one to the counter file at the path `counter`, and return the new value."""
+    """Add one to a counter that several processes share, and return the new value. The value is the
+    size of the file at the path `counter`.
+    """
     with open(counter, "ab", buffering=0) as file:
         file.write(b".")
         return file.tell()

@@ -10,7 +10,9 @@ from minikafka.protocol.types import TopicPartition
 CLIENT_LISTENERS: Final = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 """The possible names of the client listener, which is named after its security protocol."""
 CLIENTS: Final = "clients"
-"""The value that represents all clients in a fault's list of peers."""
+"""The value that represents all clients in the list of connection endpoints that a network fault
+affects.
+"""
 
 QueuePartition = tuple[str, str, int]
 """A tuple of share group id, topic name and partition index."""
@@ -19,10 +21,10 @@ Peer = int | str
 
 
 class NodeSpec(NamedTuple):
-    """The parameters for starting one node.
+    """The parameters for starting one node of a test cluster.
 
-    `directory` is the cluster's directory. `node_by_port` maps every port of the cluster to its
-    node id.
+    `directory` holds the files of the whole cluster. `node_by_port` maps every port of the cluster
+    to the id of the node that listens on it.
     """
 
     node_id: int
@@ -82,10 +84,12 @@ class RequestFault(NamedTuple):
 
 
 class Rewind(NamedTuple):
-    """An instruction to move a consumer back to `offset` after a reset has replaced its log.
+    """An instruction to move a consumer back to `offset` in a partition whose log was replaced when
+    the test cluster was reset.
 
-    The consumer's position in the old log was between `lowest` and `highest`. The counter file
-    `counter` records whether the consumer has fetched again since the reset.
+    The consumer's position in the old log was between `lowest` and `highest`. `counter` is the path
+    of a file in which the nodes record whether the consumer has fetched the partition since the
+    reset.
     """
 
     counter: str

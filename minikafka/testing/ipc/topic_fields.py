@@ -43,8 +43,8 @@ def api_title(key: int) -> str:
 
 
 def require_selectable(key: ApiKey, topic: str | None, partition: int | None) -> None:
-    """Raise ValueError if a fault cannot select this API's requests by the given topic or
-    partition.
+    """Raise ValueError if an injected fault is restricted to a topic or partition, but the test kit
+    cannot filter the requests of the API `key` in that way.
     """
     able = [each for each, fields in TOPIC_FIELDS.items() if fields.partitions or partition is None]
     if (topic is not None or partition is not None) and key not in able:

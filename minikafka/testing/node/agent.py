@@ -67,8 +67,8 @@ class Agent:
         self._start_error: Exception | None = None
 
     def command(self, name: str) -> Callable[..., Any]:
-        """Return the method that implements a command. The command's name has the form
-        `component.method`.
+        """Return the method that implements a command from the test process. The command's name has
+        the form `component.method`.
 
         Raises NotReadyError if the component does not exist yet because the broker is still
         starting.
@@ -80,7 +80,11 @@ class Agent:
         return found
 
     async def run(self) -> None:
-        """Start the broker and wait. If the broker fails, raise the error that made it fail."""
+        """Start the broker, and wait until it fails at runtime. Then raise the error that made it
+        fail.
+
+        If the broker cannot start, store the error for `wait_until_serving` and return.
+        """
         try:
             await self._start()
         except ValueError as error:
@@ -168,11 +172,15 @@ class Agent:
             await self._broker.stop()
 
     def view(self) -> object:
-        """Return the fields of a `ClusterView`, or None if the broker is not serving."""
+        """Return this node's cluster metadata as a tuple of the metadata offset, the unfenced
+        brokers, the topic ids and the partition states. Return None if the broker is not serving.
+        """
         return self._metadata.view() if self._is_serving else None
 
     def controller_epoch(self) -> int:
-        """Return the current epoch if this node is the active controller, or else -1."""
+        """Return the leader epoch of the metadata quorum if this node is the active controller, or
+        else -1.
+        """
         quorum = self._broker.quorum if self._is_serving else None
         return quorum.leader_epoch if quorum is not None and quorum.is_leader else -1
 
@@ -198,16 +206,20 @@ class Agent:
             self._broker.controller.state.first_leader_epoch = epoch
 
     def has_written(self, topic: str) -> bool:
-        """Return whether a replica of the topic on this node has ever contained a record."""
+        """Return whether the broker is serving and a replica of the topic on this node has ever
+        contained a record.
+        """
         return self._is_serving and self._logs.has_written(topic)
 
     def partition_for(self, key: str, count: int) -> int:
-        """Return the partition of a coordinator's internal topic that stores `key`."""
+        """Return the index of the partition that stores a group id or transactional id, if the
+        coordinator's internal topic has `count` partitions.
+        """
         return partition_for(key, count)
 
     def participants(self) -> list[str]:
-        """Return all ids of group members and transactional producers that are valid in the
-        `silent` argument of `step`.
+        """Return every name that identifies a group member or transactional producer that this node
+        coordinates: member ids, group instance ids, transactional ids and client ids.
         """
         return [*self._groups.names(), *self._transactions.names()] if self._is_serving else []
 
@@ -225,7 +237,10 @@ class Agent:
         become due.
 
         Afterwards the clock is `offset_ms` ahead of real time. The record locks of share groups age
-        by `locks_by_ms` instead of `by_ms`.
+        by `locks_by_ms` instead of `by_ms`. Group members and transactional producers can time out
+        only if they have disconnected or are named in `silent`.
+
+        Nothing happens if the broker is not serving or its clock is already `offset_ms` ahead.
         """
         if self._is_serving and offset_ms != self._clock.wall.offset_ms:
             self._groups.require_loaded()

@@ -25,7 +25,7 @@ and port.
 
 
 class BrokerLog(logging.Handler):
-    """The logging handler of a node process.
+    """A logging handler that copies the broker's log messages to the test cluster's event log.
 
     The level is WARN unless `minikafka.log.level` is set.
     """
@@ -49,8 +49,8 @@ class BrokerLog(logging.Handler):
             logging.getLogger(name).setLevel(logging.DEBUG)
 
     def configure(self, settings: BrokerSettings) -> None:
-        """Apply the configured log level, and warn about ineffective settings as `minikafka-broker`
-        does.
+        """Apply `minikafka.log.level` if it is set, unless the test has asked for every log line.
+        Also log a warning that lists the broker settings that have no effect in this version.
         """
         if "minikafka.log.level" in settings.originals and not self._is_whole:
             logging.getLogger().setLevel(settings.minikafka_log_level)

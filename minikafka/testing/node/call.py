@@ -1,5 +1,5 @@
-"""Represents a client request that passes through the interceptor, together with the changes that
-filters want to make to its response.
+"""Represents a client request that a test node has intercepted, together with the changes that the
+test kit will make to its response.
 """
 
 from __future__ import annotations
@@ -28,11 +28,13 @@ _SESSION_ERRORS: Final = (
 
 
 class Call:
-    """One client request that the interceptor's filters can inspect and modify.
+    """A client request that the test kit has intercepted, so that filter functions can inspect and
+    modify it before the broker processes it.
 
     Attributes:
         request: The part of the request that the broker still has to process.
-        is_refused: Whether to answer with `refusal` instead of processing the request.
+        is_refused: Whether to send the error response in `refusal` instead of processing the
+            request.
         edits: Functions that modify the decoded response.
         observers: Functions to call when the response is ready.
         send: The function that sends the encoded response to the client.
@@ -63,8 +65,8 @@ class Call:
         return b"".join(self._context.encode_response(response))
 
     def topic_name(self, topic: Any) -> str:
-        """Return the name of a topic entry in a request or response, resolving a topic id if
-        necessary.
+        """Return the topic name of an entry in a request or response, resolving a topic id if
+        necessary. Return an empty string if the entry names no topic or its topic id is unknown.
         """
         name = getattr(topic, "name", None) or getattr(topic, "topic", None)
         if name or not hasattr(topic, "topic_id"):
@@ -73,8 +75,11 @@ class Call:
         return "" if known is None else known.name
 
     def partition_entries(self) -> Iterator[tuple[PartitionKey, Any]]:
-        """Yield each (topic, partition) of the request with its entry. The API must be in
-        `TOPIC_FIELDS`.
+        """Yield `((topic name, partition index), entry)` for each partition entry in the client's
+        request.
+
+        For an API that lists only topics, yield the topic entries, with None as the index. The API
+        must be listed in `TOPIC_FIELDS`.
         """
         fields = TOPIC_FIELDS[self.key]
         for topic in getattr(self.request, fields.topics) or ():
@@ -95,8 +100,11 @@ class Call:
                 entry.records = entry.records and memoryview(bytearray(entry.records))
 
     def leave_fetch_session(self) -> None:
-        """End the client's fetch session (KIP-227), so that each Fetch lists all of
-        its partitions.
+        """Make the client fetch without a fetch session (KIP-227), so that each of its Fetch
+        requests lists all partitions.
+
+        An incremental Fetch is rejected with FETCH_SESSION_ID_NOT_FOUND. A Fetch that would create
+        a session is changed so that it does not.
         """
         if self.request.session_epoch > 0:
             self.refuse(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
@@ -104,14 +112,14 @@ class Call:
             self.request = _replace(self.request, "session_epoch", _NO_FETCH_SESSION)
 
     def refuse(self, code: ErrorCode) -> None:
-        """Answer the whole request with an error."""
+        """Mark the whole client request as rejected, and build a response with the error `code`."""
         self.is_refused, self.refusal = True, self._refusal(self.request, code)
 
     def refuse_partitions(
         self, partition_entries: Mapping[PartitionKey, Any], code: ErrorCode
     ) -> None:
-        """Answer the given partitions with an error, and leave the others for the broker to
-        process.
+        """Reject the given partitions of the client's request with the error `code`, and leave its
+        other partitions for the broker to process.
         """
         entries = {id(entry) for entry in partition_entries.values()}
         rest = self._part(lambda entry: id(entry) not in entries)
@@ -125,8 +133,8 @@ class Call:
         self.edits.append(lambda response: self._merge(response, refusal))
 
     def _part(self, is_wanted: Callable[[Any], bool]) -> Any:
-        """Return a copy of the request that contains only the entries for which `is_wanted` is
-        true.
+        """Return a copy of the client's request that contains only the topic or partition entries
+        for which `is_wanted` is true.
         """
         fields = TOPIC_FIELDS[self.key]
         topics: list[Any] = []

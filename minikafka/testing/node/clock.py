@@ -28,13 +28,14 @@ _Position = tuple[UUID, int, int]
 
 
 class MovableClock(AgeClock):
-    """A clock for measuring the age of data, which also moves the node's wall clock when it jumps.
+    """The clock that a test node uses to measure the age of its data. A test can make this clock
+    jump forward, which also moves the node's wall clock.
 
     `replicas` is set once the broker has created its replica manager.
 
-    If `spares_backdated` is true, periodic retention checks never treat a segment as older than its
-    file. Otherwise such a check would occasionally delete the records of a producer whose clock is
-    frozen in the past.
+    If `spares_backdated` is true and the clock has not been moved, periodic retention checks never
+    treat a log segment as older than its file. Otherwise such a check would occasionally delete the
+    records of a producer whose clock is frozen in the past.
     """
 
     def __init__(self) -> None:

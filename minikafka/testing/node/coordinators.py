@@ -1,7 +1,8 @@
 """Test kit commands for the groups and transactions that a node coordinates.
 
 The commands append their changes to the coordinator's log, as client requests do, so the changes
-survive a failover. The operations on a single shard are in `group_shard` and `transaction_shard`.
+survive a failover. A shard is the coordinator's state for one partition of its internal topic. The
+operations on a single shard are in `group_shard` and `transaction_shard`.
 """
 
 from __future__ import annotations
@@ -83,9 +84,10 @@ class ConnectionTracker:
 
 
 class Groups:
-    """The commands for the groups that this node coordinates.
+    """The test kit's commands for the groups that this node coordinates.
 
-    Methods raise NotReadyError while a shard is loading, or if another node coordinates the group.
+    Methods raise NotReadyError while the coordinator is loading a partition of
+    `__consumer_offsets`, or if another node coordinates the group.
     """
 
     def __init__(
@@ -111,15 +113,18 @@ class Groups:
             call.edits.append(_invite_to_rejoin)
 
     def describe(self, group: str) -> object:
-        """Describe a group. Return the field values for a `Group` object and, for a share group,
-        also the group's topics.
+        """Return a pair that describes a group. The first item is a tuple of the group's state,
+        generation, members and committed offsets. The second is the list of topics for a share
+        group, and None for any other group.
         """
         shard = self._shard(group)
         fields = (*shard.state_of(group), shard.members(group), shard.committed(group))
         return fields, shard.queue_topics(group)
 
     def queues_of(self, clients: Collection[str]) -> dict[str, list[str]]:
-        """Return the share groups that have one of `clients` as a member, each with its topics."""
+        """Return the topics of each share group that has a member whose client id is in `clients`,
+        by group id.
+        """
         return {
             group: topics
             for shard, group, member in self._members()
@@ -127,15 +132,21 @@ class Groups:
         }
 
     def names(self) -> list[str]:
-        """Return the member ids, client ids and instance ids of all members."""
+        """Return the member ids, client ids and instance ids of the members of all groups that this
+        node coordinates.
+        """
         return [name for _, _, member in self._members() for name in member.names]
 
     def offsets(self) -> dict[str, Any]:
-        """Return the committed offsets of all groups in the form that `restore` accepts."""
+        """Return the encoded offset commits of all groups that this node coordinates, by group id
+        and partition, for a snapshot of the test cluster.
+        """
         return {key: each for shard in self._shards() for key, each in shard.offsets().items()}
 
     def require_loaded(self) -> None:
-        """Raise NotReadyError while a shard is loading."""
+        """Raise NotReadyError while the group coordinator is loading a partition of
+        `__consumer_offsets`.
+        """
         self._shards()
 
     async def expel(self, group: str, name: str | None) -> None:
@@ -155,10 +166,10 @@ class Groups:
         await shard.commit()
 
     def pass_time(self, by_ms: int, silent: Collection[str]) -> None:
-        """Let `by_ms` of the session timeout pass for each member that has disconnected or is
-        listed in `silent`.
+        """Bring the session timeout forward by `by_ms` for each group member that has disconnected
+        or is named in `silent`.
 
-        Members whose session expires as a result are removed.
+        Members whose session expires as a result are removed from their groups.
         """
         for shard, group, member in list(self._members()):
             is_silent = self._connections.is_disconnected(member.member_id) or set(
@@ -175,10 +186,11 @@ class Groups:
         queues: Mapping[str, Collection[TopicPartition]],
         keep: Collection[str],
     ) -> None:
-        """Remove all members except those of the clients in `keep`, and replace all committed
-        offsets.
+        """Reset the groups that this node coordinates to a snapshot. Remove every member whose
+        client id is not in `keep`, and replace all committed offsets with `offsets`.
 
-        `queues` maps each share group to the partitions for which it has stored state.
+        `queues` maps each share group to the partitions that are marked as initialized for that
+        group.
         """
         runtime = self._services.groups
         self._removed += (m.member_id for *_, m in self._members() if m.client_id not in keep)
@@ -217,10 +229,10 @@ class Groups:
 
 
 class Transactions:
-    """The commands for the transactions that this node coordinates.
+    """The test kit's commands for the transactions that this node coordinates.
 
-    Methods raise NotReadyError while a shard is loading, or if another node coordinates the
-    transactional id.
+    Methods raise NotReadyError while the coordinator is loading a partition of
+    `__transaction_state`, or if another node coordinates the transactional id.
     """
 
     def __init__(
@@ -231,7 +243,9 @@ class Transactions:
         self._events = events
 
     def names(self) -> list[str]:
-        """Return all transactional ids and the client ids of their producers."""
+        """Return the transactional ids that this node coordinates, and the client ids of their
+        producers.
+        """
         ids = [name for shard in self._shards() for name in shard.ids()]
         return [*ids, *map(self._connections.client_id, ids)]
 
@@ -273,8 +287,10 @@ class Transactions:
         return False
 
     async def require_ended(self) -> None:
-        """Raise ClusterError if a transaction is open, or NotReadyError if markers are still
-        pending.
+        """Check that every transaction that this node coordinates has ended.
+
+        Raises ClusterError if a transaction is open, and NotReadyError if commit or abort markers
+        are still unwritten after a short wait.
         """
         if names := [name for shard in self._shards() for name in shard.open_ids()]:
             raise ClusterError(f"transactions are still open: {', '.join(names)}")
@@ -310,10 +326,12 @@ def _invite_to_rejoin(response: Any) -> None:
 def active_contexts(
     runtime: CoordinatorRuntime[Any], key: str | None
 ) -> list[CoordinatorContext[Any]]:
-    """Return the coordinator shards that this node leads, or only the shard of `key` if it is
-    given.
+    """Return the coordinator's context for each partition of its internal topic that this node
+    leads. If a group id or transactional id is given as `key`, return only the context of the
+    partition that stores this id.
 
-    Raises NotReadyError if a shard is loading, or if the shard of `key` is on another node.
+    Raises NotReadyError if one of these partitions is still loading, or if the partition of `key`
+    is on another node.
     """
     found = list(runtime.contexts())
     if key is not None:

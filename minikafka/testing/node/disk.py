@@ -18,7 +18,7 @@ from minikafka.testing.timing import block
 
 
 class FaultyDisk(LocalDisk):
-    """A local disk that applies the cluster's disk faults.
+    """A local disk that fails or slows down when a test injects a disk fault.
 
     If `fsync` is false, nothing is flushed to disk. No data is lost that way when a process is
     killed, because the operating system keeps running.
@@ -31,8 +31,8 @@ class FaultyDisk(LocalDisk):
         self._new_file = partial(_FaultyFile, self._health, self._open_files)
 
     def set_faults(self, faults: Iterable[Any]) -> None:
-        """Replace the active faults with those of the given `DiskFault` tuples that apply to this
-        node.
+        """Replace the injected faults of this disk. `faults` lists the disk faults of the whole
+        cluster, and those for other nodes are ignored.
         """
         own = [fault for fault in map(DiskFault._make, faults) if self._node in fault.nodes]
         self._health.errors = {fault.errno for fault in own}

@@ -34,8 +34,8 @@ Settings = Mapping[str, Mapping[Any, Any]]
 
 
 def saved_settings(image: MetadataImage) -> Settings:
-    """Extract the configs, quotas, credentials, tokens, ACLs and features as dicts of
-    plain values.
+    """Extract the dynamic configs, quotas, SCRAM credentials, delegation tokens, ACLs and feature
+    levels from the cluster metadata, as dicts of plain values.
     """
     return {
         "configs": _flat(image.configs),
@@ -96,10 +96,10 @@ def _flat(nested: Mapping[Any, Mapping[str, Any]]) -> dict[Any, Any]:
 
 
 def _changes(present: Mapping[Any, Any], wanted: Mapping[Any, Any]) -> list[tuple[Any, Any]]:
-    """Compare the current values with the wanted ones, and return (key, wanted value) for each
-    difference.
+    """Compare two mappings, and return (key, value in `wanted`) for each key whose value in
+    `present` is different.
 
-    The wanted value is None for a key that must be removed.
+    The value is None for a key that exists only in `present`.
     """
     keys = {**present, **wanted}
     return [(key, wanted.get(key)) for key in keys if present.get(key) != wanted.get(key)]

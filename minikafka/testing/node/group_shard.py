@@ -32,7 +32,9 @@ SavedOffsets = Mapping[TopicPartition, bytes]
 
 
 class GroupShard(ShardWriter):
-    """A short-lived view of an active group coordinator shard."""
+    """Gives the test kit short-lived access to the groups that are stored in one loaded partition
+    of `__consumer_offsets`.
+    """
 
     def __init__(
         self, context: CoordinatorContext[GroupCoordinatorShard], image: MetadataImage
@@ -42,18 +44,18 @@ class GroupShard(ShardWriter):
         self._image = image
 
     def groups(self) -> list[str]:
-        """Return the ids of all groups in this shard."""
         return list({**self._state.groups, **self._state.modern_groups})
 
     def state_of(self, group: str) -> tuple[str, int]:
-        """Return the name of the group's state, and its generation or epoch."""
+        """Return the name of a group's state, and the group's generation or epoch. An unknown group
+        is reported as ("Dead", 0).
+        """
         if (modern := self._state.modern_groups.get(group)) is not None:
             return modern.state, modern.epoch
         classic = self._state.groups.get(group)
         return ("Dead", 0) if classic is None else (classic.state.value, classic.generation)
 
     def members(self, group: str) -> list[Member]:
-        """Return the group's members with their assigned partitions."""
         if (modern := self._state.modern_groups.get(group)) is not None:
             return [
                 Member(m.member_id, m.metadata.client_id, m.instance_id, self._reads(modern, m))
@@ -98,7 +100,6 @@ class GroupShard(ShardWriter):
         return f"{group} is {state.lower()} in generation {generation}{''.join(members)}"
 
     def committed(self, group: str) -> dict[TopicPartition, int]:
-        """Return the group's committed offset for each partition."""
         return {partition: value.offset for partition, value in self._values(group).items()}
 
     def offsets(self) -> dict[str, SavedOffsets]:
@@ -123,8 +124,8 @@ class GroupShard(ShardWriter):
         self.write(decide)
 
     def shorten_session(self, group: str, member_id: str, by_ms: int) -> bool:
-        """Shorten a member's session by `by_ms`. If the session expires as a result, remove the
-        member and return True.
+        """Bring a group member's session timeout forward by `by_ms`, and return whether the session
+        has expired as a result. If it has, the member is removed from the group.
         """
         key, timer = (SESSION, group, member_id), self._state.timer
         due_ms = timer.due(key)
@@ -137,10 +138,9 @@ class GroupShard(ShardWriter):
         return True
 
     def restore(self, offsets: Mapping[str, SavedOffsets], keep: Collection[str]) -> None:
-        """Remove all members except those of the clients in `keep`, and replace all committed
-        offsets.
-
-        Groups that have no members left are deleted.
+        """Reset the groups in this partition of `__consumer_offsets` to a snapshot. Remove every
+        member whose client id is not in `keep`, delete the groups that have no members left, and
+        replace all committed offsets with `offsets`.
         """
         for group in self.groups():
             gone = [each.member_id for each in self.members(group) if each.client_id not in keep]
@@ -154,7 +154,10 @@ class GroupShard(ShardWriter):
             self.write(partial(self._set_offsets, group, offsets.get(group, {})))
 
     def restore_queue(self, group: str, partitions: Collection[TopicPartition]) -> None:
-        """Create or update a share group so that exactly `partitions` are marked as initialized."""
+        """Create or update a share group so that its metadata lists exactly `partitions` as
+        initialized in the share coordinator. Nothing happens if a group of another type has the
+        same id.
+        """
         from minikafka.server.coordinators.group.share.group import PartitionStates, ShareGroup
 
         state = self._state

@@ -41,7 +41,8 @@ _ROUTINE: Final = (ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED)
 
 
 class RequestFilters:
-    """Runs the filters on each client request after decoding and before the request handler.
+    """Passes each decoded client request through the test kit's filter functions, which can
+    observe, change or reject the request before the broker handles it.
 
     Requests from other brokers are passed through unchanged.
     """
@@ -66,8 +67,12 @@ class RequestFilters:
         self._filters = (*filters, faults.filter)
 
     def intercept(self, api: Api, context: RequestContext, request: Any) -> None:
-        """Apply the filters to a request, and pass the part that they have not rejected to
-        `BrokerDispatcher.handle`.
+        """Run the test kit's filter functions on a client request, and let the broker handle the
+        part of the request that they have not rejected.
+
+        Requests from other brokers bypass the filters. If the request looks up a coordinator whose
+        internal topic is missing, or writes to a topic that a cluster reset has deleted, the topic
+        may be created first.
         """
         if context.listener not in CLIENT_LISTENERS:
             self._dispatcher.handle(api, context, request)
@@ -134,8 +139,8 @@ class RequestFilters:
 
 
 class _Tap(Exchange):
-    """Wraps a request's `Exchange`, so that the response goes to a callback as one bytes object
-    instead of being sent to the client.
+    """Wraps the object through which the broker responds to a request, so that the response goes to
+    a callback as one bytes object instead of being sent to the client.
     """
 
     def __init__(self, exchange: Exchange, answered: Callable[[bytes], None]) -> None:
@@ -174,7 +179,9 @@ class _Tap(Exchange):
 
 
 def _errors(call: Call, struct: Any, topic: str) -> Iterator[str]:
-    """Yield a description of each error code in a response, with its topic and partition."""
+    """Yield a description of each error in a response, with the topic and partition if there are
+    any. MEMBER_ID_REQUIRED is skipped, because it is a normal step in joining a group.
+    """
     codes, lists = _fields_with_errors(struct.__class__)
     topic = topic or call.topic_name(struct)
     for field in codes:
@@ -190,8 +197,8 @@ def _errors(call: Call, struct: Any, topic: str) -> Iterator[str]:
 
 
 def _install_hint_for(code: int) -> str:
-    """Return an installation hint if the error is caused by a missing compression library, or else
-    "".
+    """Return a hint on how to install the compression libraries if `code` is
+    UNSUPPORTED_COMPRESSION_TYPE and those libraries are missing. Otherwise return an empty string.
 
     Clients display only the error code, which does not reveal the cause.
     """

@@ -42,10 +42,9 @@ _PRODUCER_APIS: Final = frozenset(
 
 
 class LeftOverClients:
-    """Remembers the ids of the clients that were still connected when the cluster was reset.
+    """Remembers the ids of the clients that were still connected when the test cluster was reset.
 
-    It also records on each connection's `Relay` whether the client uses that connection only to
-    produce.
+    This class also records for each client connection whether the client uses it only to produce.
     """
 
     def __init__(self, network: Network, events: EventLog) -> None:
@@ -54,15 +53,15 @@ class LeftOverClients:
         self._ids: Collection[str] = ()
 
     def set_ids(self, ids: Collection[str]) -> None:
-        """Set the ids of the clients that were connected during recent resets."""
         self._ids = ids
 
     def notice(self, call: Call, context: RequestContext) -> list[str]:
-        """Record how a request uses its connection, and return the topics that must be created
-        before the request is processed.
+        """Record whether a client's connection is still used only for producing, and return the
+        topics that must be created before the broker processes the client's request.
 
-        A producer that stayed connected during a reset assumes that its topics still exist. If it
-        writes to a topic that the reset has deleted, that topic is returned.
+        A producer that outlives a reset of the test cluster assumes that its topics still exist. If
+        such a producer writes to a missing topic or adds it to a transaction, that topic is
+        returned, provided that automatic topic creation is enabled and permitted.
         """
         relay = self._network.relay_at(context.exchange.connection.peer)
         if relay is None:

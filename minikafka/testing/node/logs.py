@@ -33,14 +33,17 @@ class Logs:
         services.replicas.on_started.append(self._fill)
 
     def read(self, topic: str, index: int, committed: bool) -> list[Record]:
-        """Return the records that a consumer would read. If `committed` is true, use the isolation
-        level `read_committed`.
+        """Return all records that a consumer would read from a partition. If `committed` is true,
+        use the isolation level `read_committed`.
         """
         return list(_records(self._leader(topic, index), 0, committed))
 
     def next_record(self, topic: str, index: int, offset: int) -> int | None:
-        """Return the offset of the first committed record at or after `offset`, or None if there is
-        none.
+        """Return the offset of a partition's first committed record at or after `offset`, or None
+        if there is no such record.
+
+        An offset beyond the end of the log dates from before a reset of the test cluster, so the
+        search then starts at the beginning.
         """
         partition = self._leader(topic, index)
         # The offset refers to the log as it was before a reset.
@@ -53,15 +56,17 @@ class Logs:
         return any(p.topic == topic and p.log.log_end_offset for p in self._services.replicas)
 
     def states(self) -> dict[TopicPartition, LogState]:
-        """Return the `LogState` of each partition that this node leads, except those of internal
-        topics.
+        """Return a fingerprint (start offset, end offset, size and last leader epoch) of each
+        partition log that this node leads, except those of internal topics.
         """
         return {(log.topic, log.partition): _state(log) for log in self._led()}
 
     def save(self, directory: str) -> dict[TopicPartition, LogState]:
-        """Copy the batches of the non-internal partitions that this node leads into `directory`.
+        """Copy the record batches of the non-internal partitions that this node leads into
+        `directory`.
 
-        Return the `LogState` of each copied log.
+        Return a fingerprint (start offset, end offset, size and last leader epoch) of each copied
+        log.
         """
         for log in self._led():
             with open(f"{directory}/{log.topic}-{log.partition}", "wb") as file:
@@ -69,8 +74,8 @@ class Logs:
         return self.states()
 
     def fill_when_created(self, directory: str, logs: Mapping[TopicPartition, Any]) -> None:
-        """Arrange for these partitions to be filled from the files in `directory` when they are
-        recreated.
+        """Arrange for each partition in `logs` to be filled with the record batches that a snapshot
+        saved in `directory`, as soon as this node creates a replica of the partition.
         """
         self._to_fill = {key: (directory, LogState(*state)) for key, state in logs.items()}
 
@@ -117,7 +122,9 @@ def _state(log: PartitionLog) -> LogState:
 
 
 def _chunks(log: PartitionLog, offset: int, end_offset: int) -> Iterator[memoryview]:
-    """Yield the batches between two offsets in chunks that contain only complete batches."""
+    """Yield the data of a partition log between two offsets, in chunks that contain only complete
+    record batches.
+    """
     offset = max(offset, log.log_start_offset)
     while True:
         region = log.read(offset, _CHUNK_BYTES, max_offset=end_offset, min_one_batch=True).region

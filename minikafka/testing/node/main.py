@@ -29,9 +29,11 @@ _YOUNG_OBJECTS: Final = 20_000
 
 
 def run_node(control: socket.socket, fields: Any, conditions: Mapping[str, Any]) -> None:
-    """Run a test node. `fields` is the node's `NodeSpec` as a plain tuple.
+    """Run a node of a test cluster until the socket `control` closes. `fields` holds the node's
+    startup parameters as a plain tuple.
 
-    `conditions` maps command names to their arguments. These commands run before the broker starts.
+    `conditions` maps the names of test kit commands to their arguments. These commands run before
+    the broker starts, for example to apply the faults that are already active.
     """
     spec = NodeSpec(*fields)
     events = EventLog(spec.directory, spec.node_id)

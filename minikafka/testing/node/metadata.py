@@ -41,9 +41,9 @@ _CREATE_TIMEOUT_MS: Final = 20_000
 
 
 class Metadata:
-    """The metadata commands of one node.
+    """The test kit's commands that read and change the cluster metadata on one node.
 
-    Methods that change the metadata return the offset at which the change takes effect. Except for
+    Methods that change the metadata return the offset of the change in the metadata log. Except for
     `create_with_defaults`, they raise KafkaError unless this node is the active controller.
     """
 
@@ -64,8 +64,8 @@ class Metadata:
         )
 
     def view(self) -> tuple[object, ...]:
-        """Return this node's view of the cluster metadata, as the field values for a
-        `ClusterView`.
+        """Return this node's cluster metadata as a tuple of the metadata offset, the unfenced
+        brokers, the topic ids and the partition states.
         """
         image = self._image
         return (
@@ -82,14 +82,14 @@ class Metadata:
         )
 
     def settings(self) -> object:
-        """Return the dynamic configs, quotas, credentials, ACLs and features in the form that
-        `restore` accepts.
+        """Return the dynamic configs, quotas, credentials, delegation tokens, ACLs and feature
+        levels, for a snapshot of the test cluster.
         """
         return saved_settings(self._image)
 
     def highest_leader_epoch(self) -> int:
-        """Return the highest leader epoch that this process has seen, including those of deleted
-        partitions.
+        """Return the highest partition leader epoch that this process has seen, including those of
+        deleted partitions. Changes to internal topics are not tracked.
         """
         return self._highest_epoch
 
@@ -165,9 +165,11 @@ class Metadata:
         return self._image.offset
 
     async def elect(self, topic: str, index: int, leader: int | None) -> int:
-        """Make `leader` the partition's leader, or another in-sync replica if `leader` is None.
+        """Make the node `leader` the leader of a partition. If `leader` is None, choose an in-sync
+        replica other than the current leader.
 
-        Raises ValueError if there is no such in-sync replica.
+        Raises ValueError if the chosen node is not in sync, or if there is no other in-sync
+        replica.
         """
         found = self.state().image.topics[topic]
         partition = found.partitions[index]
@@ -190,10 +192,12 @@ class Metadata:
         settings: Any,
         emptied: Collection[str],
     ) -> int:
-        """Delete and create topics and restore the saved `settings`, all in one atomic batch.
+        """Reset the cluster metadata to a snapshot in one atomic batch. Delete the topics in
+        `removed`, create or recreate those in `created`, and restore the configs, quotas,
+        credentials, ACLs and features in `settings`.
 
-        `created` maps each topic name to its topic id and replica assignment. The topics in
-        `emptied` keep their current configs.
+        `created` maps each topic name to its topic id and replica assignment. Internal topics and
+        the topics in `emptied` keep their current configs.
         """
         state = self.state()
         topics = state.image.topics

@@ -20,7 +20,7 @@ from minikafka.testing.node.relay import Relay
 
 
 class Network:
-    """Owns the relays of a node and applies the active network faults to them."""
+    """Tracks the connections of a test node, and applies the injected network faults to them."""
 
     def __init__(self, spec: NodeSpec) -> None:
         self._node = spec.node_id
@@ -32,8 +32,8 @@ class Network:
         self._changed = asyncio.Event()
 
     def relay(self, protocol: Any, peer: Peer) -> Relay:
-        """Wrap `protocol` in a relay, which the event loop then uses as the
-        connection's protocol.
+        """Wrap the asyncio protocol of a new connection in a `Relay`, a protocol that forwards the
+        data and applies injected network faults.
         """
         return Relay(protocol, peer, self._update)
 
@@ -43,7 +43,7 @@ class Network:
             await self._changed.wait()
 
     def set_faults(self, faults: Iterable[Any]) -> None:
-        """Replace the active faults with the given `LinkFault` tuples."""
+        """Replace the injected network faults, and apply the new ones to all open connections."""
         self._faults = [LinkFault(*each) for each in faults]
         self._update_all()
         self._changed.set()
@@ -55,14 +55,18 @@ class Network:
         self._update_all()
 
     def drop(self, links: Iterable[Any]) -> None:
-        """Close the connections that the given `LinkFault` tuples select."""
+        """Close this node's connections that match one of `links`. Each item is a `LinkFault` tuple
+        that names sources, targets and optionally a client id.
+        """
         selected = [LinkFault(*each) for each in links]
         for relay in list(self._relays):
             if any(self._matching(selected, relay.peer, relay.client_id)):
                 relay.drop()
 
     def relay_at(self, address: tuple[object, ...]) -> Relay | None:
-        """Return the relay of the client connection from this (host, port), or None."""
+        """Return the fault-injecting wrapper of the client connection that comes from this (host,
+        port), or None if there is no such connection.
+        """
         return self._client_relays.get(address)
 
     def client_ids(self) -> list[str]:
@@ -84,11 +88,12 @@ class Network:
         return any(relay.was_spared and relay.has_socket for relay in self._relays)
 
     def close_clients(self, keep: Collection[str], spare_producers: bool) -> list[str]:
-        """Close the connections of all clients that are not in `keep`, and return those clients'
-        ids.
+        """Close the connections of all clients whose client id is not in `keep`, and return the ids
+        of those clients.
 
-        With `spare_producers`, idle producers stay connected, but their ids are still returned. See
-        `left_over` for the reason.
+        Idle producers stay connected if `spare_producers` is true, but their ids are still
+        returned. The module `left_over` explains why. A producer connection that an earlier call
+        left open and that has not been used since also stays open, and its id is not returned.
         """
         closed = [client for client in self.client_ids() if client not in keep]
         for relay in list(self._relays):
@@ -134,7 +139,9 @@ class Network:
 
 
 class NodeLoop(uvloop.Loop):
-    """An event loop that routes a node's connections through the relays of `network`."""
+    """An event loop that wraps a test node's connections, so that injected network faults can delay
+    or block their data.
+    """
 
     network: Network
 

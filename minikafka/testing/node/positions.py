@@ -54,9 +54,11 @@ class Positions:
         ]
 
     def rewind(self, rewinds: Iterable[Any], replaced: Collection[str]) -> None:
-        """Register the consumers that must be moved back to an earlier offset after a reset.
+        """Register the consumers that must be moved back to an earlier offset because the test
+        cluster was reset.
 
-        Also forget the recorded fetch positions for the topics in `replaced`.
+        Also forget the recorded fetch positions for the topics in `replaced`, which the reset has
+        deleted or recreated.
         """
         self._rewinds, self._refused = [Rewind(*each) for each in rewinds], []
         for reader in self._readers.values():
@@ -64,9 +66,12 @@ class Positions:
             reader.offsets = {p: at for p, at in reader.offsets.items() if p[0] not in replaced}
 
     def filter(self, call: Call) -> None:
-        """Record the positions in a consumer's Fetch or ListOffsets request.
+        """Record the offsets in a consumer's Fetch request, or the partitions in its ListOffsets
+        request.
 
-        If the consumer must be moved back after a reset, change the response accordingly.
+        If a reset of the test cluster has replaced a log that the consumer was reading, reject the
+        outdated fetch offset with OFFSET_OUT_OF_RANGE. The following ListOffsets response then
+        gives the offset at which the restored log ends.
         """
         if call.key not in (ApiKey.FETCH, ApiKey.LIST_OFFSETS):
             return
@@ -105,10 +110,13 @@ class Positions:
             call.refuse_partitions(stale, ErrorCode.OFFSET_OUT_OF_RANGE)
 
     def _is_stale(self, reader: _Reader, topic_partition: PartitionKey, offset: int) -> bool:
-        """Return whether a consumer's first Fetch of a partition uses an offset from before the
-        cluster was reset.
+        """Return whether a consumer's first Fetch of a partition on a connection uses an offset
+        that a reset of the test cluster has made invalid.
 
-        The check removes the pending `Rewind` entry that it uses, so each entry applies only once.
+        An offset is invalid if it lies beyond the end of the restored log, in the range that the
+        consumer could have reached in the old log. Only the consumer's first Fetch after the reset,
+        on any node, can return True. The result is False if the consumer has already looked up the
+        partition's offset with ListOffsets on this connection.
         """
         if topic_partition in reader.looked_up:
             return False

@@ -21,10 +21,11 @@ if TYPE_CHECKING:
 
 
 class Queues:
-    """The share group commands of one node.
+    """The test kit's commands for the share groups on one node.
 
     The commands do not import the share group modules unless the broker has already imported them.
-    Methods raise NotReadyError while a coordinator shard is loading.
+    Methods that access the share coordinator raise NotReadyError while it is loading a partition of
+    `__share_group_state`.
     """
 
     def __init__(self, services: BrokerServices) -> None:
@@ -38,7 +39,8 @@ class Queues:
         return {key: progress for key, progress in found if group in (None, key[0])}
 
     def shift_locks(self, by_ms: int) -> None:
-        """Move the expiry time of all record locks by `by_ms`, which may be negative.
+        """Move the expiry time of the record locks in all share partitions that this node leads by
+        `by_ms`, which may be negative.
 
         A lock whose new expiry time has passed is released the next time the test kit moves the
         clock.
@@ -49,8 +51,8 @@ class Queues:
                     state.in_flight.change(first, last, partial(_shifted, by_ms))
 
     def require_stored(self) -> None:
-        """Raise NotReadyError while a state change has not yet been stored by its share
-        coordinator.
+        """Raise NotReadyError while this node is waiting for a share coordinator to store a change
+        to the state of a share group.
         """
         states = vars(self._services).get("share_group_states")
         if (states is not None and states.is_busy) or any(led.is_busy for led in self._led()):
@@ -59,17 +61,18 @@ class Queues:
             )
 
     def unload(self) -> None:
-        """Drop all record locks, as a leader change does.
+        """Unload the share partitions that this node leads, which drops their record locks as a
+        leader change does. The next ShareFetch reloads the stored state.
 
-        The next fetch reloads the stored state.
+        Raises NotReadyError while a change is still waiting to be stored by a share coordinator.
         """
         self.require_stored()
         for led in self._led():
             led.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
     async def restore(self, wanted: Mapping[QueuePartition, Any]) -> None:
-        """Replace the share states that this node coordinates with the `QueueProgress` tuples in
-        `wanted`.
+        """Replace the share partition states that this node's share coordinator stores with the
+        saved states in `wanted`.
         """
         for shard in self._shards():
             shard.restore({key: QueueProgress(*each) for key, each in wanted.items()})

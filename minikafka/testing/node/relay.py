@@ -1,4 +1,8 @@
-"""Passes a real connection through the simulation's `Link` class, with one link per direction."""
+"""Applies injected network faults to a real connection.
+
+The data of each direction passes through a `Link`, the class that models latency, bandwidth and
+outages in the simulation.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,9 @@ _END: Final = b""
 
 
 class _LoopTime:
-    """Adapts the running event loop to the clock interface that `Link` expects."""
+    """Adapts the running event loop to the clock interface that the simulated network link (`Link`)
+    expects.
+    """
 
     @property
     def now(self) -> float:
@@ -62,7 +68,9 @@ class Direction:
             self._transmit(size)
 
     def send(self, chunk: bytes) -> None:
-        """Queue a chunk for delivery in order. Without a fault, it is delivered immediately."""
+        """Queue a chunk of a connection's data for delivery in order. If no network fault applies,
+        the chunk is delivered immediately.
+        """
         self._chunks.append(chunk)
         self.size_bytes += len(chunk)
         self._transmit(len(chunk))
@@ -183,8 +191,8 @@ class Relay(asyncio.Protocol):
         asyncio.get_running_loop().call_soon(self._feed)
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """Return transport information, but hide the socket so that sendfile or splice cannot
-        bypass faults.
+        """Return information about the underlying transport, but hide its socket, so that the
+        broker cannot bypass injected network faults with sendfile or splice.
         """
         return default if name == "socket" else self._transport.get_extra_info(name, default)
 

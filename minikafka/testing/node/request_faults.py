@@ -29,7 +29,8 @@ class RequestFaults:
         self._faults: dict[RequestFault, dict[Call, Callable[[], None]]] = {}
 
     def set_faults(self, faults: Iterable[Any]) -> None:
-        """Replace the active faults with the given `RequestFault` tuples.
+        """Replace the request faults that are injected on this node. Faults in `faults` that select
+        another node are ignored.
 
         When a fault ends, the responses that it has delayed are sent. If it has dropped a response,
         that response's connection is closed.
@@ -47,8 +48,8 @@ class RequestFaults:
                 _finish(held, call)
 
     def candidates(self, call: Call) -> list[RequestFault]:
-        """Return the faults that match this request's API and client and have not reached their
-        request limit, oldest first.
+        """Return the injected faults that match a request's API and client id and have not yet
+        affected their maximum number of requests, oldest first.
         """
         return [
             fault
@@ -123,8 +124,11 @@ def _finish(held: dict[Call, Callable[[], None]], call: Call) -> None:
 
 
 def _count_match(fault: RequestFault) -> bool:
-    """Count a request that matches a fault, and return whether the fault applies to it, given the
-    fault's `skip` and `limit`.
+    """Count a request that matches an injected fault, and return whether the fault affects the
+    request.
+
+    A fault lets the first `skip` matching requests through. It affects the next `limit` requests,
+    or all further requests if it has no limit.
     """
     number = increment(fault.counter) - fault.skip
     return number > 0 and (fault.limit is None or number <= fault.limit)

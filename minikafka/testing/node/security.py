@@ -88,10 +88,11 @@ class SecurityMetadata:
 
 
 class ClientListener:
-    """The commands for the TLS keys and OAuth tokens of the client listener.
+    """The test kit's commands that reload the TLS keys of a broker's client listener and expire its
+    OAuth tokens.
 
     The commands may arrive before the broker has started. Tokens are validated against a separate
-    clock, because `advance` does not move the clocks of the clients that create them.
+    clock, because `Cluster.advance` does not move the clocks of the clients that create the tokens.
     """
 
     def __init__(self) -> None:
@@ -99,8 +100,8 @@ class ClientListener:
         self._services: BrokerServices | None = None
 
     def attach(self, services: BrokerServices) -> None:
-        """Store the broker's services, and make the OAUTHBEARER listeners validate tokens against
-        the test kit's token clock.
+        """Store the broker's services, and make the OAUTHBEARER listeners check token expiry
+        against a separate clock that the test kit controls.
 
         Call this method before the broker starts serving.
         """
@@ -111,14 +112,15 @@ class ClientListener:
                 sasl.wall_clock = self._clock
 
     def expire_tokens(self, are_expired: bool) -> None:
-        """Set whether the listener treats every token as expired."""
+        """Set whether the broker's client listener treats every OAuth token as expired."""
         self._clock.offset_ms = _CENTURY_MS if are_expired else 0
 
     def read_keys(self, renewal_count: int) -> None:
-        """Reload the key store of the client listener.
+        """Reload the TLS key store of the broker's client listener. Nothing happens if the broker
+        has not started.
 
-        The value of `renewal_count` is not used. The argument exists so that `Nodes.set_on_all`
-        sees each reload as a new command.
+        The value of `renewal_count` is not used. The test process skips a command whose arguments
+        have not changed, so this argument makes each reload distinct.
         """
         if (services := self._services) is None:
             return

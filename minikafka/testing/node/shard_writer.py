@@ -1,4 +1,6 @@
-"""Lets the test kit write to a coordinator shard without a client request."""
+"""Lets the test kit write to a partition of a coordinator's internal topic without a client
+request.
+"""
 
 from __future__ import annotations
 
@@ -12,10 +14,11 @@ from minikafka.server.coordinators.runtime.coordinator_context import Coordinato
 
 
 class ShardWriter:
-    """Writes records to one coordinator shard, and acts as the `Waiter` for those writes.
+    """Writes records to one partition of a coordinator's internal topic, and receives the outcome
+    of each write.
 
-    Writes change the shard's state immediately, and `commit` waits until they are replicated.
-    `index` is the shard's partition index.
+    Writes change the coordinator's in-memory state immediately, and `commit` waits until they are
+    replicated. `index` is the partition index.
     """
 
     def __init__(self, context: CoordinatorContext[Any]) -> None:
@@ -25,8 +28,10 @@ class ShardWriter:
         self._write_count = 0
 
     def write(self, decide: Callable[[Decision, CurrentTime], object]) -> None:
-        """Call `decide`, which adds records to a decision object. Then append those records to the
-        shard's log and apply them to its state.
+        """Run the callback `decide` as a write operation of the coordinator.
+
+        The callback receives an object that collects records, and the current time. The coordinator
+        appends the collected records to its log and applies them to its state.
         """
 
         def operation(shard: object, decision: Decision, now: CurrentTime) -> None:
@@ -38,16 +43,19 @@ class ShardWriter:
         self._context.write(self, operation)
 
     async def commit(self) -> None:
-        """Wait until all writes are committed. If one fails, raise its KafkaError."""
+        """Wait until all of this object's writes to the coordinator's log are committed. If a write
+        fails, raise its KafkaError.
+        """
         while self._write_count:
             self._write_count -= 1
             if (error := await self._outcomes.get()) is not None:
                 raise error
 
     def answer(self, response: Any) -> None:
-        """Record that a write was committed."""
+        """Record that a write to the coordinator's log was committed. The coordinator calls this
+        method.
+        """
         self._outcomes.put_nowait(None)
 
     def fail(self, error: KafkaError) -> None:
-        """Record that a write failed with `error`."""
         self._outcomes.put_nowait(error)

@@ -53,8 +53,8 @@ def refuse(call: Call, code: ErrorCode) -> None:
 
 
 def end_waiting_fetches(services: BrokerServices) -> None:
-    """Complete the waiting share fetches, so that they cannot bypass a new fault and return
-    records.
+    """Complete the ShareFetch requests that are waiting for records, so that they cannot return
+    records after a test has injected a ShareFetch fault.
     """
     for session in list(_sessions(services).values()):
         if session.waiting is not None:

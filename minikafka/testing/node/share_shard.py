@@ -17,7 +17,9 @@ from minikafka.testing.node.shard_writer import ShardWriter
 
 
 class ShareShard(ShardWriter):
-    """A short-lived view of an active share coordinator shard."""
+    """Gives the test kit short-lived access to the share partition states in one loaded partition
+    of `__share_group_state`.
+    """
 
     def __init__(
         self,
@@ -42,7 +44,9 @@ class ShareShard(ShardWriter):
         }
 
     def restore(self, wanted: Mapping[QueuePartition, QueueProgress]) -> None:
-        """Delete all states in this shard, and write the states in `wanted` that belong to it."""
+        """Delete all share partition states in this partition of `__share_group_state`, and write
+        those states in `wanted` whose keys map to this partition.
+        """
 
         def decide(decision: Decision, now: CurrentTime) -> None:
             decision.records += map(records.tombstone, self._states)

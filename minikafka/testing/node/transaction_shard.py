@@ -14,8 +14,10 @@ from minikafka.testing.node.shard_writer import ShardWriter
 
 
 class TransactionShard(ShardWriter):
-    """A short-lived view of an active transaction coordinator shard. `name` is always a
-    transactional id.
+    """Gives the test kit short-lived access to the transactions in one loaded partition of
+    `__transaction_state`.
+
+    In all methods, the parameter `name` is a transactional id.
     """
 
     def __init__(self, context: CoordinatorContext[TransactionCoordinatorShard]) -> None:
@@ -24,7 +26,6 @@ class TransactionShard(ShardWriter):
         self._transactions = context.shard.state.transactions
 
     def ids(self) -> list[str]:
-        """Return all transactional ids in this shard."""
         return list(self._transactions)
 
     def open_ids(self) -> list[str]:
@@ -36,12 +37,18 @@ class TransactionShard(ShardWriter):
         return any(each.is_ending for each in self._transactions.values())
 
     def times_out_within(self, name: str, duration_ms: int) -> bool:
-        """Return whether `name` has an open transaction that times out within `duration_ms`."""
+        """Return whether the transactional id `name` has an open transaction that times out within
+        `duration_ms`.
+        """
         found, then_ms = self._transactions[name], self._context.now().wall_ms + duration_ms
         return self._is_open(name) and found.started_ms + found.timeout_ms <= then_ms
 
     def keep_alive(self, name: str, by_ms: int) -> None:
-        """Postpone both the transaction's timeout and the transactional id's expiry by `by_ms`."""
+        """Make the transactional id `name` survive a clock jump of `by_ms`, by postponing its
+        expiry and the timeout of its open transaction.
+
+        Nothing happens while the transaction is being committed or aborted.
+        """
         found = self._transactions[name]
         if self._is_open(name):
             found = found._replace(started_ms=found.started_ms + by_ms)
@@ -59,8 +66,8 @@ class TransactionShard(ShardWriter):
         self.write(partial(abort_and_fence, self._shard.state, name))
 
     def fence(self, name: str) -> None:
-        """Run InitProducerId for `name`, as a new producer would. Raises ValueError for an unknown
-        id.
+        """Fence the producer with the transactional id `name` by running InitProducerId, as a new
+        producer would. Raises ValueError for an unknown id.
         """
         if name not in self._transactions:
             raise ValueError(f"no producer has the transactional id {name!r}")

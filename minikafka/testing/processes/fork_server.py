@@ -46,7 +46,9 @@ class ForkServer:
         open(f"{self._directory}/{_LOCKED}", "x").close()
 
     def serve(self, parent: int) -> None:
-        """Serve calls until the control channel closes or the process `parent` exits."""
+        """Execute the commands of the test process until its control socket closes or the process
+        with the pid `parent` exits.
+        """
         unpacker = new_unpacker()
         # The parent's pid is polled, because children of the test process may keep the channel
         # open.
@@ -62,7 +64,6 @@ class ForkServer:
                 self._control.sendall(pack((number, None, getattr(self, command)(*arguments))))
 
     def directory(self) -> str:
-        """Return the directory in which clusters keep their files."""
         return self._directory
 
     def remove(self, directory: str) -> None:
@@ -74,11 +75,12 @@ class ForkServer:
         remove_paths((directory,))
 
     def real_time_ms(self) -> int:
-        """Return the real time in milliseconds since the epoch."""
         return WallClock().now_ms()
 
     def fork(self, *arguments: Any) -> int:
-        """Fork a node that uses the control socket passed with this call, and return its pid."""
+        """Fork a node process and return its pid. The node receives its commands on the socket
+        whose descriptor the test process sent along with this command.
+        """
         with socket.socket(fileno=self._descriptors.pop()) as control:
             pid = os.fork()
             if pid == 0:
@@ -101,7 +103,6 @@ class ForkServer:
             self._children.remove(pid)
 
     def resume(self, pid: int) -> None:
-        """Send SIGCONT to a node."""
         if pid in self._children:
             os.kill(pid, signal.SIGCONT)
 
@@ -135,7 +136,9 @@ def _remove_abandoned(temporary: str) -> None:
 
 
 def main(parent: str, temporary: str) -> None:
-    """Run the fork server for the process `parent`, with standard input as the control channel."""
+    """Run the helper process that forks test nodes on behalf of the test process with the pid
+    `parent`. Commands arrive on standard input, which is a socket.
+    """
     gc.freeze()
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
     server = ForkServer(socket.socket(fileno=os.dup(0)), temporary)

@@ -1,4 +1,4 @@
-"""The test process's handle on a fork server, which starts the nodes."""
+"""Starts and controls the fork server, a helper process that forks the nodes of test clusters."""
 
 from __future__ import annotations
 

@@ -89,8 +89,10 @@ def node_config(
     options: ClusterOptions,
     keys: Keys | None,
 ) -> dict[str, str]:
-    """Return all settings of one node. Raises ValueError if the test sets a key that the kit
-    manages.
+    """Return all broker settings for one node of a test cluster.
+
+    Raises ValueError if the test sets a key that the test kit manages, or an unsuitable
+    `advertised.listeners`.
     """
     own, voters = ports[node], list(ports)[: voter_count(len(ports))]
     given = dict(options.configs[node])

@@ -54,9 +54,11 @@ class ClusterView(NamedTuple):
 
 
 class Nodes:
-    """Owns the node processes of a cluster and their control channels. The methods are thread-safe.
+    """Owns the node processes of a test cluster, and sends commands to them. The methods are
+    thread-safe.
 
-    Commands have the form `part.method`, and `node.agent` dispatches them.
+    A command's name has the form `component.method`, such as "logs.read". The module `node.agent`
+    dispatches the commands inside each node.
     """
 
     def __init__(self, launcher: Launcher, specs: Mapping[int, NodeSpec], events: EventLog) -> None:
@@ -116,7 +118,9 @@ class Nodes:
                 self._launcher.call("pause", self.pids[node])
 
     def resume(self, node: int) -> None:
-        """Resume a paused node, and resend the commands that were registered with `set_on_all`."""
+        """Resume a paused node, and send it the current faults and other cluster-wide test
+        settings, which may have changed during the pause.
+        """
         with self._lock:
             if node in self.paused:
                 self.paused.remove(node)
@@ -158,9 +162,10 @@ class Nodes:
         return retry(lambda: self.call(self.controller(), command, *arguments))
 
     def set_on_all(self, command: str, *arguments: object) -> None:
-        """Run a command that sets some state on all running nodes.
+        """Run a command that sets some test kit state, such as the active faults, on all running
+        nodes. Nothing is sent if the arguments are the same as last time.
 
-        The command is also sent to each node that starts or resumes later.
+        The command is also sent to each node that starts or resumes after this call.
         """
         with self._lock:
             if self._conditions.get(command) != arguments:
@@ -193,8 +198,8 @@ class Nodes:
     # -- the cluster as a whole -------------------------------------------------------------------
 
     def real_time_ms(self) -> int:
-        """Return the real time in milliseconds from the fork server, whose clock a test cannot
-        freeze.
+        """Return the real time in milliseconds since the epoch. The time is read in a helper
+        process, whose clock a test cannot freeze.
         """
         return int(self._launcher.call("real_time_ms"))
 

@@ -117,8 +117,8 @@ class SessionCheck:
             self._users.setdefault(request.node, set()).add(fixturedef.argname)
 
     def require_one_cluster(self, item: pytest.Item) -> None:
-        """Fail the test if its module or class has both a `kafka` marker and a fixture that uses
-        `kafka_session`.
+        """Fail a test if the `kafka` marker of its module or class selects a separate cluster,
+        while one of the test's fixtures at that scope uses `kafka_session`.
 
         Users would expect the marker to apply to that fixture. However, `kafka_session` always
         provides the cluster of the whole pytest run, which markers do not affect.

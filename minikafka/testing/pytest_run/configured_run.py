@@ -31,7 +31,9 @@ class ConfiguredRun:
         config.add_cleanup(pool.export(self._cluster).undo)
 
     def pytest_report_header(self) -> str:
-        """Show the cluster's address and the variables that contain it in pytest's header."""
+        """Return a line for pytest's header with the test cluster's address and the names of the
+        environment variables that contain it.
+        """
         names = ", ".join(self._pool.run.env)
         return f"minikafka: {self._cluster.bootstrap}" + (f" ({names})" if names else "")
 
@@ -46,8 +48,11 @@ class ConfiguredRun:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_teardown(self) -> None:
-        """After a test that used no kafka fixture, discard the snapshot to which the cluster is
-        reset, so that the test's changes are kept.
+        """Keep the changes that a test made to the shared cluster if the test did not get that
+        cluster from a fixture.
+
+        To keep them, discard the snapshot that the cluster would otherwise be reset to after later
+        tests.
         """
         if self._pool.leased is not self._cluster:
             self._pool.forget_baseline()

@@ -20,8 +20,8 @@ class RunOptions(NamedTuple):
 
     @property
     def needs_no_fixture(self) -> bool:
-        """Whether tests can reach the cluster without a fixture, through a variable or a fixed
-        port.
+        """Whether tests can reach the cluster without a fixture, through an environment variable or
+        a fixed port.
         """
         return bool(self.env or self.cluster.get("port"))
 
@@ -38,7 +38,8 @@ class RunOptions(NamedTuple):
 
 
 def parse_run_options(given: Mapping[str, Sequence[str]]) -> RunOptions:
-    """Parse the lines of each option. The keys of `given` are option names without `minikafka_`.
+    """Parse the values of the pytest plugin's options. `given` maps each option name, without the
+    prefix `minikafka_`, to its lines from the ini file and the command line.
 
     A later line overrides an earlier one. Raises ValueError for an invalid line.
     """

@@ -36,7 +36,9 @@ class ClusterPool:
         self._baseline: tuple[Snapshot, list[str]] | None = None
 
     def share(self) -> Cluster:
-        """Return the run's cluster, and keep it running until the pytest session ends."""
+        """Return the cluster that is configured for the whole pytest run, starting it if necessary.
+        The cluster keeps running until the pytest session ends.
+        """
         self.shared = self._cluster(self.run.cluster)
         return self.shared
 
@@ -121,8 +123,9 @@ class ClusterPool:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[Any]) -> None:
-        """Discard the shared cluster's baseline snapshot when a class, module or session fixture
-        runs, because the fixture may change the cluster.
+        """Discard the snapshot that the shared cluster is reset to after each test, whenever a
+        class, module or session fixture is set up or torn down. Such a fixture may change the
+        cluster, and its changes must be kept.
         """
         if fixturedef.scope != "function":
             self.forget_baseline()

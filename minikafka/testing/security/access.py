@@ -19,7 +19,9 @@ if TYPE_CHECKING:
     from minikafka.testing.security.keys import Keys
 
 Change = tuple[Callable[[], None], Undo]
-"""A pair of the function that starts a security fault and the `Undo` that ends the fault."""
+"""A pair of the function that starts an injected security fault and an `Undo` object that ends the
+fault.
+"""
 
 
 class Access:

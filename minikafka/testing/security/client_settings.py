@@ -81,8 +81,8 @@ def _credentials(keys: Keys, user: str, password: str | None) -> _Credentials:
 
 
 def _sdk(bootstrap: str, credentials: _Credentials) -> Settings:
-    """Return the SDK's keyword arguments. The address is omitted because it is a positional
-    argument.
+    """Return the keyword arguments that minikafka's own client library needs to connect to a test
+    cluster. The bootstrap address is omitted, because it is a positional argument.
     """
     return {
         "security_protocol": credentials.protocol,

@@ -68,10 +68,10 @@ class Keys:
         real_os.rename(f"{path}.new", path)
 
     def broker_settings(self) -> dict[str, str]:
-        """Return the brokers' security settings.
+        """Return the TLS, SASL and authorizer settings for the brokers of a secured test cluster.
 
-        Settings that the test passes override these settings. The exception is a setting that has a
-        listener prefix here, because Kafka prefers it to the same setting without a prefix.
+        A test can override these settings. To override one that has a listener prefix, the test
+        must use the same prefix, because Kafka prefers prefixed settings.
         """
         options, settings = self.options, {}
         if options.has_tls:
@@ -95,8 +95,8 @@ class Keys:
         return ";".join(filter(None, [*nodes, given]))
 
     def listener_jaas(self, passwords: Mapping[str, str]) -> tuple[str, str]:
-        """Return the key and value of the listener's JAAS setting. For PLAIN, the value lists the
-        passwords.
+        """Return the name and value of the `sasl.jaas.config` setting of the brokers' client
+        listener. For the PLAIN mechanism, the value lists the users and their passwords.
         """
         options = self.options
         assert options.mechanism is not None, "the listener must use SASL"

@@ -9,7 +9,8 @@ from typing import Any, Final, NamedTuple
 from minikafka.protocol.acls import CLUSTER_NAME, AclOperation, PatternType, ResourceType
 
 Security = str | Mapping[str, Any]
-"""A string from `KINDS`, or a dict with the key "kind" and optionally "tls", "users" and "rights".
+"""The type of the `security` argument of `Cluster`: a name such as "tls" or "scram-sha-512", or a
+dict with the key "kind" and optionally "tls", "users" and "rights".
 """
 
 ADMIN: Final = "admin"

@@ -17,7 +17,9 @@ from minikafka_client import TopicPartition
 
 
 async def show_health(survey: Survey, options: Namespace) -> None:
-    """Print the result of each health check. Raises ToolError if the cluster is unhealthy."""
+    """Check the cluster's brokers, voters, log directories and partitions, and print the result of
+    each check. Raises ToolError if the cluster is unhealthy.
+    """
     health = await cluster_health(survey)
     is_healthy = health.is_healthy and not survey.gaps
     faults, notes = _faults(health), _notes(health)

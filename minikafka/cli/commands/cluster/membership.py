@@ -30,7 +30,8 @@ _Listeners = dict[str, tuple[str, int]]
 
 
 async def retire(survey: Survey, options: Namespace) -> None:
-    """Move all replicas off a broker, and unregister the broker if it is stopped.
+    """Decommission a broker: move all replicas off the broker, and unregister it if it is stopped.
+    With `--dry-run`, only print the planned reassignments.
 
     It is safe to run this action again, for example after stopping the broker.
     """

@@ -22,10 +22,11 @@ if TYPE_CHECKING:
 def running_console(
     bootstrap: str, port: int | None, breakable: Cluster | None = None, **more: Any
 ) -> Iterator[str]:
-    """Run a console for the duration of the `with` block and yield its URL.
+    """Run the web console for the duration of the `with` block, and yield its URL.
 
-    Extra keyword arguments are passed to `ConsoleOptions`. Raises ToolError if the console's
-    dependencies are not installed or the port is unavailable.
+    `breakable` is a test cluster into which the console may inject faults. Extra keyword arguments
+    are passed to `ConsoleOptions`. If `port` is None, the default port is tried first and then any
+    free port. Raises ToolError if the console's dependencies are not installed or it cannot listen.
     """
     try:
         from minikafka.console import ConsoleOptions, ConsoleThread

@@ -99,8 +99,11 @@ class _Consumption:
         _check(options, self._range, self._arguments.get("group"))
 
     async def run(self) -> int:
-        """Consume records until the requested number has been written or the stop offsets are
-        reached. Return the command's exit status.
+        """Write records to stdout until the number given with `--count` is reached, or until the
+        end that `--exit` or `-o e@TIME` selects. Without these options, run until interrupted.
+
+        Return the exit status, which is 1 if records may be missing because a partition was
+        unavailable.
         """
         if self._left == 0:
             return OK
@@ -168,8 +171,8 @@ class _Consumption:
                 print_message(f"minikafka consume: {text}")
 
     async def _require_coordinator(self) -> None:
-        """Raise IncompleteError if the `__consumer_offsets` partition of the group has no
-        leader.
+        """Raise IncompleteError if the consumer group cannot be looked up while a partition of
+        `__consumer_offsets` has no leader.
         """
         survey, group = self._survey.for_optional_data(), self._arguments["group"]
         topics = await describe_topics(self._survey, [OFFSETS_TOPIC], if_exists=True)
@@ -274,8 +277,8 @@ class _Consumption:
                 table.pop(topic_partition, None)
 
     async def _commit(self) -> None:
-        """Commit the offsets of the records that have been flushed to stdout. If the commit fails,
-        print a warning.
+        """Commit the offsets of the records that have been flushed to stdout, if a group id is set
+        and `enable.auto.commit` is not false. If the commit fails, print a warning.
         """
         new = {
             topic_partition: offset
@@ -319,7 +322,12 @@ class _Consumption:
         self._flush()
 
     async def _is_at_end(self) -> bool:
-        """Return whether every available partition has been read up to its stop offset."""
+        """Return whether `minikafka consume` was asked to stop at an end position and has reached
+        it in every assigned partition.
+
+        Partitions whose fetches have been failing for too long are reported and no longer waited
+        for.
+        """
         if not self._ends or not self._assigned_once:
             return False
         consumer = self._consumer
@@ -338,7 +346,9 @@ class _Consumption:
         return True
 
     def _write(self, batch: FetchedBatch) -> int:
-        """Write the requested records of a batch to stdout and return how many were written."""
+        """Write the records of a fetched batch to stdout, up to the partition's end position and
+        the `--count` limit. Return how many records were written.
+        """
         topic_partition = TopicPartition(batch.topic, batch.partition)
         stop = self._stops.get(topic_partition)
         whole = (stop is None or batch.next_offset <= stop) and (

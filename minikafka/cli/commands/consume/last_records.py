@@ -24,8 +24,8 @@ async def last_records_start(
     """Return, for each partition, the offset at which its last `count` records begin.
 
     If a partition has fewer records, return its log start offset. `tail_reader` must be a consumer
-    that is used for nothing else. A partition that cannot be read is omitted and recorded in
-    `survey.gaps`.
+    that is used for nothing else. A partition that cannot be read is omitted from the result, and
+    the failure is recorded in `survey`.
     """
     starts = {}
     missing = dict.fromkeys(logs, count)
@@ -53,7 +53,10 @@ async def _read(
     windows: Mapping[TopicPartition, range],
     at_most: Mapping[TopicPartition, int],
 ) -> dict[TopicPartition, deque[int]]:
-    """Read each partition's offset range and return the offsets of its last `at_most` records."""
+    """Read the offset range that `windows` gives for each partition, and return the offsets of the
+    last records in that range. `at_most` limits their number per partition. Partitions that cannot
+    be read are omitted.
+    """
     found = {
         topic_partition: deque[int](maxlen=at_most[topic_partition]) for topic_partition in windows
     }
@@ -81,9 +84,10 @@ async def _read(
 
 
 async def has_stalled(survey: Survey, consumer: Consumer, topic_partition: TopicPartition) -> bool:
-    """Return whether fetches from the partition have been failing for too long.
+    """Return whether a consumer's fetches from a partition have been failing for so long that the
+    command should give up on the partition.
 
-    If so, also record the partition as unavailable in `survey.gaps`.
+    If so, also record the failure in `survey`, so that the command can report it.
     """
     stall = consumer.stalls().get(topic_partition)
     if (

@@ -42,12 +42,12 @@ class Range(NamedTuple):
 
     @property
     def has_start(self) -> bool:
-        """Whether the user specified a start position."""
         return (self.word, self.offset, self.from_ms) != (None, None, None)
 
 
 def parse_range(words: Iterable[str]) -> Range:
-    """Combine all values of the `-o` option into one range.
+    """Combine all values of the `-o` option of `minikafka consume` into one start position and an
+    optional end time.
 
     Raises UsageError for invalid values.
     """

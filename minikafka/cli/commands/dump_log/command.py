@@ -23,7 +23,9 @@ _Dump = Callable[[LogFile], Iterator[Entry]]
 
 
 def run(options: Namespace) -> int:
-    """Print every file. Return exit status 1 if any file is damaged."""
+    """Print the contents of each log, index or snapshot file that was given to
+    `minikafka dump-log`. Return exit status 1 if any file is damaged.
+    """
     paths = [*options.paths, *(options.files or "").split(",")]
     paths = [path.strip() for path in paths if path.strip()]
     if not paths:
@@ -50,7 +52,9 @@ def run(options: Namespace) -> int:
 
 
 def _dumps(options: Namespace, findings: Findings) -> dict[str, _Dump]:
-    """Return the dump function for each supported file suffix or file name."""
+    """Return a mapping from each supported file suffix or file name to the function that yields the
+    output lines for such a file.
+    """
     segment = SegmentDump(
         findings,
         with_records=options.deep_iteration,

@@ -6,7 +6,8 @@ from __future__ import annotations
 
 
 class Findings:
-    """The problems found during a dump, to be printed on stderr.
+    """The problems that `minikafka dump-log` has found in the files, which it prints on stderr at
+    the end.
 
     `damaged` is true if any problem indicates corruption. Gaps between offsets are not corruption.
     """
@@ -46,13 +47,13 @@ class Findings:
         self._add(title, f"Indexed offset: {index_offset}, found log offset: {log_offset}")
 
     def damage(self, path: str, where: str, reason: str) -> None:
-        """Record corruption in a file that none of the more specific methods of this class
-        covers.
-        """
+        """Record that a file is corrupt, with the location of the damage and the reason."""
         self._add(f"{path}: damaged", f"{where}: {reason}")
 
     def lines(self) -> list[str]:
-        """Return the report as lines. Each heading is followed by its indented problems."""
+        """Return the problems found in the dumped files as lines of text. Each heading is followed
+        by its indented problems.
+        """
         out = []
         for titles in (self._mismatches, self._gaps):
             for title, cases in titles.items():

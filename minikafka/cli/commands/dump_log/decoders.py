@@ -31,7 +31,6 @@ _CONSUMER_PROTOCOL: Final = "consumer"
 
 
 def decoder_named(name: str) -> Decoder:
-    """Return the decoder that the option `--NAME-decoder` selects."""
     return _DECODERS[name]
 
 

@@ -34,7 +34,7 @@ class Note(NamedTuple):
 
 
 class BatchEntry(NamedTuple):
-    """The output line for the header of a record batch."""
+    """The line that `minikafka dump-log` prints for the header of a record batch."""
 
     position: int
     header: BatchHeader
@@ -77,7 +77,7 @@ class BatchEntry(NamedTuple):
 
 
 class RecordEntry(NamedTuple):
-    """The output line for one record.
+    """The line that `minikafka dump-log` prints for one record.
 
     `control` is the decoded content of a control record. `key` and `payload` are the texts to
     print. If `with_metadata` is false, the text form contains only the key and the value.
@@ -202,7 +202,6 @@ def optional_long(value: int | None) -> str:
 
 
 def timestamp_type(header: BatchHeader) -> str:
-    """Return the batch's timestamp type, "CreateTime" or "LogAppendTime"."""
     return "CreateTime" if header.timestamp_type == CREATE_TIME else "LogAppendTime"
 
 

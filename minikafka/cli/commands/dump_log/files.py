@@ -22,9 +22,6 @@ class LogFile:
 
     @property
     def suffix(self) -> str:
-        """The file name extension, such as `.log` or `.index`, or an empty string if there is
-        none.
-        """
         return Path(self.name).suffix
 
     @property
@@ -36,7 +33,6 @@ class LogFile:
         return int(number)
 
     def read(self, size: int, position: int) -> bytes:
-        """Return up to `size` bytes, starting at `position`."""
         return bytes(self.content[position : position + size])
 
     def beside(self, suffix: str) -> LogFile:

@@ -34,7 +34,12 @@ class IndexDump:
         self._verify_only = verify_only
 
     def offset_index(self, file: LogFile) -> Iterator[Entry]:
-        """Yield the entries of an `.index` file and verify each against the batch it points to."""
+        """Yield an output line for each entry of an offset index, and check each entry against the
+        batch that it points to.
+
+        With `--verify-index-only`, the entries are checked but not yielded. With
+        `--index-sanity-check`, only the file size and the last entry are checked.
+        """
         base, log = file.base_offset, file.beside(".log")
         entries = _whole_entries(file, _OFFSET_ENTRY)
         if not entries:
@@ -55,8 +60,11 @@ class IndexDump:
                 yield Row("index entry", {"offset": offset, "position": position})
 
     def time_index(self, file: LogFile) -> Iterator[Entry]:
-        """Yield the entries of a `.timeindex` file and verify each against the batch at its
-        offset.
+        """Yield an output line for each entry of a time index, and check each entry against the
+        batch at its offset.
+
+        With `--verify-index-only`, the entries are checked but not yielded. With
+        `--index-sanity-check`, only the file size and the first and last entries are checked.
         """
         base, log = file.base_offset, file.beside(".log")
         entries = _whole_entries(file, _TIME_ENTRY)

@@ -43,9 +43,11 @@ _CONTROL_MESSAGES: Final[dict[int, tuple[str, type[Message]]]] = {
 
 
 class SegmentDump:
-    """Dumps log segments with the given level of detail.
+    """Produces the output of `minikafka dump-log` for log segments and metadata snapshots.
 
-    Setting `decoder` implies `with_contents`, and `with_contents` implies `with_records`.
+    Batch headers are always printed. `with_records` adds a line per record, `with_contents` also
+    adds keys and values, and `decoder` decodes the keys and values of an internal topic. Each of
+    these options implies the previous ones.
     """
 
     def __init__(
@@ -67,8 +69,8 @@ class SegmentDump:
         self._last_offset = -1
 
     def entries(self, file: LogFile) -> Iterator[Entry]:
-        """Yield the file's heading, batches and records in order, continuing past damaged
-        regions.
+        """Yield the output lines for a log segment or metadata snapshot: a heading, each batch and,
+        if requested, each record. Damaged data is reported and does not end the output.
         """
         title = _title(file)
         if title is not None:

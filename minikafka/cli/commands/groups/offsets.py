@@ -29,7 +29,10 @@ from minikafka_client import EARLIEST, LATEST, TopicPartition
 
 
 async def reset_offsets(survey: Survey, options: Namespace) -> None:
-    """Print the planned offsets of a group, and commit them if `--execute` was given."""
+    """Print the offsets to which a group would be reset, and commit them if `--execute` was given.
+
+    If any selected partition is unavailable, `--execute` commits nothing and raises ToolError.
+    """
     target = await _target(survey, options)
     topic_partitions = await select_partitions(survey, options.topics) if options.topics else None
     is_share = options.type == SHARE

@@ -18,7 +18,9 @@ _SHIPPED_TARGETS: Final = '["127.0.0.1:9404"]'
 
 
 def run(options: Namespace) -> int:
-    """Write the monitoring files and print their paths."""
+    """Write the configuration files for Prometheus and Grafana, and print their paths. Raises
+    ToolError without writing anything if one of the files already exists.
+    """
     directory = Path(options.directory)
     for target in options.targets:
         if not re.fullmatch(r"[^\s/,]+:\d+", target):

@@ -29,7 +29,6 @@ def plan_json(moves: Collection[Move]) -> dict[str, Any]:
 
 
 def print_plan(moves: Collection[Move]) -> None:
-    """Print a reassignment plan as a table."""
     print_table(
         ("topic", "partition", "before", "after", "new replicas"),
         [
@@ -40,7 +39,9 @@ def print_plan(moves: Collection[Move]) -> None:
 
 
 async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
-    """Summarize a plan, as in "3 partitions: 2 replicas to copy (1.5 MiB), 2 to delete"."""
+    """Summarize a partition reassignment plan, as in "3 partitions: 2 replicas to copy (1.5 MiB), 2
+    to delete".
+    """
     copied = sum(len(move.adding) for move in moves)
     deleted = copied + sum(len(move.before) - len(move.after) for move in moves)
     size_bytes = sum(
@@ -53,9 +54,10 @@ async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
 
 
 async def start(survey: Survey, moves: Collection[Move], throttle: int | None) -> None:
-    """Set the replication throttle, if one is given, and start the reassignments.
+    """Set the replication throttle, if one is given, and start the partition reassignments.
 
-    If a request fails, remove the throttle again and raise ClientError.
+    If a request fails or the command is interrupted, the throttle that was set is removed again
+    before the exception propagates.
     """
     if throttle is None:
         await start_moves(survey, moves)

@@ -181,7 +181,6 @@ class _Production:
                 post(topic, value)
 
     async def _find(self, producer: Producer, topic: str) -> int:
-        """Look up the number of partitions of a topic, cache it and return it."""
         found = await producer.partitions(topic, self._max_block_ms)
         self._partitions[topic] = len(found)
         return len(found)
@@ -203,7 +202,9 @@ def _arguments(options: Namespace) -> Arguments:
 
 
 def _parser(options: Namespace) -> tuple[Parse, bytes]:
-    """Return the function that parses one record, and the delimiter between records."""
+    """Return the function that parses one input record of `minikafka produce`, and the delimiter
+    between records, as selected by the command-line options.
+    """
     if options.format is not None:
         return compile_input(options.format)
     delimiter = unescape(options.delimiter)

@@ -199,8 +199,9 @@ def _is_formatted(settings: BrokerSettings, options: Namespace, disk: LocalDisk,
 
 
 def _check_quorum(settings: BrokerSettings, options: Namespace) -> None:
-    """Raise ToolError if the options for static or dynamic voters contradict the node's
-    settings.
+    """Raise ToolError if `--standalone`, `--initial-controllers` or `--no-initial-controllers`
+    contradicts the node's settings, or if a controller without `controller.quorum.voters` is
+    formatted with none of these options.
     """
     if settings.controller_quorum_voters:
         if options.standalone or options.initial_controllers:

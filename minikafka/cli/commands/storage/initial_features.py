@@ -19,7 +19,8 @@ from minikafka.server.metadata.record_versions import FEATURE_4_0_IV1
 
 
 def initial_levels(release: str | None, features: Iterable[str]) -> dict[str, int]:
-    """Return the initial level of each feature, starting with metadata.version.
+    """Return the feature levels of a new cluster, given the `--release-version` and `--feature`
+    options of `minikafka storage format`. The first entry is metadata.version.
 
     Features at level 0 are omitted, except for an explicitly requested kraft.version. If `release`
     is None, the defaults of this minikafka version apply. Raises UsageError or ToolError for

@@ -33,7 +33,9 @@ _Found = tuple[FoundPartition, LogRepair, list[Loss]]
 
 
 def repair(paths: Sequence[str], options: Namespace) -> int:
-    """Repair the given log directories or partition directories.
+    """Find the corrupt batches in the given log directories or partition directories, and change
+    the logs so that readers skip those batches. Nothing is changed with `--dry-run`, or if the user
+    declines.
 
     Return exit status 1 if any damage remains. Raises ToolError, LogDirectoryError or OSError if a
     directory cannot be used.

@@ -73,9 +73,10 @@ async def _offsets(survey: Survey, options: Namespace) -> Offsets:
 
 
 async def _confirmed(survey: Survey, before: Offsets, *, yes: bool) -> Offsets:
-    """Print how many records will be deleted and ask for confirmation.
+    """Print how many records would be deleted, and ask for confirmation on a terminal unless `yes`
+    is true. Nothing is printed or asked if no record would be deleted.
 
-    Return only the partitions whose records could be counted.
+    Return the entries of `before` for the partitions whose records could be counted.
     """
     counts = await _counts(survey, before)
     if losing := [

@@ -48,7 +48,9 @@ class PlannedBroker(NamedTuple):
 
 
 def run(options: Namespace) -> int:
-    """Start the brokers, supervise them, and stop them when the process receives a signal."""
+    """Run `minikafka up`, which starts a local cluster and keeps it running until the process
+    receives a stop signal. Return the exit status.
+    """
     security = security_of(options)
     options.faults |= security is not None
     _complete(options)
@@ -99,7 +101,9 @@ def run(options: Namespace) -> int:
 
 
 def _complete(options: Namespace) -> None:
-    """Fill in defaults that depend on other options. Raises UsageError for invalid combinations."""
+    """Fill in the default number of brokers and the default console port for `minikafka up`, which
+    depend on other options. Raises UsageError for invalid combinations.
+    """
     if options.brokers is None:
         options.brokers = 4 if options.faults and options.console else 3
     if options.brokers < 1:
@@ -215,7 +219,12 @@ def _overrides(options: Namespace) -> dict[str, str]:
 def prepare_directory(
     directory: Path, brokers: list[PlannedBroker], shared: dict[str, str]
 ) -> None:
-    """Write each broker's properties file and format any new log directories."""
+    """Write a properties file for each broker of a local cluster, and format any new log
+    directories.
+
+    Raises ToolError if the existing directories belong to several clusters or to a different set of
+    voters.
+    """
     directory.mkdir(parents=True, exist_ok=True)
     disk, random = LocalDisk(), random_source()
     try:
@@ -255,7 +264,8 @@ def _formatted(disk: LocalDisk, directory: Path) -> dict[int, MetaProperties]:
 
 
 def _check_voters(directory: Path, found: dict[int, MetaProperties], count: int) -> None:
-    """Raise ToolError if the new number of brokers would change the set of static voters.
+    """Raise ToolError if restarting the local cluster in `directory` with `count` brokers would
+    change the voters of its controller quorum.
 
     A majority of a different voter set might lack committed records.
     """

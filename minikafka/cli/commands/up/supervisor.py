@@ -58,7 +58,6 @@ class Supervised:
 
     @property
     def stdout_fd(self) -> int:
-        """The file descriptor from which the broker's stdout can be read."""
         assert self.process is not None
         assert self.process.stdout is not None
         return self.process.stdout.fileno()
@@ -92,10 +91,11 @@ class Supervisor:
         self._messages = LineWriter(2)  # Writing must not block restarts if nobody reads stderr.
 
     def run(self, parent: int | None = None) -> int:
-        """Supervise the brokers and return the exit status.
+        """Start the broker processes and restart any that exit. Return the exit status for
+        `minikafka up`.
 
-        Supervision stops when a signal arrives, when the process `parent` exits, or when a broker
-        fails to start.
+        All brokers are stopped when a stop signal arrives, when the process `parent` exits, or when
+        a broker fails at its first start or rejects its settings.
         """
         return asyncio.run(self._run(parent))
 
@@ -182,7 +182,9 @@ class Supervisor:
             self._kill()
 
     def _stop(self) -> None:
-        """Send SIGTERM to all brokers, so that each hands over its leaderships before it exits."""
+        """Send SIGTERM to all brokers, so that they shut down gracefully. Brokers that are still
+        running after 30 seconds are killed.
+        """
         self._stopping = True
         for broker in self._brokers:
             if broker.process is not None:
