@@ -141,7 +141,12 @@ def contestants(
 
 
 def selected(only: list[str] | None) -> tuple[list[Load], list[Scenario]]:
-    """Return the everyday loads and the single-broker scenarios that `--only` selects."""
+    """Return the benchmarks that `--only` selects, as two lists: the workloads that real clients
+    generate, and the single-broker microbenchmarks.
+
+    Without `--only`, the TLS workloads and the microbenchmarks that are marked as extra are left
+    out.
+    """
     loads, scenarios = everyday.all_loads(), all_scenarios()
     if not only:
         return loads, [scenario for scenario in scenarios if not scenario.extra]
@@ -189,9 +194,10 @@ def compare(
     loads: Sequence[Load],
     scenarios: Sequence[Scenario],
 ) -> Results:
-    """Run all rounds and return the results.
+    """Run the given workloads and microbenchmarks on each compared Kafka implementation, and return
+    the measurements of all rounds.
 
-    Raises `LoadFailed` if the client of a load fails, or if records are lost or duplicated.
+    Raises `LoadFailed` if a workload's client fails, or if records are lost or duplicated.
     """
     with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
         terms = (competing, options.rounds, Path(scratch), options.baseline)

@@ -149,10 +149,11 @@ def fetch_log(
     total_bytes: int,
     in_flight: int,
 ) -> Fetched:
-    """Read the log repeatedly from its start until `total_bytes` of whole batches have arrived.
+    """Fetch a partition repeatedly from its start until `total_bytes` of whole batches have
+    arrived. Return the number of requests and of bytes.
 
-    The log contains only copies of the batch in `produce`. The client therefore knows which offsets
-    a response will cover, and can send the next fetches before that response arrives.
+    The partition must contain only copies of the batch in `produce`. The client therefore knows
+    which offsets a response will cover, and can send the next fetches before that response arrives.
     """
     # The broker returns the first batch whole, even if it exceeds `max_bytes`.
     buffer = bytearray(fetch.max_bytes + (2 << 20))

@@ -24,7 +24,9 @@ Results = dict[str, dict[str, list[Figures]]]
 BASELINE = "baseline"
 """The name under which another checkout of minikafka appears in the results."""
 FLOOR = "floor"
-"""The key in `Results` for rounds against the minimal server in `bench.floor`."""
+"""The key under which the benchmark results store the measurements of `bench.floor`, a minimal
+server that shows the lowest possible cost on this machine.
+"""
 WARM_COMPILING_SHARE = 0.05
 """The share of a JVM's CPU time that its JIT compiler may use when the JVM is warm.
 
@@ -47,7 +49,8 @@ SETTINGS = {
 
 
 def round_order(contestants: Iterable[str], number: int) -> list[str]:
-    """Return the order in which the compared implementations run in round `number`.
+    """Return the order in which the compared implementations run in round `number` of a benchmark.
+    The order also includes the minimal reference server in `bench.floor`.
 
     The order is reversed in every other round. The measured implementation (usually minikafka)
     always runs directly before or after each implementation that it is compared with.
@@ -63,10 +66,10 @@ def is_warm(compiling_shares: Sequence[float]) -> bool:
 
 
 class Comparison(ABC, Generic[Brokers]):
-    """Runs scenarios on each contestant and collects the results.
+    """Runs benchmark scenarios on several brokers or clusters and collects the results.
 
-    A contestant is a named broker or cluster, and becomes one column of the report. Subclasses
-    define how its brokers are started.
+    Each named broker or cluster in `contestants` becomes one column of the report. Subclasses
+    define how the brokers are started.
     """
 
     def __init__(
@@ -97,7 +100,10 @@ class Comparison(ABC, Generic[Brokers]):
         """Return the process ids of the running brokers."""
 
     def _packages(self, name: str) -> Path:
-        """Return the checkout from which the brokers of `name` import the minikafka package."""
+        """Return the source directory from which the brokers of the compared implementation `name`
+        import minikafka. This is the `--baseline` checkout for the baseline, and this project
+        otherwise.
+        """
         return self._baseline if self._baseline and name == BASELINE else PROJECT
 
     def _on_fresh_brokers(self, scenarios: Sequence[BaseScenario[Brokers]]) -> None:
@@ -159,7 +165,9 @@ class Comparison(ABC, Generic[Brokers]):
             )
 
     def _unreported_round(self, scenario: BaseScenario[Brokers], brokers: Brokers) -> float:
-        """Run a warm-up round, and return the share of broker CPU spent on JIT compilation."""
+        """Run one warm-up round of a benchmark scenario, and return the fraction of the brokers'
+        CPU time that was spent on JIT compilation.
+        """
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
         watch = Stopwatch(self._pids(brokers))
         scenario.run(brokers)
@@ -188,15 +196,15 @@ class Comparison(ABC, Generic[Brokers]):
 def settings_for(
     scenarios: Iterable[BaseScenario[Brokers]], usual: Mapping[str, str]
 ) -> dict[str, str]:
-    """Return the `usual` broker settings merged with the settings that the scenarios need."""
     return dict(usual) | dict(item for each in scenarios for item in each.settings)
 
 
 class BrokerComparison(Comparison[RunningBroker]):
-    """A comparison in which each contestant is a single broker."""
+    """Runs benchmark scenarios on a single broker for each compared Kafka implementation."""
 
     def run(self, scenarios: Sequence[BaseScenario[RunningBroker]]) -> None:
-        """Run the scenarios and add their rounds to `results`.
+        """Run the benchmark scenarios on each Kafka implementation, and add the measurements of
+        every round to `results`.
 
         In each round, the scenarios whose `fresh` attribute is true share one newly started broker
         for each implementation.

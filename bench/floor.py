@@ -31,7 +31,9 @@ _NO_TAGS = bytes(3)
 
 
 class Floor(NamedTuple):
-    """The address and process id of a running floor server."""
+    """The address and process id of a minimal server that the benchmark runs to find the lowest
+    possible cost of a workload.
+    """
 
     host: str
     port: int

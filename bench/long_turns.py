@@ -97,7 +97,11 @@ def serve(directory: str, given: dict[str, str]) -> int:
 
 
 class MonitoredBroker:
-    """A broker process, a client connected to it, and the longest iteration measured so far."""
+    """A broker process that reports how long its event loop iterations take, and a client that is
+    connected to it.
+
+    `worst_ms` is the duration of the longest iteration measured so far.
+    """
 
     def __init__(self, process: subprocess.Popen[str], peer: Peer) -> None:
         self.process = process
@@ -185,7 +189,10 @@ def _delete_topic_request(name: str) -> Message:
 
 
 def many_groups(directory: str, count: int) -> float:
-    """Measure requests on `count` groups with one offset each, and `count` transactional ids."""
+    """Create `count` groups with one committed offset each, and `count` transactional ids. Send
+    requests that cover all of them, and return the broker's longest event loop iteration in
+    milliseconds.
+    """
     ids = [f"console-consumer-{number}" for number in range(count)]
     offsets = [offset_commit.OffsetCommitRequestPartition(partition_index=0)]
     topics = [offset_commit.OffsetCommitRequestTopic(name="t", partitions=offsets)]
@@ -228,7 +235,9 @@ def many_groups(directory: str, count: int) -> float:
 
 
 def many_partitions(directory: str, count: int) -> float:
-    """Measure requests on `count` topics that have one partition each."""
+    """Create `count` topics with one partition each. Send requests that cover all of them, and
+    return the broker's longest event loop iteration in milliseconds.
+    """
     names = [f"topic-{number}" for number in range(count)]
     with running(directory) as broker:
         for at in range(0, count, 500):
@@ -253,10 +262,11 @@ def many_partitions(directory: str, count: int) -> float:
 
 
 def bulk_partition_changes(directory: str, count: int) -> float:
-    """Measure changes to all `count` partitions of a topic that is replicated on two brokers.
+    """Print the broker's longest event loop iteration while a topic with `count` partitions is
+    created, loses one of its two brokers, and is deleted.
 
-    The measured broker is also the controller. The durations are printed, but no time limit applies
-    to these changes, so the function always returns 0.
+    The measured broker is also the controller. No time limit applies to these changes, so the
+    function always returns 0.
     """
     port = free_port()
     voters = f"controller.quorum.voters=1@127.0.0.1:{port}", "controller.listener.names=CONTROLLER"
@@ -288,7 +298,10 @@ def bulk_partition_changes(directory: str, count: int) -> float:
 
 
 def many_segments(directory: str, count: int) -> float:
-    """Measure requests on a partition with `count` segments, directly after a broker restart."""
+    """Create a partition with `count` log segments and restart the broker. Return the broker's
+    longest event loop iteration, in milliseconds, while it searches and then deletes those
+    segments.
+    """
     first_ms = NOW_MS - 10**9
     with running(directory) as broker:
         _create(broker.peer, ["t"], 1, ("segment.ms", "1"))

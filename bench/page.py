@@ -29,7 +29,8 @@ def comparison_page(
     other_load_cores: float | None,
     notices: Sequence[str],
 ) -> Page:
-    """Build a page with the same tables as the terminal output, and charts of broker CPU time.
+    """Build the page of the HTML benchmark report that compares the Kafka implementations. It has a
+    table of results and charts of broker CPU time for each section.
 
     `notices` are warnings about measurements that were skipped or are unreliable.
     """

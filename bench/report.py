@@ -26,11 +26,11 @@ def median(rounds: list[dict[str, float]], key: str) -> float:
 
 
 def ratio(rounds: list[dict[str, float]], others: list[dict[str, float]], key: str) -> float | None:
-    """Return the median ratio of the figure `key` in `rounds` to the same figure in `others`.
+    """Compare one measured quantity between two Kafka implementations. Return the median, over the
+    benchmark rounds, of the value of `key` in `rounds` divided by its value in `others`.
 
-    A ratio is computed for each round. Dividing two medians would be less accurate, because the
-    speed of a machine changes between rounds. Return None if `others` has no positive value for
-    `key`.
+    Dividing two medians would be less accurate, because the speed of a machine changes between
+    rounds. Return None if `others` has no positive value for `key`.
     """
     pairs = zip(rounds, others, strict=False)
     ratios = [own[key] / other[key] for own, other in pairs if other.get(key, 0) > 0]
@@ -46,7 +46,9 @@ def _show(value: float | None) -> str:
 
 
 def _goal(figure: Figure, own: float, to_other: float | None) -> str:
-    """Format the figure's goal and whether this run met it."""
+    """Format the performance goal of a measured quantity and whether this run met it, as in "≤ 5
+    ok". Return an empty string if the quantity has no goal.
+    """
     if figure.at_most is not None:
         return f"≤ {_show(figure.at_most)} {'ok' if own <= figure.at_most else 'MISSED'}"
     for sign, holds, bound in (
@@ -105,7 +107,9 @@ def rows(
 
 
 def table(scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]) -> Table:
-    """Return the results as a table. `scenarios` must not be empty."""
+    """Return the benchmark results as a table with one row per measured quantity. `scenarios` must
+    not be empty.
+    """
     return text_table(rows(scenarios, results, names))
 
 
@@ -136,7 +140,9 @@ def _package(name: str) -> str | None:
 def write_json(
     scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str], prefix: str = ""
 ) -> Path:
-    """Write all rounds, their medians and a description of the machine to a new JSON file."""
+    """Write the measurements of all benchmark rounds, their medians and a description of the
+    machine to a new JSON file, and return its path.
+    """
     document = {
         "at": time.strftime("%Y-%m-%dT%H:%M:%S%z"),
         "machine": {"cpu": cpu_model(), "cores": cpu_count(), "system": platform.platform()},

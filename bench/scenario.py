@@ -1,4 +1,6 @@
-"""The base classes of benchmark scenarios, and the figures that they report."""
+"""The base classes of benchmark scenarios, and the description of the quantities that they
+measure.
+"""
 
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
@@ -66,16 +68,16 @@ class BaseScenario(ABC, Generic[Brokers]):
 
     @abstractmethod
     def run(self, brokers: Brokers, /) -> Figures:
-        """Run one round, and return a mapping from the key of each entry in `figures` to its
-        value.
+        """Run one round of the benchmark scenario, and return the measured values by name. There
+        must be a value for each quantity that is declared in `figures`.
         """
 
     def run_floor(self, directory: Path) -> Figures | None:
-        """Run one round against the minimal server in `bench.floor`, and return the measured
-        values.
+        """Run one round against a minimal server instead of a broker, to find the lowest possible
+        cost of the scenario on this machine.
 
-        The result may omit some entries of `figures`. Return None if the scenario cannot run
-        against that server.
+        Return the measured values by name, which may be fewer than for a broker. Return None if the
+        scenario has no such measurement.
         """
         return None
 

@@ -1,1 +1,3 @@
-"""Measures the cost of the authorizer by running everyday loads with and without 1,000 ACLs."""
+"""Measures the cost of the authorizer by running typical client workloads with and without 1,000
+ACLs.
+"""

@@ -13,7 +13,6 @@ _SERVICES_PER_TEAM = 20
 
 
 def services(team: str) -> list[str]:
-    """Return the user names of a team's services."""
     return [f"{team}-service-{number}" for number in range(_SERVICES_PER_TEAM)]
 
 
@@ -28,10 +27,10 @@ def all_acls() -> list[AclCreation]:
 
 
 def _acls_of(user: str, number: int, team: str, neighbor: str) -> list[AclCreation]:
-    """Return the ten ACLs of one service.
+    """Return the ten ACLs of one service of the fictional company in the ACL benchmark.
 
     The service may use its team's resources except for private topics, and may read three topics of
-    the neighboring team.
+    the team `neighbor`.
     """
     topic, prefixed, literal = ResourceType.TOPIC, PatternType.PREFIXED, PatternType.LITERAL
     allow, read, write = PermissionType.ALLOW, AclOperation.READ, AclOperation.WRITE

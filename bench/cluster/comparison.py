@@ -30,13 +30,14 @@ ONE_NODE = {
 
 
 class ClusterComparison(Comparison[RunningCluster]):
-    """A comparison that starts a cluster for each Kafka implementation.
+    """Runs benchmark scenarios on a separate cluster for each compared Kafka implementation.
 
     Each scenario determines how many nodes the cluster has.
     """
 
     def run(self, scenarios: Sequence[ClusterScenario]) -> None:
-        """Run the scenarios and add their rounds to `results`.
+        """Run the benchmark scenarios on each Kafka implementation, and add the measurements of
+        every round to `results`.
 
         The clusters of one size are stopped before clusters of the next size start.
         """
@@ -71,7 +72,9 @@ class ClusterComparison(Comparison[RunningCluster]):
     def _cluster(
         self, name: str, directory: Path, node_count: int, settings: dict[str, str]
     ) -> RunningCluster:
-        """Create the contestant's cluster without formatting or starting its nodes."""
+        """Create the cluster for the compared implementation `name`, without formatting or starting
+        its nodes.
+        """
         return RunningCluster(directory, node_count, settings, self.contestants[name], first_id=1)
 
     def _pids(self, brokers: RunningCluster) -> list[int]:

@@ -25,9 +25,10 @@ _TIMEOUT_S = 60.0
 
 
 class Probe:
-    """A thread that produces one record with acks=all every `_INTERVAL_S` seconds.
+    """A thread that produces one record with acks=all every 20 ms, to measure how long writes stall
+    during a failover.
 
-    `acked` holds the time of each acknowledgement.
+    `acked` holds the thread's start time, followed by the time of each acknowledgement.
     """
 
     def __init__(self, cluster: RunningCluster, topic: str) -> None:

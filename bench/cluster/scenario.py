@@ -16,16 +16,17 @@ _numbers = count(1)
 
 
 class ClusterScenario(BaseScenario[RunningCluster]):
-    """A scenario that runs on a cluster.
+    """A benchmark scenario that runs on a cluster of `node_count` nodes.
 
-    If `fresh` is true, the scenario receives nodes that are formatted but not started.
+    If `fresh` is true, each round receives new nodes that are formatted but not started.
     """
 
     node_count: int = 3
 
 
 class Roles:
-    """A new topic with one partition, and the role that each node has for that partition.
+    """Creates a topic with one partition and three replicas, and records which node is the
+    partition's `leader`, which is a plain `follower`, and which is the active `controller`.
 
     The active controller holds a replica of the partition, but is not the partition's leader.
     """

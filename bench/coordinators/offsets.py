@@ -75,7 +75,8 @@ def _commit_all(broker: RunningBroker) -> None:
 
 
 def _until_readable(peer: Peer, offset: int) -> float:
-    """Wait until the coordinator serves committed offsets.
+    """Wait until the group coordinator serves committed offsets, and assert that they equal
+    `offset`.
 
     Return the longest response time during the wait, in seconds. The function queries 300 groups in
     order to cover all partitions of `__consumer_offsets`.

@@ -6,9 +6,13 @@ from bench.everyday.clients import FranzGo, Librdkafka, PerfTest
 from bench.everyday.load import Load
 
 GROUP = "everyday"
-"""The value of `--only` that selects all everyday loads."""
+"""The value of the benchmark's `--only` option that selects all workloads that real clients
+generate, except those with TLS.
+"""
 TLS = "tls"
-"""The name prefix of the TLS loads, which run only when `--only` selects them."""
+"""The name prefix of the benchmark workloads that use TLS. They run only when `--only` selects
+them.
+"""
 
 _ORDERS = FranzGo(4, 3, records_per_s=10_000)
 _SERVICES = FranzGo(120, 80, records_per_s=2_000, time_first_records=True)
@@ -16,7 +20,9 @@ _BULK = FranzGo(1, 0, records=1_200_000)
 
 
 def all_loads() -> list[Load]:
-    """Create all everyday loads, in the order in which the table shows them."""
+    """Create the benchmark workloads that real clients generate, in the order in which the report
+    shows them.
+    """
     return [
         Load("orders-plain", _ORDERS, 0.5),
         Load(
@@ -39,9 +45,10 @@ def all_loads() -> list[Load]:
 
 
 def secured_loads(prefix: str, cpu_ratio_at_most: float) -> list[Load]:
-    """Create the loads "orders", "services" and "bulk" for measuring a feature such as TLS.
+    """Create three benchmark workloads for measuring the cost of a feature such as TLS: a steady
+    stream of orders, many small services, and a bulk transfer.
 
-    These loads have a goal for CPU time, but no goal for latency.
+    Their names start with `prefix`. They have a goal for CPU time, but no goal for latency.
     """
     load = partial(Load, cpu_ratio_at_most=cpu_ratio_at_most, latency_ratio_at_most=None)
     return [

@@ -35,7 +35,9 @@ _MEAN_RECORD_BYTES = 420
 
 
 class Client(Protocol):
-    """A client program and the work that it does in each round."""
+    """A Kafka client program that generates a benchmark workload, together with the amount of work
+    that it does in each round.
+    """
 
     @property
     def has_consumers(self) -> bool:
@@ -46,10 +48,17 @@ class Client(Protocol):
         """The approximate number of bytes written per round, before compression and replication."""
 
     def install(self) -> str | None:
-        """Build or download the program. Return None on success, or the reason for the failure."""
+        """Make the client program available, building or downloading it if necessary. Return None
+        on success, or else the reason why it is unavailable.
+        """
 
     def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
-        """Run one round on the given topics. Raises `LoadFailed` if the program fails."""
+        """Run the client program for one benchmark round, and return its record counts and the
+        resource usage.
+
+        `topics` maps each topic to use to its current end offsets. Raises `LoadFailed` if the
+        program fails.
+        """
 
 
 @dataclass(frozen=True)

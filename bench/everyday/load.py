@@ -1,4 +1,6 @@
-"""Runs an everyday load as a scenario: creates its topics, measures it, and counts its records."""
+"""Benchmarks a workload that real clients generate: creates its topics, measures the brokers, and
+checks the record counts.
+"""
 
 from collections.abc import Iterable, Sequence
 from itertools import count
@@ -72,7 +74,8 @@ class Load(ClusterScenario):
             self._reused_topics[cluster] = self._create_topics(cluster)
 
     def run(self, cluster: RunningCluster) -> Figures:
-        """Run one round of the load.
+        """Run one round of the benchmark workload, and return the measured CPU time, throughput and
+        latencies.
 
         Raises `LoadFailed` if a client fails, or if records were lost or duplicated.
         """
@@ -101,7 +104,7 @@ class Load(ClusterScenario):
 
 
 def figures_of(outcome: Outcome) -> Figures:
-    """Compute the values that the report shows for one round of a load.
+    """Compute the CPU time per record, the throughput and the latencies of one benchmark round.
 
     CPU time spent on JIT compilation is excluded, because a long-running JVM no longer compiles.
     """
@@ -116,7 +119,9 @@ def figures_of(outcome: Outcome) -> Figures:
 
 
 def runnable(loads: Sequence[Load]) -> tuple[list[Load], list[str]]:
-    """Return the loads whose clients can be installed, and messages about the skipped loads."""
+    """Install the client programs that the benchmark workloads need. Return the workloads that can
+    run, and messages that explain why the others are skipped.
+    """
     one_of_each = {type(load.client): load.client for load in loads}
     problems = {kind: client.install() for kind, client in one_of_each.items()}
     messages = [
@@ -128,7 +133,9 @@ def runnable(loads: Sequence[Load]) -> tuple[list[Load], list[str]]:
 
 
 def cold_notices(loads: Sequence[Load], results: Results) -> list[str]:
-    """Return a warning if a JVM was not warm during the measured rounds, or else an empty list."""
+    """Return a list with one warning if Apache Kafka's JVM still spent more than 10% of its CPU
+    time on JIT compilation during a measured workload. Otherwise return an empty list.
+    """
     cold = [
         f"{load.name} ({share:.0%})"
         for load in loads

@@ -94,7 +94,7 @@ class Program:
     stderr_file: IO[str]
 
     def line_with(self, text: str) -> str:
-        """Return the next line of output that contains `text`.
+        """Return the next line of the client process's stdout that contains `text`.
 
         Raises `LoadFailed` if the process exits first.
         """
@@ -131,9 +131,12 @@ def running(command: Sequence[str]) -> Iterator[Program]:
 
 
 def run_program(cluster: RunningCluster, command: Sequence[str]) -> Outcome:
-    """Run a client that prints "begin", "end" and then the counts of an `Outcome` as JSON.
+    """Run a benchmark client program, and return its record counts together with the brokers'
+    resource usage.
 
-    Broker CPU is measured between "begin" and "end". Raises `LoadFailed` if the client fails.
+    The program must print "begin", then "end", and then its counts as a JSON object. Broker CPU is
+    measured between "begin" and "end". Raises `LoadFailed` if the program exits before it has
+    printed these lines.
     """
     with running(command) as program:
         program.line_with("begin")

@@ -1,4 +1,4 @@
-"""Nodes that have a second, secured listener for the clients of a load.
+"""Benchmark nodes that have a second, secured listener for the clients that generate the traffic.
 
 The benchmark still creates topics and counts records through the plaintext listener.
 """

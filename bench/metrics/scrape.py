@@ -24,7 +24,11 @@ _PIPELINED = 500
 
 
 def main() -> int:
-    """Print the result of each scrape. Return 1 if the latency goal is missed, or else 0."""
+    """Scrape the metrics of a broker with many partitions and groups three times, and print how
+    long another client had to wait.
+
+    Return exit status 1 if one of that client's requests took more than 20 ms, or else 0.
+    """
     port = free_port()
     settings = {"minikafka.metrics.port": str(port), "offsets.topic.num.partitions": "50"}
     with (

@@ -45,9 +45,10 @@ class Compaction(Scenario):
     settings = (("log.cleaner.backoff.ms", "50"),)
 
     def __init__(self, *, record_bytes: int, records: int, keys: int, varied: bool = False) -> None:
-        """Define the log to compact.
+        """Define a log of `records` records that are spread over `keys` distinct keys.
 
-        With `varied`, values have 0.5 to 1.5 times `record_bytes`, and keys have 12 to 36 bytes.
+        If `varied` is true, values have 0.5 to 1.5 times `record_bytes`, and keys have 12 to 36
+        bytes. Otherwise all records have the same size.
         """
         self.name = "compaction-varied" if varied else "compaction"
         self.varied = varied

@@ -35,9 +35,11 @@ CONFLUENT = "confluent-kafka"
 
 
 class ClientVariant(NamedTuple):
-    """A client and the API through which it produces or consumes.
+    """One way of producing or consuming that the client benchmark measures, such as a library
+    together with one of its APIs.
 
-    `share` is the fraction of the records that a producer sends. It is below 1 for slow producers.
+    `share` is the fraction of the benchmark's records that the client handles. It is below 1 for
+    slow producers.
     """
 
     measure: Callable[[Workload], Awaitable[float]]
@@ -68,7 +70,9 @@ CONSUMERS = {
 
 
 class Row(NamedTuple):
-    """A row of the result table. `ratios` holds the ratio to `baseline` in each round."""
+    """One client's result for one measurement of the client benchmark. `ratios` holds, for each
+    round, this result divided by the result of the client named in `baseline`.
+    """
 
     what: str
     client: str

@@ -27,13 +27,17 @@ async def _iterate(consumer: AsyncIterable[Any], count: int) -> float:
 
 
 async def async_for(load: Workload) -> float:
-    """Consume with the SDK's `async for`."""
+    """Consume the benchmark's records by iterating over minikafka's `Consumer`, and return the CPU
+    time per record in microseconds.
+    """
     async with Consumer(load.bootstrap, load.topic, start="earliest") as consumer:
         return await _iterate(consumer, len(load.orders))
 
 
 async def batches(load: Workload, *, values_only: bool = False) -> float:
-    """Consume with the SDK's `batches()`. With `values_only`, skip keys and headers."""
+    """Consume the benchmark's records with minikafka's `Consumer.batches()`, and return the CPU
+    time per record in microseconds. With `values_only`, keys and headers are not read.
+    """
     count, seen = len(load.orders), 0
     async with Consumer(load.bootstrap, load.topic, start="earliest") as consumer:
         watch = start_stopwatch()
@@ -50,7 +54,9 @@ async def batches(load: Workload, *, values_only: bool = False) -> float:
 
 
 async def aiokafka(load: Workload) -> float:
-    """Consume with aiokafka's `async for`."""
+    """Consume the benchmark's records by iterating over aiokafka's consumer, and return the CPU
+    time per record in microseconds.
+    """
     async with AIOKafkaConsumer(
         load.topic, bootstrap_servers=load.bootstrap, auto_offset_reset="earliest"
     ) as consumer:
@@ -58,7 +64,8 @@ async def aiokafka(load: Workload) -> float:
 
 
 async def confluent(load: Workload, *, defaults: bool = False) -> float:
-    """Consume with confluent-kafka's `consume`, 500 records per call.
+    """Consume the benchmark's records with confluent-kafka, 500 records per call, and return the
+    CPU time per record in microseconds.
 
     If `defaults` is true, the consumer does not check CRCs, which is librdkafka's default.
     """

@@ -17,7 +17,9 @@ The SDK's `ready` method waits when the producer has buffered that much data.
 
 
 async def send(load: Workload) -> float:
-    """Produce with the SDK's `send`, awaiting `ready` after each chunk of records."""
+    """Produce the benchmark's records with minikafka's `Producer.send`, and return the CPU time per
+    record in microseconds. The producer waits for buffer space after every 500 records.
+    """
     topic = load.topic
     async with Producer(load.bootstrap, linger_ms=_LINGER_MS) as producer:
         await producer.send(topic, b"{}")
@@ -32,7 +34,8 @@ async def send(load: Workload) -> float:
 
 
 async def send_many(load: Workload) -> float:
-    """Produce with one call of the SDK's `send_many`.
+    """Produce the benchmark's records with one call of minikafka's `Producer.send_many`, and return
+    the CPU time per record in microseconds.
 
     This is less work than the other clients do, because all records share the same header.
     """
@@ -45,7 +48,9 @@ async def send_many(load: Workload) -> float:
 
 
 async def aiokafka(load: Workload) -> float:
-    """Produce with aiokafka's `send`, waiting for buffer space but not for each acknowledgement."""
+    """Produce the benchmark's records with aiokafka, and return the CPU time per record in
+    microseconds. The producer waits for buffer space, but not for each acknowledgement.
+    """
     topic = load.topic
     async with AIOKafkaProducer(
         bootstrap_servers=load.bootstrap, acks="all", enable_idempotence=True, linger_ms=_LINGER_MS
@@ -59,7 +64,8 @@ async def aiokafka(load: Workload) -> float:
 
 
 async def confluent(load: Workload, *, defaults: bool = False) -> float:
-    """Produce with confluent-kafka's `produce`, without a delivery callback.
+    """Produce the benchmark's records with confluent-kafka, without a delivery callback, and return
+    the CPU time per record in microseconds.
 
     With `defaults`, the producer is not idempotent and hashes keys with CRC-32.
     """

@@ -27,7 +27,9 @@ class Workload(NamedTuple):
     orders: list[Order]
 
     def chunks(self) -> Iterator[list[Order]]:
-        """Yield the records in chunks. A producer lets its client do I/O between two chunks."""
+        """Yield the benchmark's records in lists of up to 500, so that the caller can let its
+        producer do I/O between two lists.
+        """
         for start in range(0, len(self.orders), _RECORDS_PER_CHUNK):
             yield self.orders[start : start + _RECORDS_PER_CHUNK]
 

@@ -56,7 +56,6 @@ def count_available(peer: Peer, topic: str, partitions: int) -> int:
 
 
 def metadata(peer: Peer, name: str) -> Any:
-    """Return the broker's Metadata response for one topic."""
     return peer.call(MetadataRequest(topics=[MetadataRequestTopic(name=name)]), 9)
 
 

@@ -108,7 +108,9 @@ def _sizes(peer: Peer, frame: bytes) -> tuple[int, int]:
 
 
 def _cpu_ms(server: RunningBroker | floor.Floor, peer: Peer, frames: Sequence[bytes]) -> float:
-    """Send the frames in rotation, and return the server's CPU time per request in milliseconds."""
+    """Send 1,000 requests, cycling through the encoded requests in `frames`, and return the
+    server's CPU time per request in milliseconds.
+    """
     watch = Stopwatch([server.pid])
     for number in range(REQUESTS):
         peer.ask(frames[number % len(frames)])
@@ -119,10 +121,11 @@ def _cpu_ms(server: RunningBroker | floor.Floor, peer: Peer, frames: Sequence[by
 def _waits_ms(
     peer: Peer, frames: Sequence[bytes], other_request: Callable[[], object]
 ) -> tuple[float, float]:
-    """Send the frames one at a time, while calling `other_request` repeatedly.
+    """Send the encoded requests in `frames` one at a time, and call `other_request` repeatedly
+    while waiting for each response.
 
-    Return the median latency of the frames and the longest duration of `other_request`, in
-    milliseconds.
+    Return the median latency of the encoded requests and the longest duration of `other_request`,
+    in milliseconds.
     """
     own_s, others_s = [], []
     for frame in frames:

@@ -49,7 +49,9 @@ print([[run_s([]), run_s(ours, "-pno:minikafka"), run_s(ours)] for _ in rounds])
 
 
 def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
-    """Run pytest and return the (start, stop) times of each phase in seconds, in test order."""
+    """Run pytest on the benchmark's tests with the given fixture plugin. Return, for collection,
+    setup, call and teardown, a list of (start, stop) times in seconds, in test order.
+    """
     with tempfile.TemporaryDirectory() as scratch:
         command = [sys.executable, "-m", "pytest", "-qs", "-c", os.devnull, f"--rootdir={_ROOT}"]
         command += [f"--basetemp={scratch}", "-p", "bench.testing.stopwatch", "-p", plugin]
@@ -68,8 +70,8 @@ def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
 
 
 def _measure(plugin: str) -> list[float]:
-    """Time the fixtures of `plugin`, and return one duration in seconds per entry of
-    `_GOALS_MS`.
+    """Time the Kafka fixtures of a pytest plugin: broker startup in four situations, the reset
+    after a test, and a whole suite. Return the durations in seconds, in the order of `_GOALS_MS`.
     """
     one = _run(plugin, "suite.py")
     bare, three = (_run(plugin, f"without_client.py::test_{each}") for each in ("one", "three"))
