@@ -21,7 +21,9 @@ DEFAULT_TIMEOUT_S: Final = 5.0
 CONTROLLER: Final = -1
 """A pseudo broker id for requests that brokers forward to the controller."""
 _SLOW_CLUSTER_TIMEOUT_S: Final = 60.0
-"""The request timeout while all brokers respond. It is the default of `default.api.timeout.ms`."""
+"""The request timeout that applies as long as all brokers respond. It equals the default of
+`default.api.timeout.ms`.
+"""
 _POLL_INTERVAL_S: Final = 0.05
 _MAX_CONCURRENT: Final = 32
 """The maximum number of concurrent requests. The limit is high enough to hide network latency, and
@@ -30,10 +32,10 @@ low enough that the requests do not delay other clients.
 
 
 class Gap(NamedTuple):
-    """A piece of data that could not be fetched, such as `broker 3`, `orders-2` or `group billing`.
+    """A record of cluster data that could not be fetched, and the reason.
 
-    `error` is the client's exception, or None if no request was sent because it could not have
-    succeeded.
+    `subject` names the data, such as `broker 3`, `orders-2` or `group billing`. `error` is the
+    client's exception, or None if no request was sent because it could not have succeeded.
     """
 
     subject: str
@@ -45,11 +47,12 @@ class Gap(NamedTuple):
 
 
 class Survey:
-    """Runs the requests of one cluster inspection and records the data that could not be fetched.
+    """Sends admin requests to a cluster that may be partly down, and records which data could not
+    be fetched.
 
-    Each request times out after `timeout_s`. With a liveness check, that limit applies only while a
-    broker is unavailable, and a cluster that is merely slow gets one minute. A broker that has
-    timed out is not queried again, so it delays the inspection only once.
+    Each request times out after `timeout_s`. If `liveness` is given to detect unavailable brokers,
+    that limit applies only while a broker is unavailable, and a cluster that is merely slow gets
+    one minute. A broker that has timed out is not queried again, so it causes only one delay.
     """
 
     def __init__(
@@ -61,8 +64,8 @@ class Survey:
         self.admin = admin
         self.timeout_s = timeout_s
         self.timeout_ms = 1000 * (timeout_s if liveness is None else _SLOW_CLUSTER_TIMEOUT_S)
-        """The timeout to pass to SDK calls. The `request` method may cancel a call before this
-        timeout expires.
+        """The timeout in milliseconds to pass to admin client calls. The `request` method may
+        cancel a call earlier if a broker is unavailable.
         """
         self._liveness = liveness
         self.silent_brokers: set[int] = set()
@@ -70,14 +73,16 @@ class Survey:
 
     @property
     def gaps(self) -> list[Gap]:
-        """The data that could not be fetched so far, with the first failure reason for each
-        subject.
+        """The cluster data that could not be fetched so far. Each entry names a broker, partition
+        or other object, and the reason for its first failure.
         """
         return list(self._gaps.values())
 
     def for_optional_data(self) -> Survey:
-        """Return a separate survey for fetching optional data. Failures in that survey are not
-        recorded in the `gaps` of this survey.
+        """Return a new `Survey` (a runner of admin requests) with the same settings and its own
+        list of failures.
+
+        Use it to fetch optional data, whose absence should not be reported to the user.
         """
         other = Survey(self.admin, self.timeout_s, self._liveness)
         other.silent_brokers = set(self.silent_brokers)
@@ -97,8 +102,8 @@ class Survey:
             self.silent_brokers.add(broker_id)
 
     async def until(self, is_seen: Callable[[], Awaitable[bool]]) -> bool:
-        """Poll a condition until it is true or the survey's timeout expires, and return whether the
-        condition became true.
+        """Poll the condition `is_seen` until it is true or `self.timeout_s` has passed. Return
+        whether it became true.
 
         Use this method after changing the cluster, because brokers learn about changes with a
         delay.
@@ -123,11 +128,11 @@ class Survey:
         return 1000 * waited_s >= self.timeout_ms or await self._absence(None) is not None
 
     async def request(self, call: Callable[[float], Awaitable[T]], of: int | None = None) -> T:
-        """Return the result of `call(timeout_ms)`. `of` is the id of the broker that must respond,
-        if known.
+        """Run the admin request `call(timeout_ms)` and return its result.
 
-        Raises ClientError if the call fails. Raises Timeout early if a required broker is found to
-        be unavailable.
+        `of` is the id of the broker that must respond, if known. Raises ClientError if the request
+        fails. If broker liveness is being checked, raises Timeout early when a required broker is
+        unavailable.
         """
         if self._liveness is None:
             return await call(self.timeout_ms)
@@ -157,8 +162,10 @@ class Survey:
                 return absence
 
     async def _absence(self, of: int | None) -> str | None:
-        """If a request cannot be answered because a broker or the controller is unavailable, return
-        a description of the cause. Otherwise return None.
+        """Return a message such as "broker 2 is down" if the broker with the id `of` is known to be
+        unavailable, and None otherwise.
+
+        If `of` is None or the pseudo id `CONTROLLER`, any unavailable broker counts.
         """
         absent = None if self._liveness is None else await self._liveness.absent()
         if absent is None:
@@ -173,8 +180,10 @@ class Survey:
     async def try_request(
         self, subject: str, call: Callable[[float], Awaitable[T]], of: int | None = None
     ) -> T | None:
-        """Return the result of `call(timeout_ms)`. If the call raises ClientError, record the
-        failure in `gaps` and return None.
+        """Run the admin request `call(timeout_ms)` and return its result.
+
+        If it raises ClientError, record that the data named by `subject` could not be fetched, and
+        return None.
         """
         try:
             return await self.request(call, of)
@@ -189,11 +198,12 @@ class Survey:
         call: Callable[[K, float], Awaitable[T]],
         broker_of: Callable[[K], int | None] = lambda _: None,
     ) -> dict[K, T]:
-        """Call `call(item, timeout_ms)` for each item and return the successful results in order.
+        """Run the admin request `call(item, timeout_ms)` for each item, and return the successful
+        results by item.
 
-        Failures are recorded in `gaps`. The calls run concurrently, and each timeout reduces the
-        concurrency by one. Thousands of calls to the same dead broker therefore take only as long
-        as a few.
+        Failures are recorded in `self.gaps`. The requests run concurrently, and each timeout
+        reduces the concurrency by one. Thousands of requests to the same dead broker therefore take
+        only as long as a few.
         """
         wanted = list(dict.fromkeys(items))
         waiting = deque(wanted)
@@ -219,9 +229,11 @@ class Survey:
     async def each_broker(
         self, broker_ids: Iterable[int], call: Callable[[int, float], Awaitable[T]]
     ) -> dict[int, T]:
-        """Call `call(broker_id, timeout_ms)` for each broker that has not timed out before.
+        """Run the admin request `call(broker_id, timeout_ms)` for each broker that has not timed
+        out before.
 
-        Return the successful results by broker id, and record failures in `gaps`.
+        Return the successful results by broker id. Failed and skipped brokers are recorded in
+        `self.gaps`.
         """
         asked = []
         for broker_id in broker_ids:

@@ -104,10 +104,11 @@ async def remove_throttles(
 
 
 async def _remove_rates(survey: Survey, *, are_set: bool) -> list[str]:
-    """Remove the throttle rates from all live brokers, and return a note for each fenced broker.
+    """Remove the replication throttle rates from all live brokers.
 
-    If `are_set` is false, first check each broker for a rate. A rate can be left over when a topic
-    was deleted during its reassignment.
+    If `are_set` is true, the rates are known to exist, and the result has a warning for each fenced
+    broker, which keeps its rates. Otherwise each broker is first checked for leftover rates, and
+    the result is empty. Rates can be left over when a topic is deleted during its reassignment.
     """
     admin = survey.admin
 
@@ -140,7 +141,7 @@ def throttled_partitions(topic: str, configs: Mapping[str, str]) -> set[TopicPar
 
 
 def _throttled(moves: Iterable[Move]) -> dict[str, _Lists]:
-    """Return the replicas to throttle, by topic.
+    """Return the replicas to throttle during the given partition reassignments, by topic.
 
     All existing replicas are throttled as leaders, because any of them may become the leader. Only
     new replicas are throttled as followers.
@@ -158,7 +159,9 @@ def _throttled(moves: Iterable[Move]) -> dict[str, _Lists]:
 
 
 def _partition_of(topic: str, pair: str) -> TopicPartition | None:
-    """Return the partition of a `partition:broker` pair, or None for `*`."""
+    """Return the topic partition that a `partition:broker` entry of a throttled-replicas config
+    refers to, or None for the wildcard `*`.
+    """
     partition = pair.partition(":")[0]
     return TopicPartition(topic, int(partition)) if partition.isdecimal() else None
 

@@ -24,10 +24,11 @@ Topics = Mapping[str, TopicDescription]
 async def describe_topics(
     survey: Survey, names: Iterable[str] | None = None, *, if_exists: bool = False
 ) -> dict[str, TopicDescription]:
-    """Describe the named topics, or all topics including the internal ones.
+    """Describe the named topics, or all topics including the internal ones if `names` is None.
 
-    A topic that cannot be described is recorded in `survey.gaps`, unless it does not exist and
-    `if_exists` is true. Raises ClientError if no broker responds.
+    A topic that cannot be described is omitted and recorded as a failure in `survey`. If
+    `if_exists` is true, a nonexistent topic is not a failure. Raises ClientError if no broker
+    responds.
     """
     found = {}
     described = await survey.admin.describe_topics(names, timeout_ms=survey.timeout_ms)
@@ -60,7 +61,7 @@ async def leaders_of(
 ) -> dict[TopicPartition, int]:
     """Return the broker id of each partition's leader.
 
-    A partition that has no responsive leader is omitted and recorded in `survey.gaps`.
+    A partition that has no responsive leader is omitted and recorded as a failure in `survey`.
     """
     wanted = list(topic_partitions)
     topics = await describe_topics(survey, {topic_partition.topic for topic_partition in wanted})
@@ -92,7 +93,7 @@ async def offsets_at(
 ) -> dict[TopicPartition, FoundOffset]:
     """Return each partition's offset for a timestamp, or for EARLIEST, LATEST or MAX_TIMESTAMP.
 
-    Partitions whose leaders do not respond are omitted and recorded in `survey.gaps`.
+    Partitions whose lookup fails are omitted and recorded as failures in `survey`.
     """
     try:
         leaders = await leaders_of(survey, topic_partitions)
@@ -126,7 +127,7 @@ async def first_offsets_from(
     survey: Survey, topic_partitions: Iterable[TopicPartition], timestamp_ms: int
 ) -> dict[TopicPartition, int]:
     """Return each partition's first offset at or after a timestamp, or its end offset if there is
-    none.
+    none. Partitions whose lookup fails are omitted.
     """
     found = await offsets_at(survey, topic_partitions, timestamp_ms)
     if too_late := [topic_partition for topic_partition, each in found.items() if each.offset < 0]:

@@ -49,9 +49,10 @@ async def list_transactions(
 async def describe_transactions(
     survey: Survey, ids: Iterable[str], *, if_exists: bool = False
 ) -> list[TransactionDescription]:
-    """Describe the transactions whose coordinators respond, and record the others in `survey.gaps`.
+    """Describe the transactions with the given transactional ids.
 
-    If `if_exists` is true, unknown transactional ids are ignored.
+    An id that cannot be described is omitted and recorded as a failure in `survey`. If `if_exists`
+    is true, an unknown id is not a failure.
     """
 
     async def ask(transactional_id: str, timeout_ms: float) -> TransactionDescription | None:
@@ -69,11 +70,12 @@ async def describe_transactions(
 async def find_hanging(
     survey: Survey, topic_partitions: Iterable[TopicPartition], silent_since_ms: int
 ) -> list[tuple[TopicPartition, ProducerDescription]]:
-    """Return the producers that have a hanging transaction and have not written since
-    `silent_since_ms`.
+    """Return a (partition, producer) pair for each hanging transaction whose producer has not
+    written since `silent_since_ms`.
 
-    If a coordinator is unavailable, an open transaction might belong to it and must not be aborted.
-    In that case, the candidates are recorded in `survey.gaps` and not returned.
+    A transaction is hanging if it is open in a partition but unknown to its coordinator. If any
+    coordinator is unavailable, that cannot be determined. The result is then empty, and the
+    suspected partitions are recorded as failures in `survey`.
     """
     leaders = await leaders_of(survey, topic_partitions)
     producers = await survey.each(

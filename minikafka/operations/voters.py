@@ -19,10 +19,11 @@ _KRAFT_VERSION: Final = "kraft.version"
 
 
 async def add_voter(survey: Survey, node_id: int, listeners: Mapping[str, tuple[str, int]]) -> UUID:
-    """Add a running controller to the voters and return its directory id.
+    """Add a running controller to the voters of the metadata quorum, and return its directory id.
 
     `listeners` maps the name of each controller listener to its host and port. Raises
-    OperationError if the node is already a voter or is not replicating the metadata log.
+    OperationError if the quorum is static, or if the node is already a voter or is not replicating
+    the metadata log.
     """
     quorum = await _dynamic_quorum(survey)
     if _newest(quorum.voters, node_id) is not None:
@@ -49,11 +50,12 @@ async def add_voter(survey: Survey, node_id: int, listeners: Mapping[str, tuple[
 
 
 async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplica, list[int]]:
-    """Check that a voter can be removed, and return the voter and the ids of the remaining voters.
+    """Check that a voter can be removed from the metadata quorum. Return the voter and the ids of
+    the remaining voters.
 
     The new voter set takes effect as soon as it is written, so a majority of it must be running.
     Otherwise the quorum would stall and could not even undo the removal. Raises OperationError if
-    the removal is not safe.
+    the removal is impossible or unsafe.
     """
     quorum = await _dynamic_quorum(survey)
     voter = _newest(quorum.voters, node_id)

@@ -164,7 +164,9 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
 
 
 def encode_batch(header: BatchHeader, body: Buffer) -> bytes:
-    """Encode a batch from a header and a body. Compute the length, magic and CRC fields."""
+    """Encode a record batch from a header and a body. The length, magic and CRC fields are
+    computed, not taken from `header`.
+    """
     checked = HEADER_INSIDE_CRC.pack(*header[5:])
     unchecked = HEADER_OUTSIDE_CRC.pack(
         header.base_offset,

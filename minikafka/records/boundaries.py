@@ -123,7 +123,9 @@ def _wide_field(data: Buffer, at: int) -> int:
 
 
 def offsets_in_order(data: Buffer, count: int) -> bool:
-    """Return whether the offset deltas of the `count` records in a valid body are 0, 1, 2, etc."""
+    """Return whether the offset deltas of the `count` records in a well-formed batch body are 0, 1,
+    2 and so on.
+    """
     start = 0
     for index in range(count):
         length, at = read_varint(data, start)
@@ -139,7 +141,7 @@ def offsets_in_order(data: Buffer, count: int) -> bool:
 
 
 def read_record(data: Buffer, start: int) -> RecordParts:
-    """Parse the record at `start`, accepting varints of any width.
+    """Parse the record at position `start` of a batch body, accepting varints of any valid width.
 
     Raises `MalformedRecordError` if the record is malformed.
     """

@@ -174,7 +174,7 @@ def _is_xerial(view: memoryview, position: int) -> bool:
 
 
 def _xerial_blocks(view: memoryview) -> list[memoryview]:
-    """Split one or more xerial streams into blocks.
+    """Split snappy data in the xerial (snappy-java) framing format into its compressed blocks.
 
     Like Kafka, ignore a truncated length field at the end.
     """

@@ -37,7 +37,9 @@ class ControlType(IntEnum):
 
 
 class EndTransactionMarker(NamedTuple):
-    """The outcome of a transaction, and the epoch of the coordinator that wrote the marker."""
+    """The content of a transaction marker: whether the transaction committed, and the epoch of the
+    transaction coordinator.
+    """
 
     committed: bool
     coordinator_epoch: int

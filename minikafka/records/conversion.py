@@ -77,7 +77,11 @@ def convert(
 
 
 def _check_producer(header: BatchHeader) -> None:
-    """Reject inconsistent producer fields, which Kafka only checks when it rebuilds a batch."""
+    """Raise `InvalidRecordsError` if a batch is transactional without a producer id, or has a
+    producer id without an epoch or sequence number.
+
+    Kafka only checks this when it recompresses a batch.
+    """
     if header.producer_id == NO_PRODUCER_ID:
         refused = header.is_transactional
     else:

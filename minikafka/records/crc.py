@@ -21,9 +21,10 @@ class Crc32c(Protocol):
 
 
 def load_extension() -> Crc32c | None:
-    """Load the checksum function from the extension module without importing the `crc32c` package.
+    """Load the CRC-32C function directly from the C extension of the `crc32c` package, without
+    importing the package.
 
-    Return None if the extension module is not in its expected location.
+    Return None if the extension is not in its expected location.
     """
     package = PathFinder.find_spec("crc32c")
     if package is None or not package.submodule_search_locations:

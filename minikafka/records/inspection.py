@@ -36,7 +36,7 @@ Kafka lists all errors, but a compressed batch of a few kilobytes can contain mi
 
 
 def strict_records(data: Buffer, count: int) -> Iterator[RecordParts]:
-    """Yield the records of a body that `boundaries.walk_records` has already validated."""
+    """Parse and yield each record of a batch body that is already known to be well-formed."""
     start = 0
     for _ in range(count):
         parts = read_record(data, start)
@@ -45,7 +45,7 @@ def strict_records(data: Buffer, count: int) -> Iterator[RecordParts]:
 
 
 def lenient_records(data: Buffer, count: int) -> Iterator[RecordParts]:
-    """Yield the records of a decompressed body, ignoring their length prefixes as Kafka does.
+    """Yield the records of a decompressed batch body, ignoring their length prefixes as Kafka does.
 
     Raises `MalformedRecordError` if the fields run past the end of the data or leave bytes unused.
     """
@@ -85,11 +85,14 @@ def inspect(
     topic_partition: str,
     skimmed: bool,
 ) -> tuple[int, bool]:
-    """Validate each record. Return the largest timestamp and whether offset deltas count up from 0.
+    """Validate the key and timestamp of each record in a produced batch against the topic's
+    settings.
 
-    `topic_partition` (such as "orders-0") and `skimmed` only affect the error texts. `skimmed`
-    means that Kafka would not read the keys and values of this batch. Raises `InvalidRecordsError`
-    with one entry for each rejected record.
+    Return the largest timestamp and whether the offset deltas count up from 0. Raises
+    `InvalidRecordsError`, which lists up to 10,000 rejected records.
+
+    `topic_partition` (such as "orders-0") and `skimmed` only affect the error texts. `skimmed` is
+    true if Kafka would validate this batch without reading its keys and values.
     """
     errors: list[tuple[int, str | None]] = []
     found = 0

@@ -22,7 +22,9 @@ Json = dict[str, Any]
 
 
 class Line(NamedTuple):
-    """A record parsed from one input line. Fields that the line does not specify are None."""
+    """A record parsed from one input line of `produce --json`. Fields that the line does not
+    specify are None or empty.
+    """
 
     value: bytes | None
     key: bytes | None = None
@@ -45,7 +47,9 @@ def bytes_json(data: bytes | None) -> Any:
 
 
 def bytes_fields(name: str, data: bytes | None) -> Json:
-    """Return a JSON object with the single field `name`, whose value is the encoded `data`."""
+    """Return a JSON object that maps `name` to `data`, encoded as a string, null or {"base64":
+    …}.
+    """
     return {name: bytes_json(data)}
 
 

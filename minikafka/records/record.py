@@ -100,9 +100,9 @@ def decode_records_as(
 
 
 def _holds_more(data: bytes, record_count: int, limit: int) -> bool:
-    """Return whether the total number of records and headers in a body exceeds `limit`.
+    """Return whether the total number of records and headers in a batch body exceeds `limit`.
 
-    Raises `MalformedRecordError` or `IndexError` if the body is malformed.
+    May raise `MalformedRecordError` or `IndexError` if the body is malformed.
     """
     if len(data) <= 2 * limit:  # Every record or header takes at least two bytes.
         return False
@@ -124,7 +124,10 @@ def _holds_more(data: bytes, record_count: int, limit: int) -> bool:
 def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as decoding a field.
     kind: type[R], prefix: tuple[object, ...], data: bytes, header: BatchHeader
 ) -> list[R]:
-    """Decode an uncompressed body. Raises `MalformedRecordError` or `IndexError` if invalid."""
+    """Decode the records in an uncompressed batch body.
+
+    Raises `MalformedRecordError` or `IndexError` if the body is malformed.
+    """
     records: list[R] = []
     new, short, low, high = tuple.__new__, ONE_BYTE, FIRST_BYTE, SECOND_BYTE
     base_offset, base_timestamp = header.base_offset, header.base_timestamp

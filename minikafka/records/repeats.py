@@ -20,15 +20,20 @@ _LEAST_RECORD_BYTES = 7
 _DELTA = [(byte >> 1) ^ -(byte & 1) for byte in range(0x80)]
 
 _Model = tuple[Callable[[bytes], object], object, list[slice]]
-"""A template for a batch body.
+"""A template for quickly validating a batch of equally sized records.
 
-It consists of a function that extracts the structural bytes from a body, the expected result of
-that function, and the slices that contain the timestamp deltas.
+It consists of a function that extracts all bytes except values and timestamps from a batch body,
+the expected result of that function, and the slices that select the timestamp deltas.
 """
 
 
 def walk_repeats(body: Buffer, count: int) -> tuple[int, int, bool] | None:
-    """Return the same result as `walk_records` if the body matches a template, or else None."""
+    """Quickly validate a batch body whose records have equally sized values and no keys or headers.
+
+    Return the largest timestamp delta, the smallest timestamp delta, and True (meaning that a key
+    is null). Return None if this fast path does not apply, in which case the caller must use
+    `walk_records`.
+    """
     if not _MIN_RECORDS <= count <= _TWO_BYTE_OFFSETS or len(body) < count * _LEAST_RECORD_BYTES:
         return None
     size = FIRST_OF_LENGTH[body[0]] + (SECOND_OF_LENGTH[body[1]] if body[0] >= 0x80 else 0)

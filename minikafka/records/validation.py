@@ -71,9 +71,9 @@ from minikafka.records.varint import MalformedRecordError
 __all__ = ["InvalidRecordsError", "ProduceRules", "require_one_batch", "validate"]
 
 DECOMPRESSED_LIMIT_BYTES = 100 * 1024 * 1024
-"""The default of `socket.request.max.bytes`.
+"""The maximum size of a produced batch after decompression.
 
-With this default, a client cannot send an uncompressed batch that is larger than this size.
+It equals the default of `socket.request.max.bytes`, which limits the size of uncompressed batches.
 """
 
 _LEAST_BATCH_LENGTH = 14
@@ -319,10 +319,11 @@ def _check_records(
 def _correct_header(
     batch: memoryview, header: BatchHeader, rules: ProduceRules, largest: int, wall_ms: int
 ) -> BatchHeader:
-    """Write the topic's timestamp type and the correct maximum timestamp into the batch header.
+    """Write the topic's timestamp type and the correct maximum timestamp into a batch's header, and
+    return the header.
 
-    The batch is modified only if its header has a different value in one of these two fields. In
-    that case, unknown attribute bits are also cleared, as in Kafka.
+    The batch is modified only if one of these two fields has a different value. In that case, the
+    CRC is recomputed and, as in Kafka, unknown attribute bits are cleared.
     """
     sent_type = header.attributes & TIMESTAMP_TYPE_BIT
     if rules.timestamp_type == LOG_APPEND_TIME:

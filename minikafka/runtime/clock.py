@@ -23,7 +23,9 @@ def real_time_s() -> float:
 
 
 class WallClock:
-    """A clock that returns Unix time, shifted by `offset_ms` when a test advances the time."""
+    """A clock that returns Unix time plus `offset_ms`. Tests increase the offset to simulate the
+    passage of time.
+    """
 
     __slots__ = ("_time_ns", "offset_ms")
 
@@ -32,11 +34,11 @@ class WallClock:
         self.offset_ms = 0
 
     def now_ms(self) -> int:
-        """Return the current Unix time in milliseconds, including the offset."""
+        """Return the current Unix time in milliseconds, plus any time that a test has skipped."""
         return self._time_ns() // 1_000_000 + self.offset_ms
 
     def now_ns(self) -> int:
-        """Return the Unix time in nanoseconds, without the offset.
+        """Return the Unix time in nanoseconds, ignoring any time that a test has skipped.
 
         Use this to time short operations, during which the event loop's clock may not advance.
         """
@@ -44,7 +46,9 @@ class WallClock:
 
 
 class AgeTimer:
-    """A callback that is scheduled on an `AgeClock`. It is always safe to call `cancel()`."""
+    """A timer on the clock that measures the age of data (`AgeClock`). It is always safe to call
+    `cancel()`.
+    """
 
     __slots__ = ("_callback", "due_ms")
 
@@ -58,11 +62,13 @@ class AgeTimer:
         return self._callback is None
 
     def cancel(self) -> None:
-        """Cancel the callback. The timer stays in the clock's heap until its due time."""
+        """Cancel the timer so that its callback does not run. Its entry stays in the timer queue
+        until it is due.
+        """
         self._callback = None
 
     def run(self) -> None:
-        """Run the callback, unless the timer has been cancelled or has already run."""
+        """Run the timer's callback, unless the timer has been cancelled or has already run."""
         callback, self._callback = self._callback, None
         if callback is not None:
             callback()
@@ -87,9 +93,7 @@ class AgeClock:
         self._armed: asyncio.TimerHandle | None = None
 
     def now_ms(self) -> int:
-        """Return the event loop's time in ms, plus the total time by which this clock was
-        advanced.
-        """
+        """Return the event loop's time in milliseconds, plus any time that a test has skipped."""
         return int(self._loop.time() * 1000) + self._offset_ms
 
     def call_later(self, delay_ms: int, callback: Callable[[], None]) -> AgeTimer:

@@ -25,8 +25,8 @@ class DescriptorShares(NamedTuple):
     """The number of duplicated socket descriptors that may be open for sendfile."""
     to_controller: int
     between_brokers: int
-    """The number of extra connections that an inter-broker listener may accept beyond the `clients`
-    limit.
+    """The number of connections that an inter-broker listener may accept in addition to the limit
+    for client connections.
     """
     clients: int
 

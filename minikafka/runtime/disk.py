@@ -19,7 +19,9 @@ from minikafka.protocol.types import Buffer
 
 
 class Pinnable(Protocol):
-    """The file operations that a `FileRegion` needs."""
+    """The file operations that are needed to send a byte range of a file (a `FileRegion`) to a
+    socket.
+    """
 
     def pread(self, size: int, position: int) -> bytes:
         """Read `size` bytes at `position`. The result is shorter only at the end of the file."""
@@ -30,25 +32,27 @@ class Pinnable(Protocol):
         ...
 
     def is_intact(self, mark: int, end: int) -> bool:
-        """Return whether the file's bytes before position `end` are unchanged since the file was
-        pinned.
+        """Return whether the file's bytes before position `end` are still readable and have not
+        been truncated since a `FileRegion` (a byte range to be sent) was created.
 
-        `mark` identifies the moment at which the file was pinned.
+        `mark` is the value that the file gave to that `FileRegion` to identify its time of
+        creation.
         """
         ...
 
     def unpin(self) -> None:
-        """Release one pin. A pin keeps the file's descriptor open while a `FileRegion` uses the
-        file.
+        """Record that one `FileRegion` (a byte range to be sent) no longer needs the file to stay
+        open.
         """
         ...
 
 
 class FileRegion:
-    """A range of `size` bytes at `position` in a file, which stays pinned until `release()`.
+    """A range of `size` bytes at `position` in a file. It keeps the file open until `release()` is
+    called.
 
-    Create regions with `DataFile.region`. Code that receives a region is responsible for releasing
-    it. Repeated calls to `release` are harmless.
+    Create instances with `DataFile.region`. Code that receives an instance is responsible for
+    releasing it. Repeated calls to `release` are harmless.
     """
 
     __slots__ = ("_mark", "_pinned", "file", "position", "size")
@@ -62,16 +66,22 @@ class FileRegion:
 
     @property
     def intact(self) -> bool:
-        """Whether the region is still readable, meaning that its file was not truncated or lost."""
+        """Whether this byte range of the file is still readable.
+
+        It becomes unreadable if the file is truncated before the end of the range, or if the file
+        is closed after its descriptor was evicted from the cache.
+        """
         return self.file.is_intact(self._mark, self.position + self.size)
 
     def read(self, position_in_region: int, size: int) -> bytes:
-        """Read at most `size` bytes from the region. Raises `OSError` if the disk fails."""
+        """Read at most `size` bytes from this byte range of the file. Raises `OSError` if the disk
+        fails.
+        """
         size = min(size, self.size - position_in_region)
         return self.file.pread(size, self.position + position_in_region) if size > 0 else b""
 
     def release(self) -> None:
-        """Unpin the file. The region must not be read afterwards."""
+        """Stop keeping the file open for this byte range. The range must not be read afterwards."""
         if self._pinned:
             self._pinned = False
             self.file.unpin()
@@ -91,9 +101,9 @@ class DataFile(Pinnable, Protocol):
         ...
 
     def truncate(self, size: int) -> None:
-        """Shrink the file to `size` bytes. Regions that extend past the new end become invalid.
+        """Shrink the file to `size` bytes. This method never makes the file larger.
 
-        This method never makes the file larger.
+        Byte ranges returned by `region` become invalid if they extend past the new end.
         """
         ...
 
@@ -106,7 +116,7 @@ class DataFile(Pinnable, Protocol):
         ...
 
     def trim(self) -> None:
-        """Remove the preallocated space that has not been written."""
+        """Remove any preallocated disk space after the end of the file's data."""
         ...
 
     async def fsync(self) -> None:
@@ -118,11 +128,17 @@ class DataFile(Pinnable, Protocol):
         ...
 
     def region(self, position: int, size: int) -> FileRegion:
-        """Return a region of `size` bytes at `position`, which pins this file."""
+        """Return a reference to `size` bytes of this file, starting at `position`, without reading
+        them.
+
+        The reference keeps the file's descriptor open until the caller releases it.
+        """
         ...
 
     def close(self) -> None:
-        """Close the file. Its descriptor stays open until the last region is released."""
+        """Close the file. Its descriptor stays open until all byte ranges returned by `region` have
+        been released.
+        """
         ...
 
 
@@ -190,7 +206,7 @@ class Disk(Protocol):
         ...
 
     def unlink(self, path: str) -> None:
-        """Remove a file. Existing regions of the file remain readable."""
+        """Remove a file. Byte ranges of the file that are waiting to be sent remain readable."""
         ...
 
     def replace(self, path: str, data: bytes) -> None:

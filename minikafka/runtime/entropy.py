@@ -33,7 +33,8 @@ def random_source() -> Random:
 def new_nonce() -> str:
     """Return an unpredictable string of up to 64 hex digits.
 
-    The value comes directly from the seed source, because the output of `Random` can be predicted.
+    The value comes directly from the operating system (or from the simulation in tests), because
+    the output of `random.Random` can be predicted.
     """
     return f"{NEW_SEED.get()():x}"
 

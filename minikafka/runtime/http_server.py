@@ -56,7 +56,6 @@ The handler runs in the HTTP server's thread.
 
 
 def text_response(status: HTTPStatus, line: str) -> Response:
-    """Return a plain-text response that consists of one line."""
     return Response(status, [f"{line}\n".encode()])
 
 
@@ -81,10 +80,10 @@ class HttpServer:
         self._thread.start()
 
     async def in_node_loop(self, work: Coroutine[Any, Any, T]) -> T:
-        """Run `work` on the node's event loop on behalf of a request handler, and return its
-        result.
+        """Run the coroutine `work` on the Kafka node's main event loop and return its result.
 
-        Cancelling the caller also cancels `work`.
+        HTTP request handlers need this because they run in another thread. Cancelling the caller
+        also cancels `work`.
         """
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self._node_loop))
 
@@ -143,7 +142,7 @@ class HttpServer:
                 await self._respond(connection, head)
 
     async def _read_head(self, connection: socket.socket) -> bytes | None:
-        """Read the request line and headers. Return None if they exceed the size limit."""
+        """Read an HTTP request line and its headers. Return None if they exceed the size limit."""
         head = b""
         while b"\n\r\n" not in head and b"\n\n" not in head:
             if len(head) >= _HEAD_MAX_BYTES:

@@ -53,14 +53,16 @@ _UNCHECKED_HASH = MAGIC_NUMBER + b"\x01\0\0\0"
 _CHECKED_HASH = MAGIC_NUMBER + b"\x03\0\0\0"
 
 _Kept = slice | bytes
-"""A byte range in the archive file, or the data itself if it could not be written to the file."""
+"""The location of a saved module's code in the temporary file, or the code itself if it could not
+be written to that file.
+"""
 
 
 def pin_modules(
     packages: Sequence[str], *, without: Sequence[str] = (), others: Sequence[str] = ()
 ) -> asyncio.Future[None]:
-    """Copy the modules of the given top-level packages, so that later imports use their current
-    code.
+    """Save a copy of the modules of the given top-level packages, so that a package upgrade does
+    not affect modules that this process has yet to import.
 
     `without` lists subpackages that are not copied, because this process never needs them. `others`
     lists modules that are imported instead of being copied. Packages that are not installed are
@@ -160,8 +162,9 @@ class _PinnedFinder:
         self._extensions: dict[str, tuple[str, int]] = {}
 
     def pin(self, name: str, path: str) -> None:
-        """Save a module so that it can be imported later. Raises `OSError` if its file cannot be
-        read.
+        """Save a module so that it can still be imported after its file is replaced or removed.
+
+        Raises `OSError` if the file cannot be read.
         """
         if path.endswith(_SOURCE_SUFFIX):
             content = _read_compiled(path) or _read_file(path)
@@ -172,7 +175,9 @@ class _PinnedFinder:
     def find_spec(
         self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """Return the spec of a module that `pin` has saved, or None for any other module."""
+        """Return the import spec of a module that was saved at startup, or None for other
+        modules.
+        """
         if name in self._extensions:
             file = _path_of_open_file(*self._extensions[name])
             return spec_from_file_location(name, file, loader=ExtensionFileLoader(name, file))
@@ -201,8 +206,9 @@ class _ContentLoader(SourceFileLoader):
 
 
 def _located_at(code: CodeType, path: str) -> CodeType:
-    """Set the file name in a code object, so that tracebacks are correct even if the source file
-    has moved.
+    """Return `code` with its file name set to `path`, also in nested code objects.
+
+    This keeps tracebacks correct if the source file has moved since it was compiled.
     """
     if code.co_filename == path:
         return code
@@ -211,10 +217,10 @@ def _located_at(code: CodeType, path: str) -> CodeType:
 
 
 def _path_of_open_file(path: str, descriptor: int) -> str:
-    """Return a path from which the open extension module can be loaded.
+    """Return a path from which to load an extension module whose file is open as `descriptor`.
 
-    Prefer the original path if it still refers to the same file, because an extension may locate
-    its libraries relative to that path.
+    Return the original `path` if it still refers to the same file, because an extension may locate
+    its libraries relative to that path. Otherwise return a path under `/dev/fd`.
     """
     with suppress(OSError):
         if os.path.samestat(os.stat(path), os.fstat(descriptor)):

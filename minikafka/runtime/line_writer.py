@@ -33,7 +33,11 @@ class LineWriter:
         self._thread: Thread | None = None
 
     def write(self, line: bytes) -> bool:
-        """Write or enqueue a line. Return False if the line was dropped immediately."""
+        """Write a line to the output, or queue it for the writer thread if the output is not a
+        regular file.
+
+        Return False if the line was dropped because the write failed or the queue is full.
+        """
         with self._changed:
             if self._is_file:
                 is_taken = self._write_whole(line)

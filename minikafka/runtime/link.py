@@ -12,7 +12,9 @@ from typing import Protocol
 
 
 class LinkLoop(Protocol):
-    """The event loop services that a link needs: time in seconds, timers and randomness."""
+    """The event loop services that a simulated network link needs: time in seconds, timers and
+    randomness.
+    """
 
     @property
     def now(self) -> float: ...
@@ -66,15 +68,17 @@ class Link:
             self._held.append((size, arrive))
 
     def tell(self, arrive: Callable[[], None]) -> None:
-        """Deliver a TCP acknowledgement without delay, or hold it back if the link is cut."""
+        """Simulate a TCP acknowledgement by calling `arrive` immediately, or, if the network link
+        is interrupted, after the link recovers.
+        """
         if not self.cuts:
             arrive()
         else:
             self._held.append((0, arrive))
 
     def heal(self) -> None:
-        """End one interruption of the link. If no others remain, send the packets that were held
-        back.
+        """End one simulated outage of the network link. If no other outage is in progress, send the
+        packets that were held back.
         """
         self.cuts = max(0, self.cuts - 1)
         if self.cuts:

@@ -96,12 +96,12 @@ class _Thread:
 
 
 class LocalDisk:
-    """The implementation of `Disk` for the local file system. `name` is used in thread names.
+    """The implementation of the `Disk` interface for the local file system.
 
-    The disk keeps at most `open_files_max` descriptors open, by default the process's budget for
-    log files. When descriptors run out, the files of the `lender` disk are closed first. If
-    `durable` is false, every fsync is skipped, which suits data that does not have to survive a
-    machine crash.
+    `name` is used in thread names. At most `open_files_max` files are kept open, by default the
+    process's budget for log files. `lender` is another instance whose files are closed first when
+    the process runs out of descriptors. If `durable` is false, every fsync is skipped, which suits
+    data that does not have to survive a machine crash.
     """
 
     def __init__(
@@ -151,13 +151,17 @@ class LocalDisk:
         self._with_descriptor(partial(_replace_file, path, data, durable=False))
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
-        """Replace a file's contents durably. This call blocks, so use it only at startup and
-        shutdown.
+        """Replace a file's contents atomically, and flush the file to disk unless fsync is
+        disabled.
+
+        This call blocks, so use it only at startup and shutdown.
         """
         self._with_descriptor(self._replace_durably, path, data)
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
-        """Replace a file's contents atomically and durably, in the worker thread."""
+        """Replace a file's contents atomically in a worker thread, and flush the file to disk
+        unless fsync is disabled.
+        """
         await self.in_thread(self._replace_durably, path, data)
 
     # -- names ----------------------------------------------------------------------------------
@@ -238,11 +242,13 @@ class LocalDisk:
         await self._remover.run(remove_paths, tuple(paths))
 
     async def in_thread(self, work: Callable[..., None], *arguments: object) -> None:
-        """Run the blocking function `work` in the flush thread. Calls run in submission order."""
+        """Run the blocking function `work` in the worker thread that performs fsync calls. Calls
+        run in submission order.
+        """
         await self._flusher.run(work, *arguments)
 
     def close(self) -> None:
-        """Wait for pending work and stop the worker threads."""
+        """Wait for pending flushes and file removals, and stop the threads that perform them."""
         self._flusher.close()
         self._remover.close()
 

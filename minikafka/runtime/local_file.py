@@ -1,8 +1,10 @@
 """The files of a `LocalDisk`, and the cache of file descriptors that they share.
 
 A file opens its descriptor on first use. When the cache is full, the least recently used files
-close their descriptors and reopen them on demand, which takes about 2.5 µs. Pinned files are
-evicted last. If a pinned file is evicted and then closed, its regions become unreadable (ADR 42).
+close their descriptors and reopen them on demand, which takes about 2.5 µs. A file is "pinned"
+while it is being flushed or a byte range of it (a `FileRegion`) is waiting to be sent. Pinned files
+are evicted last. If a pinned file is evicted and then closed, those byte ranges become unreadable
+(ADR 42).
 """
 
 import errno
@@ -43,17 +45,17 @@ class OpenFiles:
         self.lender = self
 
     def open(self, path: str, flags: int = 0) -> int:
-        """Open a descriptor for a file that will be added to the cache.
+        """Open the file at `path` for reading and writing, and return its descriptor.
 
-        If the cache is full, close the descriptor of another file first.
+        If the cache of open descriptors is full, try to close the descriptor of another file first.
         """
         if len(self._files) >= self._limit:
             self.evict_one()
         return self.with_descriptor(os.open, path, os.O_RDWR | os.O_CLOEXEC | flags, 0o644)
 
     def with_descriptor(self, work: Callable[..., ResultT], *arguments: object) -> ResultT:
-        """Call `work`. If the process is out of file descriptors, close a cached descriptor and try
-        again.
+        """Call `work` and return its result. If it fails because the process is out of file
+        descriptors, close a cached descriptor and retry, until no more can be closed.
         """
         while True:
             try:
@@ -70,11 +72,12 @@ class OpenFiles:
         return self.lender.evict_one() or self.evict_one()
 
     def evict_one(self) -> bool:
-        """Close the descriptor of a file that was not used recently. Return False if there is none.
+        """Close the descriptor of a file that was not used recently. Return whether one was closed.
 
-        This is the clock (second chance) algorithm, implemented with an ordered dict. A pinned file
-        is evicted only if none of the examined files is unpinned. That can be necessary because a
-        single fetch may pin more files than the cache holds.
+        This is the clock (second chance) algorithm, implemented with an ordered dict. A file that
+        is being flushed is never chosen. A file with data waiting to be sent is chosen only as a
+        last resort, which can be necessary because a single fetch may use more files than the cache
+        holds.
         """
         files, passed = self._files, []
         for _ in range(min(len(files), _EVICTION_SCAN_MAX)):
@@ -92,16 +95,16 @@ class OpenFiles:
         return bool(passed)
 
     def remember(self, file: "LocalFile") -> None:
-        """Add a file to the cache after it has opened its descriptor."""
         self._files[file] = None
 
     def forget(self, file: "LocalFile") -> None:
-        """Remove a file from the cache after it has closed its descriptor."""
         self._files.pop(file, None)
 
 
 class LocalFile:
-    """A `DataFile` on the local file system, whose descriptor is opened and closed on demand."""
+    """A local file that supports random reads and appends. Its descriptor is opened and closed on
+    demand.
+    """
 
     __slots__ = (
         "_cuts",
@@ -135,11 +138,15 @@ class LocalFile:
 
     @property
     def is_pinned(self) -> bool:
-        """Whether a region or a running flush is using the file's descriptor."""
+        """Whether the file is being flushed or has a byte range (`FileRegion`) that is still in
+        use.
+        """
         return self._pins > 0
 
     def append(self, buffers: Sequence[Buffer]) -> int:
-        """Append the buffers with one system call. Return the position of the first new byte."""
+        """Append the buffers to the file, normally with one system call. Return the position of the
+        first new byte.
+        """
         fd = self._fd
         if fd < 0:
             fd = self._open()
@@ -188,7 +195,7 @@ class LocalFile:
             self._reserved = True
 
     def trim(self) -> None:
-        """Remove any preallocated space after the written data."""
+        """Remove any preallocated disk space after the end of the file's data."""
         if self._reserved:
             os.ftruncate(self.fileno(), self.size)
             self._reserved = False
@@ -200,7 +207,9 @@ class LocalFile:
         self._reserve_at = self.size + (reserved or FROM_BYTES)
 
     async def fsync(self) -> None:
-        """Flush the file's data in the worker thread. The descriptor stays open meanwhile."""
+        """Flush the file's data to disk in a worker thread. The file's descriptor stays open until
+        the flush ends.
+        """
         try:
             fd = self.fileno()
         except OSError as error:
@@ -218,7 +227,9 @@ class LocalFile:
             self.unpin()
 
     def fileno(self) -> int:
-        """Return the descriptor, opening it if needed. It is valid until another file is opened."""
+        """Return the file's descriptor, opening it if needed. Use it immediately, because opening
+        another file may close it.
+        """
         self.touched = True
         return self._fd if self._fd >= 0 else self._open()
 
@@ -230,10 +241,10 @@ class LocalFile:
         return FileRegion(self, position, size, len(self._cuts))
 
     def is_intact(self, mark: int, end: int) -> bool:
-        """Return whether the file's bytes before position `end` are unchanged since the file was
-        pinned.
+        """Return whether the file's bytes before position `end` are still readable and have not
+        been truncated since a `FileRegion` (a byte range to be sent) was created.
 
-        `mark` identifies the moment at which the file was pinned.
+        `mark` is the number of truncations that had been recorded when that range was created.
         """
         if self._ended and self._fd < 0:
             return False  # The path may refer to a different file by now.
@@ -241,7 +252,10 @@ class LocalFile:
         return len(cuts) == mark or min(cuts[mark:]) >= end
 
     def unpin(self) -> None:
-        """Release one pin. If the file is closed and no pins remain, close the descriptor."""
+        """Record that a flush or a reader of a byte range has finished using the file.
+
+        If that was the last user and `close` has been called, close the file's descriptor.
+        """
         assert self._pins > 0, "the file was unpinned more often than it was pinned"
         self._pins -= 1
         if self._pins == 0:
@@ -250,13 +264,17 @@ class LocalFile:
                 self.close_descriptor()
 
     def close(self) -> None:
-        """Close the file. Its descriptor stays open until the last pin is released."""
+        """Close the file. Its descriptor stays open until running flushes and readers of byte
+        ranges have finished.
+        """
         self._ended = True
         if self._pins == 0:
             self.close_descriptor()
 
     def close_descriptor(self) -> None:
-        """Close the descriptor to free it for other files. The file reopens it on next use."""
+        """Close the file's descriptor to free it for other files. The file is reopened on its next
+        use, unless `close` has been called.
+        """
         if self._fd >= 0:
             fd, self._fd = self._fd, _CLOSED
             self._open_files.forget(self)

@@ -33,9 +33,12 @@ def is_detached() -> bool:
 def parent_to_follow(asked: bool | None, *, is_temporary: bool, has_any_port: bool) -> int | None:
     """Return the parent's pid if this process should exit with its parent, and None otherwise.
 
-    `asked` is the user's explicit choice. If it is None, only a process with temporary data exits
-    with its parent. It does so if it is not detached, or if its port was chosen automatically and
-    its standard output is a pipe, so that only the reader of the pipe knows the port.
+    `asked` is the user's explicit choice. If it is None, the process exits with its parent only if
+    its data is temporary and one of these conditions holds:
+
+    * The process was not started in the background, with nohup or with setsid.
+    * Its port was chosen automatically and its standard output is a pipe, so only the reader of the
+      pipe knows the port.
     """
     if asked is None:
         asked = is_temporary and (not is_detached() or (has_any_port and _writes_to_pipe()))

@@ -25,9 +25,11 @@ Fallocate = Callable[[int, int, int, int], int]
 
 
 def preallocate(fd: int, end: int) -> int:
-    """Preallocate space after position `end`, and return the number of bytes preallocated.
+    """Preallocate disk space for a file after position `end`, and return the number of bytes
+    allocated.
 
-    The amount is one eighth of the file's size, up to 16 MiB.
+    The amount is one eighth of the file's size, up to 16 MiB. Return 0 if preallocation is not
+    supported, fails, or would use too much of the free disk space.
     """
     fallocate = _fallocate()
     size = min(end // _FRACTION, _MAX_BYTES)

@@ -23,10 +23,11 @@ _SLICE_NS: ContextVar[float] = ContextVar("slice_ns", default=2_000_000)
 
 
 def run_in_slices(steps: Steps[None]) -> None:
-    """Run the first time slice of `steps` now, and the rest in later event loop iterations.
+    """Run the generator `steps` for about 2 ms now, and continue it in later event loop iterations
+    until it ends.
 
-    Most work finishes in the first slice. The generator must handle its own errors, and must stop
-    when its owner is closed.
+    Most work finishes in the first run. The generator must handle its own errors, and must stop
+    when the component that started it is closed.
     """
     time_ns, slice_ns = WALL_TIME_NS.get(), _SLICE_NS.get()
     began_ns = time_ns()
@@ -37,11 +38,11 @@ def run_in_slices(steps: Steps[None]) -> None:
 
 
 async def in_slices(steps: Iterator[None]) -> None:
-    """Run the generator `steps` in time slices within the calling task.
+    """Run the generator `steps` in the calling task, yielding to the event loop about every 2 ms.
 
     Exceptions from the generator propagate to the caller, and cancelling the task stops the work.
-    This function also yields to the event loop at the end, so that consecutive calls do not add up
-    to one long slice.
+    This function also yields at the end, so that consecutive calls do not block the event loop for
+    longer.
     """
     time_ns, slice_ns = WALL_TIME_NS.get(), _SLICE_NS.get()
     began_ns = time_ns()
@@ -53,7 +54,9 @@ async def in_slices(steps: Iterator[None]) -> None:
 
 
 def run_to_completion(steps: Steps[ResultT]) -> ResultT:
-    """Run `steps` to completion without yielding to the event loop, and return the result."""
+    """Run the generator `steps` to completion without yielding to the event loop, and return its
+    result.
+    """
     while True:
         try:
             next(steps)
@@ -64,9 +67,10 @@ def run_to_completion(steps: Steps[ResultT]) -> ResultT:
 
 @contextmanager
 def slices_of(duration_ns: float = inf) -> Iterator[None]:
-    """Set the length of a time slice for the work that is started inside the `with` block.
+    """Set how long `run_in_slices` and `in_slices` may run a generator before they yield to the
+    event loop. The setting applies to work that starts inside the `with` block.
 
-    The default length is infinite, so the work runs without pausing.
+    The default `duration_ns` is infinite, so the work runs without pausing.
     """
     before = _SLICE_NS.set(duration_ns)
     try:

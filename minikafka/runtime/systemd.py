@@ -52,7 +52,8 @@ class SystemdNotifier:
             thread.start()
 
     def ready(self, text: str) -> None:
-        """Report that startup is complete, and start the watchdog notifications.
+        """Notify systemd that startup is complete, and start sending watchdog notifications if the
+        watchdog is enabled.
 
         The event loop sends these notifications, so systemd notices if the loop hangs.
         """
@@ -62,12 +63,12 @@ class SystemdNotifier:
             self._feed_watchdog()
 
     def stopping(self, text: str) -> None:
-        """Report that the service is shutting down."""
+        """Notify systemd that the service is shutting down."""
         self._stop_extending()
         self._send("STOPPING=1", f"STATUS={text}")
 
     def close(self) -> None:
-        """Stop sending notifications and close the socket."""
+        """Stop sending notifications to systemd and close the socket."""
         self._stop_extending()
         if self._watchdog is not None:
             self._watchdog.cancel()

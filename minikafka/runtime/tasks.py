@@ -43,7 +43,8 @@ def _close(awaitable: object) -> None:
 async def fail_with(error: Exception) -> None:
     """Raise `error`.
 
-    Code that does not run in a task can report a failure by spawning this coroutine in a `Scope`.
+    A plain callback can run this coroutine as a supervised task (`Scope.spawn`) to report a failure
+    to the component that owns the tasks.
     """
     raise error
 
@@ -78,12 +79,12 @@ class Scope:
     def spawn(
         self, coroutine: Coroutine[Any, Any, Any], name: str, *, awaits: object = None
     ) -> asyncio.Task[Any]:
-        """Start a task. `name` appears in failure reports. Raises `RuntimeError` if the scope is
-        closed.
+        """Start `coroutine` as a supervised task, and return the task.
 
-        The task starts running only after this call returns, even with an eager task factory, so
-        the caller can record it first. `awaits` is an awaitable that was passed to `coroutine`. It
-        is closed if the task never starts.
+        `name` appears in failure reports. The task starts running only after this call returns,
+        even with an eager task factory, so the caller can record it first. `awaits` is an optional
+        inner coroutine that `coroutine` would await. It is closed if the task never starts. Raises
+        `RuntimeError` after `close` has been called.
         """
         if self._closed:
             coroutine.close()
@@ -112,7 +113,10 @@ class Scope:
         return await coroutine
 
     async def close(self) -> None:
-        """Cancel all tasks and wait for them to finish. Failures are reported to the owner."""
+        """Cancel all supervised tasks except the calling task, and wait for them to finish.
+
+        Exceptions from the tasks are passed to the `on_failure` callback.
+        """
         self._closed = True
         tasks = [task for task in self._tasks if task is not asyncio.current_task()]
         for task in tasks:
