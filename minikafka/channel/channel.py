@@ -101,7 +101,8 @@ class Channel(FrameReceiver):
         return len(self._in_flight)
 
     def version_of(self, api_key: int, at_most: int | None = None) -> int:
-        """Return the highest version of an API that both sides support, up to `at_most`.
+        """Return the highest version of an API that both this client and the broker support, up to
+        `at_most`.
 
         Raise UnsupportedApi if there is no such version.
         """
@@ -126,7 +127,9 @@ class Channel(FrameReceiver):
     async def call_version(
         self, request: Message, response: type[R], version: int, timeout_s: float
     ) -> R:
-        """Send a request like `call`, but in the given version, without negotiation."""
+        """Send a request to the broker in the given API version, and return its decoded
+        response.
+        """
         body, read = encode_parts(request, version), decoder(response, version)
         return await self.call_encoded(request.api_key, version, body, read, timeout_s)
 
@@ -138,9 +141,10 @@ class Channel(FrameReceiver):
         read: Callable[[Buffer, int], tuple[R, int]],
         timeout_s: float,
     ) -> asyncio.Future[R]:
-        """Send an encoded request, and return a future for the response as decoded by `read`.
+        """Send an encoded request to the broker, and return a future for the response as decoded by
+        `read`.
 
-        The future fails with the same errors as `call`.
+        The future fails with ChannelError if no valid response arrives.
         """
         future: asyncio.Future[R] = self._loop.create_future()
 
@@ -165,10 +169,11 @@ class Channel(FrameReceiver):
         timeout_s: float,
         deliver: Deliver | None,
     ) -> None:
-        """Send an encoded request and pass its outcome to `deliver`.
+        """Send an encoded request to the broker, and later call `deliver` with the response or the
+        error.
 
-        Pass None as `deliver` for a request that gets no response. If the channel is closed, raise
-        the reason and send nothing.
+        Pass None as `deliver` for a request that gets no response. If the connection is closed,
+        raise the error that closed it and send nothing.
         """
         if self.closed is not None:
             raise self.closed
@@ -238,7 +243,7 @@ class Channel(FrameReceiver):
             self._end(lost)
 
     def receiving_failed(self, reason: MalformedMessage) -> None:
-        """Close the channel, because the peer has sent something that is not the Kafka protocol."""
+        """Close the connection, because the peer has sent data that violates the Kafka protocol."""
         self._end(_lost(self.address, reason))
 
     # --- internals
@@ -262,7 +267,8 @@ class Channel(FrameReceiver):
         self._timer = self._loop.call_at(deadline, self._fail_if_overdue)
 
     def _fail_if_overdue(self) -> None:
-        """Close the channel if a request is overdue, or else set the timer for the next deadline.
+        """Close the connection if a request has timed out, or else set the timer for the earliest
+        deadline of the requests in flight.
 
         All requests share one timer.
         """

@@ -1,4 +1,4 @@
-"""Opens a channel by connecting to a broker and negotiating API versions (KIP-511)."""
+"""Opens a connection to a broker and negotiates API versions (KIP-511)."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -28,10 +28,11 @@ async def open_channel(
     software: tuple[str, str] = NODE_SOFTWARE,
     ssl: Any = None,
 ) -> Channel:
-    """Connect and negotiate API versions within `timeout_s`, or raise ConnectFailed.
+    """Connect to a broker, negotiate API versions and return the connection.
 
-    `software` is the client's name and version, which are reported to the broker (KIP-511). `ssl`
-    is an `ssl.SSLContext`, or None for plaintext.
+    Raise ConnectFailed if that fails or takes longer than `timeout_s`. `software` is the client's
+    name and version, which are reported to the broker (KIP-511). `ssl` is an `ssl.SSLContext`, or
+    None for plaintext.
     """
     address = (host, port)
     return await connect(lambda: Channel(address, client_id), address, timeout_s, software, ssl)
@@ -46,9 +47,10 @@ async def connect(
     *,
     ip: str | None = None,
 ) -> C:
-    """Open a channel like `open_channel`, but create it with `new_channel`.
+    """Connect to a broker and negotiate API versions, or raise ConnectFailed.
 
-    If `ip` is given, connect to that address instead of resolving the host name.
+    Return the connection object, which is created by calling `new_channel`. If `ip` is given,
+    connect to that address instead of resolving the host name.
     """
     loop = asyncio.get_running_loop()
     host, port = address
@@ -107,11 +109,11 @@ async def _api_versions(
 
 
 class Connector:
-    """Opens one channel at a time, and lets the owner cancel the attempt.
+    """Opens one broker connection at a time, and allows the attempt to be cancelled.
 
-    A machine that has lost power neither accepts nor refuses connections. An owner that learns from
+    A machine that has lost power neither accepts nor refuses connections. A caller that learns from
     the metadata that the broker is gone or has restarted can cancel instead of waiting for the
-    timeout. The `open_channel` argument replaces the function of the same name.
+    timeout. The `open_channel` argument is the function that opens a connection.
     """
 
     __slots__ = ("_attempt", "_open_channel", "_reason")
@@ -122,7 +124,9 @@ class Connector:
         self._reason = ""
 
     async def open(self, host: str, port: int, *, client_id: str, timeout_s: float) -> Channel:
-        """Connect and negotiate API versions. Raise ConnectFailed on failure or after `cancel`."""
+        """Connect to a broker and negotiate API versions. Raise ConnectFailed if the attempt fails
+        or is cancelled with `cancel`.
+        """
         try:
             async with asyncio.timeout(None) as self._attempt:
                 channel = await self._open_channel(

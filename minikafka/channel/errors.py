@@ -17,7 +17,9 @@ from errno import ECONNREFUSED
 
 
 class ChannelError(Exception):
-    """The base class of the errors of a request that received no response."""
+    """The base class of the errors that are raised when a connection or a request to a broker
+    fails.
+    """
 
     retriable = True
 

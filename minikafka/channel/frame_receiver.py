@@ -36,10 +36,11 @@ def _has_views(buffer: bytearray) -> bool:
 
 
 class FrameReceiver(asyncio.BufferedProtocol):
-    """The receiving half of a channel. A subclass implements `frame_received`.
+    """An asyncio protocol that splits the bytes from a broker into size-prefixed frames. A subclass
+    implements `frame_received`.
 
-    With `reuses_buffer`, the memory of a large frame is reused for the next one, until a small
-    frame arrives.
+    If `reuses_buffer` is true, the memory of a large frame is reused for the next one, until a
+    small frame arrives.
     """
 
     def __init__(self) -> None:
@@ -53,13 +54,14 @@ class FrameReceiver(asyncio.BufferedProtocol):
         self._filled = 0
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        """Return the buffer into which the event loop should read."""
         if self._own is not None:
             return self._own[self._filled :]
         return self._scratch[self._part :]
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Process `nbytes` new bytes in the buffer, and deliver every frame that is complete."""
+        """Process `nbytes` bytes that have arrived from the socket, and pass each complete response
+        to `frame_received`.
+        """
         own = self._own
         if own is not None:
             self._filled += nbytes
@@ -100,9 +102,11 @@ class FrameReceiver(asyncio.BufferedProtocol):
         return memoryview(buffer)[:size]
 
     def frame_received(self, frame: Buffer) -> None:
-        """Handle one complete frame, without its size prefix. The frame may be kept."""
+        """Handle one complete response from the broker, without its size prefix. The implementation
+        may keep a reference to the data.
+        """
         raise NotImplementedError
 
     def receiving_failed(self, reason: MalformedMessage) -> None:
-        """Handle received bytes that are not a valid frame."""
+        """Handle data from the broker that is not a valid size-prefixed Kafka response."""
         raise NotImplementedError

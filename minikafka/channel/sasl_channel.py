@@ -1,4 +1,4 @@
-"""A channel whose SASL session is renewed while it is in use (KIP-368)."""
+"""A broker connection whose SASL session is renewed while it is in use (KIP-368)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _SASL_APIS: Final = frozenset({ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE})
 
 
 class SaslChannel(Channel):
-    """A channel that holds requests back while its SASL session is renewed.
+    """A broker connection that holds requests back while its SASL session is renewed.
 
     Once the session is due for renewal, the next request triggers a call of `on_session_end`. From
     then until `begin_session` is called, only SASL requests are sent, and the other requests wait
@@ -31,11 +31,15 @@ class SaslChannel(Channel):
 
     @property
     def in_flight(self) -> int:
-        """The number of requests that are waiting for a response or for the session's renewal."""
+        """The number of requests that are waiting for a response or for SASL re-authentication to
+        finish.
+        """
         return len(self._in_flight) + len(self._held)
 
     def begin_session(self, renew_after_s: float) -> None:
-        """Start a session after successful authentication, and send the requests that were held."""
+        """Start a SASL session that must be renewed after `renew_after_s` seconds, and send the
+        requests that were queued during authentication.
+        """
         self._renew_at = self._loop.time() + renew_after_s
         held, self._held = self._held, []
         for request in held:
@@ -60,7 +64,9 @@ class SaslChannel(Channel):
         timeout_s: float,
         deliver: Deliver | None,
     ) -> bool:
-        """Hold a request back if the session must be renewed first, and return True if so."""
+        """Queue a request instead of sending it if the SASL session must be renewed first. Return
+        whether the request was queued.
+        """
         if (
             self.on_session_end is None
             or self._loop.time() < self._renew_at

@@ -1,4 +1,4 @@
-"""Authenticates a new channel with SASL (KIP-152), or renews its session (KIP-368)."""
+"""Authenticates a new broker connection with SASL (KIP-152), or renews its session (KIP-368)."""
 
 from math import inf
 from typing import Final
@@ -33,13 +33,16 @@ class MechanismNotEnabled(AuthenticationFailed):
 
 
 class CredentialsRejected(AuthenticationFailed):
-    """The broker rejected the credentials. The message is the broker's."""
+    """The broker rejected the client's SASL credentials. The exception carries the broker's error
+    message.
+    """
 
 
 async def log_in(channel: Channel, mechanism: str, exchange: Exchange, timeout_s: float) -> float:
-    """Authenticate a channel, and return the seconds until it must authenticate again.
+    """Authenticate a broker connection with SASL, and return the seconds until it must authenticate
+    again.
 
-    The result may be infinite. `timeout_s` applies to each step. Raise AuthenticationFailed if
+    The result may be infinite. `timeout_s` applies to each request. Raise AuthenticationFailed if
     authentication is rejected, and another ChannelError if it is interrupted.
     """
     try:

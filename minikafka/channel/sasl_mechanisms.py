@@ -28,7 +28,11 @@ class AuthenticationFailed(ChannelError):
 
 
 def password_exchanges(mechanism: str, username: str, password: str) -> Callable[[], Exchange]:
-    """Return a function that creates a new PLAIN or SCRAM exchange for this user."""
+    """Return a function that starts a SASL PLAIN or SCRAM authentication with the given
+    credentials.
+
+    Each call of that function returns a new generator of the client's SASL messages.
+    """
     if mechanism not in SCRAM_BY_NAME:
         return lambda: plain(username, password)
     scram = Scram(mechanism, username, password)
@@ -36,12 +40,16 @@ def password_exchanges(mechanism: str, username: str, password: str) -> Callable
 
 
 def plain(username: str, password: str) -> Exchange:
-    """Run a PLAIN exchange (RFC 4616)."""
+    """Yield the client's only message of SASL PLAIN authentication (RFC 4616)."""
     yield f"\0{username}\0{password}".encode()
 
 
 def oauth_bearer(token: str, extensions: Mapping[str, str]) -> Exchange:
-    """Run an OAUTHBEARER exchange (RFC 7628) with the extensions of KIP-342."""
+    """Yield the client's messages of SASL OAUTHBEARER authentication (RFC 7628), with the
+    extensions of KIP-342.
+
+    The caller sends the broker's replies into the generator.
+    """
     pairs = [("auth", f"Bearer {token}"), *extensions.items()]
     fields = "".join(f"{name}={value}\x01" for name, value in pairs)
     challenge = yield f"n,,\x01{fields}\x01".encode()
@@ -64,7 +72,8 @@ class Scram:
         self._salted: dict[tuple[bytes, int], bytes] = {}
 
     def exchange(self, nonce: str, *, is_token: bool = False) -> Exchange:
-        """Run one SCRAM exchange.
+        """Yield the client's messages of one SCRAM authentication. The caller sends the broker's
+        replies into the generator.
 
         `nonce` must be unpredictable and must not contain commas. Set `is_token` to authenticate
         with a delegation token (KIP-48).
@@ -92,7 +101,10 @@ class Scram:
 
 
 def _parse_challenge(message: bytes) -> tuple[bytes, bytes, int]:
-    """Return the nonce, the salt and the iteration count from the broker's first message."""
+    """Return the nonce, the salt and the iteration count from the broker's first SCRAM message.
+
+    Raise AuthenticationFailed if the message is malformed or the iteration count is out of range.
+    """
     fields = {field[:2]: field[2:] for field in message.split(b",")}
     try:
         nonce, salt, iterations = fields[b"r="], b64decode(fields[b"s="]), int(fields[b"i="])

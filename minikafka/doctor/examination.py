@@ -40,10 +40,11 @@ async def examine_addresses(
     timeout_s: float = TIMEOUT_S,
     watch_s: float = WATCH_S,
 ) -> Report:
-    """Check that a client can reach the cluster from the bootstrap addresses, then examine the
-    cluster.
+    """Run the checks of `minikafka doctor` on the cluster at the bootstrap addresses, and return a
+    report.
 
-    `client_options` are keyword arguments for `Admin`. Raises ConfigError if they are invalid.
+    The cluster's state is checked only if a client can reach the brokers. `client_options` are
+    keyword arguments for `Admin`. Raises ConfigError if they are invalid.
     """
     options: dict[str, Any] = {"client_id": CLIENT_ID, **client_options}
     config = ClientConfig.of(bootstrap, options)
@@ -75,11 +76,12 @@ async def examine_addresses(
 async def examine_cluster(
     admin: Admin, *, timeout_s: float = TIMEOUT_S, watch_s: float = WATCH_S
 ) -> Report:
-    """Examine the cluster that a started admin client is connected to, and return a report.
+    """Run the checks of `minikafka doctor` through a started admin client, and return a report.
 
-    This function changes nothing and reports client errors as findings. Each request may take up to
-    `timeout_s`. Lagging groups and open transactions are observed for up to `watch_s`. In a very
-    large cluster only a part is checked, and the report says so.
+    This function changes nothing in the cluster. Client errors are included in the report instead
+    of being raised. Each request may take up to `timeout_s`. Lagging groups and open transactions
+    are observed for up to `watch_s`. In a very large cluster only a part is checked, and the report
+    says so.
     """
     try:
         return await _examine(Survey(admin, timeout_s), watch_s)
@@ -109,7 +111,9 @@ def _no_answer(error: ClientError) -> Report:
 
 
 def _unseen(gaps: Sequence[Gap]) -> Iterator[str]:
-    """Yield one sentence for each reason why some checks could not be run."""
+    """Yield one sentence for each reason why `minikafka doctor` could not run some of its
+    checks.
+    """
     subjects: dict[str, list[str]] = {}
     for gap in gaps:
         reason = gap.reason

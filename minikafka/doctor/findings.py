@@ -12,7 +12,7 @@ from minikafka.wording import counted
 
 @dataclass(frozen=True)
 class Finding:
-    """One problem that the doctor found.
+    """One problem that `minikafka doctor` found.
 
     `code` is a stable identifier for the kind of problem. `problem` describes the problem, and
     `remedy` says what to change or check. `subjects` lists all affected topics, groups, addresses
@@ -29,10 +29,10 @@ class Finding:
 
 @dataclass(frozen=True)
 class Report:
-    """The result of an examination.
+    """The result of running `minikafka doctor` on a cluster or a node.
 
-    `findings` lists the faults, with causes before their effects. `unseen` has one line for each
-    check that could not be run, with the reason.
+    `findings` lists the faults, with causes before their effects. `notes` lists situations that may
+    be intentional. `unseen` has one line for each check that could not be run, with the reason.
     """
 
     findings: tuple[Finding, ...] = ()
@@ -41,8 +41,8 @@ class Report:
 
     @classmethod
     def of(cls, found: Iterable[Finding], unseen: Iterable[str] = ()) -> Report:
-        """Build a report from a list of findings. Remove duplicate findings, and separate faults
-        from notes, which are only informational.
+        """Build a `minikafka doctor` report from the problems that were found. Remove duplicates,
+        and separate faults from informational notes.
         """
         distinct = dict.fromkeys(found)
         return cls(
@@ -57,7 +57,9 @@ class Report:
 
     @property
     def summary(self) -> str:
-        """A short summary of the report, based on its first finding."""
+        """The first problem in the report and the number of further problems, or a sentence saying
+        that none were found.
+        """
         if not self.findings:
             return (
                 "No problems were "

@@ -54,11 +54,12 @@ async def examine_node(
     timeout_s: float = TIMEOUT_S,
     watch_s: float = WATCH_S,
 ) -> Report:
-    """Examine the node that `start` describes and return a report.
+    """Run the checks of `minikafka doctor` for a Kafka node on this machine, and return a report.
 
-    Environment variables override the settings in the same way as for the node. If `bootstrap` is
-    None, the client checks start at one of the node's listeners. Raises OSError if the settings
-    file cannot be read, and ConfigError if the client options are invalid.
+    `start` gives the node's settings file and command-line arguments. Environment variables
+    override the settings in the same way as for the node. If `bootstrap` is None, the cluster is
+    checked through one of the node's own listeners. Raises OSError if the settings file cannot be
+    read, and ConfigError if the client options are invalid.
     """
     try:
         loaded = load(read_properties(start.file), start.overrides, os.environ)
@@ -109,8 +110,10 @@ def _misspelt(loaded: LoadedConfig) -> Iterator[Finding]:
 
 
 async def _probe_own_port(settings: BrokerSettings, timeout_s: float) -> Probe | None:
-    """Try to connect to the node's first listener, and return the probe result. Return None if the
-    listener's port is chosen only when the node starts.
+    """Try a TCP connection to the node's first broker listener, or to its first controller listener
+    if it has none, and return the result.
+
+    Return None if the listener is configured with port 0, because its real port is then unknown.
     """
     listeners = settings.broker_listeners() or settings.controller_listeners()
     return await probe_port(_local(listeners[0]), timeout_s) if listeners[0].port else None
@@ -122,7 +125,8 @@ def _local(listener: Listener) -> Address:
 
 
 def _own_address(settings: BrokerSettings, client_options: Mapping[str, Any]) -> str | None:
-    """Return the address of a listener whose security protocol matches the client's, or None.
+    """Return the address of one of the node's broker listeners that uses the same security protocol
+    as `client_options`, or None if there is none.
 
     The inter-broker listener is preferred, because its advertised address must also work from this
     machine.
@@ -137,8 +141,8 @@ def _own_address(settings: BrokerSettings, client_options: Mapping[str, Any]) ->
 async def _examine_quorum(
     file: str, settings: BrokerSettings, host: Host, timeout_s: float
 ) -> Report:
-    """Connect to the voters with the node's certificate and credentials, and report any
-    problems.
+    """Connect to the voters of the metadata quorum with a node's certificate and credentials, and
+    return a report of any problems.
     """
     # An authentication failure is reported in the probe result.
     scope = Scope("doctor", lambda name, error: None)
@@ -168,7 +172,9 @@ async def _examine_quorum(
 
 
 def _is_own(settings: BrokerSettings, address: Address, voter_id: int | None) -> bool:
-    """Return whether a voter's address refers to the examined node's controller listener."""
+    """Return whether a quorum voter's address refers to the controller listener of the node with
+    the given settings.
+    """
     if OwnControllerAddresses(settings).matches(str(address)):
         return voter_id in (None, settings.node_id)
     ports = {each.port for each in settings.controller_listeners()}

@@ -42,8 +42,8 @@ class Obstacle(Enum):
 
 
 class Probe(NamedTuple):
-    """The result of probing one address: either an `obstacle` with its `detail`, or a node's
-    response.
+    """The result of a test connection to one address: either the kind of failure (`obstacle`) with
+    its `detail`, or the cluster metadata that the node reported.
 
     `nodes` lists the brokers that a broker reports, or the controllers that a controller reports.
     `node_id` is None if the id could not be determined, and ANOTHER_NODE if it is none of the
@@ -64,8 +64,8 @@ class Probe(NamedTuple):
 
 
 class ConnectionPath(NamedTuple):
-    """The probe results for a client's bootstrap addresses and for each broker's advertised
-    address.
+    """The results of test connections to a client's bootstrap addresses and to each broker's
+    advertised address.
     """
 
     bootstrap: Sequence[Probe]
@@ -73,8 +73,10 @@ class ConnectionPath(NamedTuple):
 
 
 class Voter(NamedTuple):
-    """The result of probing a controller address from the node's settings. `node_id` is None if the
-    address comes from `controller.quorum.bootstrap.servers`, which lists no node ids.
+    """The result of a test connection to a controller address from a node's settings.
+
+    `node_id` is None if the address comes from `controller.quorum.bootstrap.servers`, which lists
+    no node ids.
     """
 
     node_id: int | None
@@ -116,11 +118,12 @@ class ClusterState(NamedTuple):
 
 
 class OpenTransaction(NamedTuple):
-    """A transaction that stayed open in a partition for as long as the doctor observed it. The
-    transaction starts at `first_offset`.
+    """A transaction that stayed open in a partition for as long as `minikafka doctor` observed it.
+    The transaction starts at `first_offset`.
 
     The transactional id, the duration and the timeout are unknown if the client lacks permission to
-    describe the transaction. `is_hanging` is true if no coordinator knows about the transaction.
+    describe the transaction. `is_hanging` is true if no coordinator reports the transaction and its
+    producer has not written for 15 minutes.
     """
 
     topic_partition: TopicPartition
@@ -132,10 +135,11 @@ class OpenTransaction(NamedTuple):
 
 
 class Activity(NamedTuple):
-    """The groups and transactions that were observed over `watched_ms` milliseconds.
+    """The groups and open transactions that `minikafka doctor` observed over `watched_ms`
+    milliseconds.
 
-    `samples` holds each group's samples in chronological order. Records below the offsets in
-    `overdue_below` are older than the usual commit interval of clients.
+    `samples` holds snapshots of each group's members and lag, in chronological order. Records below
+    the offsets in `overdue_below` are older than the usual commit interval of clients.
     """
 
     watched_ms: int
@@ -145,11 +149,12 @@ class Activity(NamedTuple):
 
 
 class Directory(NamedTuple):
-    """The observed state of a log directory.
+    """The state of a log directory, as observed by `minikafka doctor`.
 
     `damage` explains why the directory or its `meta.properties` cannot be used. `forbidden` lists
     the paths in or above the directory that the node's user cannot access, each with its owner.
-    `strays` lists the name and size of each stray partition directory.
+    `strays` lists the name and size of each partition directory that the broker has renamed with
+    the suffix `-stray`.
     """
 
     path: str

@@ -25,7 +25,9 @@ class Broker(NamedTuple):
 
 
 class ClusterOverview(NamedTuple):
-    """A cluster's brokers and quorum. `controller_id` is the quorum leader, or None if unknown."""
+    """A cluster's id, brokers and metadata quorum. `controller_id` is the id of the active
+    controller, or None if unknown.
+    """
 
     cluster_id: str
     controller_id: int | None
@@ -51,7 +53,7 @@ async def describe_brokers(survey: Survey, node_id: int) -> tuple[str, list[Brok
 
 
 async def describe_quorum(survey: Survey) -> QuorumDescription:
-    """Return the quorum leader's description of the quorum.
+    """Return the state of the metadata quorum, as reported by the active controller.
 
     Raises ClientError on failure, in particular Timeout if the quorum has no majority.
     """

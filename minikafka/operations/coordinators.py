@@ -20,11 +20,12 @@ TRANSACTIONS_TOPIC: Final = "__transaction_state"
 async def list_from_coordinators(
     survey: Survey, topic: str, item_name: str, call: Callable[[int, float], Awaitable[list[T]]]
 ) -> list[T]:
-    """Call `call(broker_id, timeout_ms)` for every live broker and concatenate the results.
+    """List groups or transactions by running the request `call(broker_id, timeout_ms)` on every
+    live broker and concatenating the results.
 
-    `topic` is the internal topic that stores the items, and `item_name` is their plural name, such
-    as "groups". No broker lists the items of a leaderless partition of that topic. Such partitions
-    are recorded in `survey.gaps`, provided that the client may describe the topic.
+    `topic` is the internal topic that stores them, and `item_name` is a plural noun for messages,
+    such as "groups". Failed requests are recorded in `survey`. So are leaderless partitions of
+    `topic`, whose contents no broker can list, provided that the client may describe the topic.
     """
     admin, timeout_ms = survey.admin, survey.timeout_ms
     try:

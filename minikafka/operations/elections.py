@@ -24,8 +24,10 @@ class Election(NamedTuple):
 async def plan_elections(
     survey: Survey, topic_partitions: Iterable[TopicPartition], *, unclean: bool
 ) -> dict[TopicPartition, PartitionInfo]:
-    """Return the partitions that need a preferred or an unclean election, with their current
-    state.
+    """Return those of the given partitions that need a leader election, with their current state.
+
+    If `unclean` is true, these are the partitions without a leader. Otherwise they are the
+    partitions that are not led by their preferred replica.
     """
     return {
         topic_partition: state
@@ -37,10 +39,11 @@ async def plan_elections(
 async def elect_leaders(
     survey: Survey, planned: Mapping[TopicPartition, PartitionInfo], *, unclean: bool
 ) -> list[Election]:
-    """Run the planned elections and return the old and new leaders.
+    """Ask the controller to elect leaders for the partitions in `planned`, and return each
+    partition's old and new leader.
 
-    Elections that the controller rejects are recorded in `survey.gaps`. Raises ClientError if the
-    request fails.
+    Elections that the controller rejects are omitted and recorded as failures in `survey`. Raises
+    ClientError if the request fails.
     """
     if not planned:
         return []

@@ -4,7 +4,9 @@ from minikafka_client import BrokerError, ClientError, ErrorCode
 
 
 class OperationError(Exception):
-    """Raised when an operation cannot be planned or performed. The message is for the operator."""
+    """Raised when an administrative task, such as a reassignment or an offset reset, is not
+    possible. The message is meant for the operator.
+    """
 
 
 class NoOffsetsError(OperationError):

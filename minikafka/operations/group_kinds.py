@@ -31,10 +31,12 @@ _OTHER_KIND: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSIO
 async def describe_any_group(
     admin: Admin, name: str, timeout_ms: float | None = None, group_type: str = ""
 ) -> tuple[GroupDescription, Details | None]:
-    """Return the description of a group of any type, and any share or streams details.
+    """Describe a classic, consumer, share or streams group.
 
-    Passing `group_type` avoids trying the APIs of the other types. Raises BrokerError with
-    GROUP_ID_NOT_FOUND if the group does not exist, and ClientError for other failures.
+    Return a pair: the description in a format common to all group types, and the type-specific
+    description of a share or streams group (None for other types). Passing `group_type` avoids
+    trying the APIs of the other types. Raises BrokerError with GROUP_ID_NOT_FOUND if the group does
+    not exist, and ClientError for other failures.
     """
     kinds = [group_type] if group_type else ["", SHARE, STREAMS]
     for kind in kinds:

@@ -52,7 +52,7 @@ class GroupLag(NamedTuple):
 
     @property
     def total_lag(self) -> int:
-        """The sum of the known lags of all partitions."""
+        """The total lag of the group over all partitions whose lag is known."""
         return sum(each.lag or 0 for each in self.partitions)
 
 
@@ -90,7 +90,8 @@ async def list_groups(survey: Survey, states: Iterable[str] = ()) -> list[GroupL
 async def group_lags(survey: Survey, names: Iterable[str] | None = None) -> list[GroupLag]:
     """Return the lag of the named groups, or of all groups if `names` is None.
 
-    A named group that does not exist is recorded in `survey.gaps`.
+    A named group that does not exist, or any group that cannot be queried, is omitted and recorded
+    as a failure in `survey`.
     """
     if names is None:
         return await lags_of_listed(survey, await list_groups(survey))
@@ -101,7 +102,8 @@ async def group_lags(survey: Survey, names: Iterable[str] | None = None) -> list
 
 
 async def lags_of_listed(survey: Survey, listed: Iterable[GroupListing]) -> list[GroupLag]:
-    """Return the lag of each group in a listing that the caller has already fetched.
+    """Return the lag of each group in `listed`, which is the result of an earlier ListGroups
+    request.
 
     Groups without members, which are usually the majority in a large cluster, are queried in
     batches.

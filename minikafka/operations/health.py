@@ -52,7 +52,11 @@ class Health(NamedTuple):
 
     @property
     def is_healthy(self) -> bool:
-        """Whether no fault was found. Checks that could not be run are listed in `survey.gaps`."""
+        """Whether the cluster has no offline or under-replicated partitions, fenced brokers,
+        lagging voters or failed log directories.
+
+        Checks that could not be run do not affect the result.
+        """
         partitions = self.offline or self.under_replicated
         nodes = self.fenced_brokers or self.lagging_voters or self.failed_log_dirs
         return not partitions and not nodes
@@ -118,7 +122,9 @@ def lagging_voters(quorum: QuorumDescription) -> list[int]:
 
 
 def _last_seen_ms(voter: QuorumReplica) -> int:
-    """Return when a voter last caught up, or its last fetch time if it has not caught up yet."""
+    """Return the time at which a quorum voter last caught up with the leader, or the time of its
+    last fetch if it has never caught up.
+    """
     return voter.last_caught_up_ms if voter.last_caught_up_ms >= 0 else voter.last_fetch_ms
 
 

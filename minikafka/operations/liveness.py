@@ -13,8 +13,8 @@ from minikafka.operations.errors import is_unsupported
 from minikafka_client import Admin, ClientError, ClusterDescription
 
 _TIMES_SLOWER: Final = 10
-"""Each broker may take this many times as long to respond as the first request of a liveness check
-took. The factor allows for slow machines and networks.
+"""The timeout for each broker in a liveness check, as a multiple of the time that the check's first
+request took. This allows for slow machines and networks.
 """
 
 

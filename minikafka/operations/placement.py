@@ -33,13 +33,13 @@ def place_replicas(
     other_replicas: Mapping[int, int] | None = None,
     balance: bool = False,
 ) -> dict[TopicPartition, list[int]]:
-    """Return the new replicas of each partition. Raises OperationError if there are too few
-    brokers.
+    """Compute a new replica assignment for each partition. Raises OperationError if there are too
+    few brokers.
 
     `racks` maps each eligible broker to its rack. Brokers in `fenced` keep their replicas but
-    receive no new ones. A new replica goes to a rack that the partition does not use yet. Ties go
-    to the broker with the fewest of these partitions, and then to the one with the fewest
-    `other_replicas`.
+    receive no new ones. A new replica goes to the rack that the partition uses least. Ties go to
+    the broker with the fewest of these partitions, and then to the one with the fewest replicas of
+    other partitions (`other_replicas`).
 
     If `balance` is true, existing replicas also move. They move until each partition spans as many
     racks as possible and no broker has two replicas more than another broker that could accept one.
@@ -57,7 +57,7 @@ def place_replicas(
 
 
 class _Layout:
-    """The replica placement under construction, with the number of replicas on each broker."""
+    """A replica assignment that is being computed, with the number of replicas on each broker."""
 
     def __init__(
         self,
@@ -98,7 +98,11 @@ class _Layout:
             self._drop(replicas, min(crowded, key=need))
 
     def grow(self, topic_partition: TopicPartition) -> None:
-        """Add replicas to a partition until it reaches its replication factor."""
+        """Add brokers to a partition's planned replica list until it reaches its replication
+        factor.
+
+        Raises OperationError if there are too few brokers.
+        """
         replicas, factor = (
             self.replicas[topic_partition],
             self._partitions[topic_partition].replication_factor,
@@ -116,18 +120,18 @@ class _Layout:
             self._counts[chosen] += 1
 
     def balance_replicas(self, *, may_copy: bool) -> None:
-        """Move replicas one at a time from the most loaded broker to the least loaded eligible one.
+        """Even out a planned replica assignment by moving replicas from the most loaded brokers to
+        the least loaded ones.
 
-        If `may_copy` is false, this only revises which replicas are added or dropped, and causes no
-        additional copying.
+        If `may_copy` is false, only make changes that require no additional data to be copied.
         """
         sizes = Counter(topic_partition.topic for topic_partition in self.replicas)
 
         def move_priority(topic_partition: TopicPartition, broker: int) -> tuple[bool, float]:
-            """Return the sort key that decides which replica to move first.
+            """Return the sort key that decides which of a broker's replicas to reassign first.
 
-            Replicas that the plan already has to copy come first. The remaining order spreads the
-            moves evenly over the topics.
+            Replicas that are new on the broker come first, because they must be copied anyway. The
+            others are ordered so that the reassignments are spread evenly over the topics.
             """
             return broker in self._partitions[
                 topic_partition
@@ -184,8 +188,11 @@ class _Layout:
     def _take_movable(
         self, held: deque[TopicPartition], source: int, target: int, *, may_copy: bool
     ) -> TopicPartition | None:
-        """Remove and return the first candidate partition whose replica can move to the broker
-        `target` without reducing the number of racks that the partition spans.
+        """Find the first partition in the queue `held` whose replica can move from the broker
+        `source` to the broker `target`. Remove it from the queue and return it, or return None.
+
+        The move must not reduce the number of racks that the partition spans. Unless `may_copy` is
+        true, it must not require additional data to be copied.
         """
         for _ in range(len(held)):
             topic_partition = held.popleft()

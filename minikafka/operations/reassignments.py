@@ -28,7 +28,7 @@ class Move(NamedTuple):
 
     @property
     def adding(self) -> list[int]:
-        """The brokers that receive a new replica of the partition."""
+        """The ids of the brokers on which this reassignment creates a new replica."""
         return [broker for broker in self.after if broker not in self.before]
 
 
@@ -129,10 +129,11 @@ def plan_moves(
 def moves_to(
     survey: Survey, now: Replicas, targets: Mapping[TopicPartition, Sequence[int]]
 ) -> list[Move]:
-    """Return the reassignments that give the partitions the target replicas.
+    """Return the reassignments that change each partition's replicas to the list given in
+    `targets`.
 
-    A reassignment that cannot finish while a broker is down is omitted and recorded in
-    `survey.gaps`. Raises OperationError for an unknown partition or broker.
+    A reassignment that cannot finish while a broker is down is omitted and recorded as a failure in
+    `survey`. Raises OperationError for an unknown partition or broker.
     """
     registered, living = {broker.node_id for broker in now.brokers}, now.living
     moves = []
@@ -222,11 +223,12 @@ async def await_moves(
     topic_partitions: Collection[TopicPartition],
     on_poll: Callable[[list[Move]], Awaitable[None]],
 ) -> list[Move]:
-    """Wait for the reassignments of the given partitions to finish. While waiting, regularly pass
-    the unfinished reassignments to a callback.
+    """Wait for the reassignments of the given partitions to finish, regularly passing the
+    unfinished ones to `on_poll`.
 
-    If all unfinished reassignments have been blocked by a dead broker for as long as the survey's
-    timeout, record them in `survey.gaps` and return them. The controller keeps them running.
+    Return an empty list when all have finished. If all unfinished reassignments have been blocked
+    by unavailable brokers for `survey.timeout_s`, record them as failures in `survey` and return
+    them. The controller keeps them running.
     """
     loop = asyncio.get_running_loop()
     wanted, pause_s, advanced_at = set(topic_partitions), _FIRST_PAUSE_S, loop.time()

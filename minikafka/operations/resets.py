@@ -35,7 +35,9 @@ class ToOffset(NamedTuple):
 
 
 class ShiftBy(NamedTuple):
-    """A reset that moves each offset forward by `distance`, or back if `distance` is negative."""
+    """An offset reset that moves each of a group's offsets forward by `distance`, or back if
+    `distance` is negative.
+    """
 
     distance: int
 
@@ -47,7 +49,9 @@ class ToCurrent(NamedTuple):
 
 
 class ToOffsets(NamedTuple):
-    """A reset to explicit offsets, such as those from a file or from another group."""
+    """An offset reset that sets a group's offsets to explicit values, such as those from a file or
+    from another group.
+    """
 
     offsets: Offsets
 
@@ -56,7 +60,9 @@ ResetTarget = ToTime | ToOffset | ShiftBy | ToCurrent | ToOffsets
 
 
 class OffsetChange(NamedTuple):
-    """The planned offset change in one partition. `before` is None if no offset is committed."""
+    """The change that an offset reset will make to a group's offset in one partition. `before` is
+    None if no offset is committed.
+    """
 
     topic_partition: TopicPartition
     before: int | None
@@ -64,7 +70,7 @@ class OffsetChange(NamedTuple):
 
 
 class ResetPlan(NamedTuple):
-    """The planned offset changes for one group."""
+    """The changes that an offset reset will make to one group's committed offsets."""
 
     group_id: str
     changes: list[OffsetChange]
@@ -79,11 +85,13 @@ async def plan_reset(
     *,
     is_share_group: bool = False,
 ) -> ResetPlan:
-    """Compute a group's new offsets, limited to the range of each log.
+    """Compute the offsets that an offset reset would give a group, without committing them.
 
-    By default, the plan covers the partitions of a `ToOffsets` target, or else all partitions in
-    which the group has offsets. A partition whose leader does not respond is omitted and recorded
-    in `survey.gaps`. `is_share_group` sets the type of a group that does not exist yet.
+    Each offset is clamped between the start and the end of the partition's log. If
+    `topic_partitions` is None, the reset covers the partitions for which `target` gives explicit
+    offsets, or else all partitions in which the group has offsets. A partition whose leader does
+    not respond is omitted and recorded as a failure in `survey`. `is_share_group` sets the type of
+    a group that does not exist yet.
 
     Raises OperationError if the reset is impossible, and ClientError if the group's coordinator
     does not respond.
@@ -126,7 +134,7 @@ async def plan_reset(
 
 
 async def apply_reset(admin: Admin, plan: ResetPlan) -> None:
-    """Commit the planned offsets, creating the group if necessary.
+    """Reset a group's offsets to the values in `plan`, creating the group if necessary.
 
     Raises OperationError if the group has members.
     """

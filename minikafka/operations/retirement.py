@@ -17,7 +17,9 @@ def plan_retirement(
     place.
 
     A partition that cannot be copied, for example because its only replica is on a stopped broker,
-    is recorded in `survey.gaps`. Raises OperationError if too few brokers would remain.
+    is omitted and recorded as a failure in `survey`. Raises OperationError if the broker is unknown
+    or is the only one. Unless `allow_fewer_replicas` is true, also raises it if too few brokers
+    would remain for a partition's replication factor.
     """
     staying = [broker.node_id for broker in now.brokers if broker.node_id != broker_id]
     held = [

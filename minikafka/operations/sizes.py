@@ -31,7 +31,7 @@ async def log_dirs(
 ) -> dict[int, list[LogDirDescription]]:
     """Return the log directories of the given brokers, or of all brokers.
 
-    Brokers that are down are recorded in `survey.gaps`.
+    Brokers that are down or do not respond are omitted and recorded as failures in `survey`.
     """
     brokers = await survey.try_request("brokers", lambda _: list_brokers(survey)) or []
     fenced = {broker.node_id for broker in brokers if broker.is_fenced}
@@ -45,7 +45,9 @@ async def log_dirs(
 
 
 def topic_sizes(directories: LogDirs) -> list[TopicSize]:
-    """Return the size of each topic that has replicas in the directories, largest first."""
+    """Return the disk usage of each topic that has replicas in the given log directories, largest
+    first.
+    """
     topics: dict[str, dict[int, list[int]]] = {}
     for of_broker in directories.values():
         for directory in of_broker:

@@ -1,1 +1,3 @@
-"""Pure functions that turn observations into findings, with one module per problem area."""
+"""Pure functions that diagnose problems from the data that `minikafka doctor` has collected, with
+one module per problem area.
+"""

@@ -89,14 +89,16 @@ _ADVERTISE: Final = (
 
 
 def obstacle_text(probe: Probe) -> str:
-    """Describe why a connection attempt failed, as a clause for use in a finding."""
+    """Describe why a connection attempt failed, as a clause such as "connections are closed
+    immediately".
+    """
     assert probe.obstacle is not None, "only a failed probe has an obstacle to describe"
     return _OBSTACLES[probe.obstacle][0].format(detail=with_setting_names(probe.detail))
 
 
 def judge_connection(connection_path: ConnectionPath) -> Iterator[Finding]:
-    """Yield findings about problems with the bootstrap addresses, and then about problems with the
-    addresses that the brokers advertise.
+    """Yield a diagnosis for each problem with a client's bootstrap addresses, and then for each
+    problem with the addresses that the brokers advertise.
     """
     for probe in connection_path.bootstrap:
         yield from _judge_bootstrap(probe)
@@ -113,8 +115,8 @@ def judge_connection(connection_path: ConnectionPath) -> Iterator[Finding]:
 
 
 def responding_bootstrap_brokers(connection_path: ConnectionPath) -> list[Probe]:
-    """Return the probe results of those bootstrap addresses at which a node responded with a list
-    of brokers.
+    """Return the connection test results of those bootstrap addresses at which a broker responded
+    with a non-empty broker list.
     """
     return [each for each in connection_path.bootstrap if each.nodes and _is_broker(each)]
 
@@ -129,7 +131,11 @@ def reached_brokers(connection_path: ConnectionPath) -> dict[int, Probe]:
 
 
 def skipped_connection_checks(connection_path: ConnectionPath) -> Iterator[str]:
-    """Yield a line for each connection check that the client lacked permission to run."""
+    """Yield a message if the client could not verify that each advertised address leads to the
+    right broker, which requires the DescribeConfigs permission.
+
+    Yield nothing for a cluster with a single broker.
+    """
     unknown = [
         id_ for id_, probe in reached_brokers(connection_path).items() if probe.node_id is None
     ]
@@ -141,7 +147,9 @@ def skipped_connection_checks(connection_path: ConnectionPath) -> Iterator[str]:
 
 
 def web_address(text: str) -> Finding:
-    """Return the finding for a bootstrap address that was given as an HTTP URL."""
+    """Return a diagnosis that explains that the bootstrap address `text` is an HTTP URL, which
+    brokers do not support.
+    """
     return Finding(
         "http-address",
         f"{text} is an HTTP address. Brokers do not support HTTP and close such connections.",
@@ -252,7 +260,7 @@ def _several_clusters(entry_probes: Sequence[Probe]) -> Finding:
 
 
 def judge_topic_lists(probes: Iterable[Probe], cluster_id: str | None) -> Iterator[Finding]:
-    """Yield a finding if brokers of the same cluster report different sets of topics."""
+    """Yield a diagnosis if brokers of the same cluster report different sets of topics."""
     brokers = [each for each in probes if _is_broker(each) and each.cluster_id == cluster_id]
     everything = frozenset[str]().union(*(each.topics for each in brokers))
     lacking = {str(each.address): everything - each.topics for each in brokers}

@@ -46,8 +46,8 @@ _TOO_SLOW: Final = (
 
 
 def is_worth_watching(samples: Sequence[GroupLag]) -> bool:
-    """Return whether a group needs further observation, because the samples taken so far do not
-    show that it is healthy.
+    """Return whether `minikafka doctor` should keep observing a group, because the snapshots of its
+    members and lag do not yet show that it is healthy.
     """
     last = samples[-1]
     if last.group.state in (*_REBALANCING, _NOT_READY) or stalled_partitions(samples):
@@ -60,8 +60,10 @@ def is_worth_watching(samples: Sequence[GroupLag]) -> bool:
 
 
 def stalled_partitions(samples: Sequence[GroupLag]) -> dict[TopicPartition, PartitionProgress]:
-    """Return the latest state of each assigned partition that has a backlog and made no
-    progress.
+    """Return the partitions in which a group is stalled, each with its latest offset and lag.
+
+    `samples` are successive snapshots of the group. A partition is stalled if it was assigned to a
+    member, lags by more than one offset, and shows no progress between the snapshots.
     """
     histories: dict[TopicPartition, list[PartitionProgress]] = {}
     owned = set()
@@ -89,17 +91,21 @@ def _is_behind(sample: GroupLag) -> bool:
 
 
 def _has_progressed(before: PartitionProgress, after: PartitionProgress) -> bool:
-    """Return whether a group made progress in a partition between two samples.
+    """Return whether a group made progress in a partition between the snapshots `before` and
+    `after`.
 
-    A share group's start offset can stay the same while later records are acknowledged.
+    A growing number of processed records also counts as progress, because a share group's start
+    offset can stay the same while later records are acknowledged.
     """
     done_before, done_after = ((each.end_offset or 0) - _backlog(each) for each in (before, after))
     return before.offset != after.offset or (bool(before.lag) and done_after > done_before)
 
 
 def judge_activity(activity: Activity) -> Iterator[Finding]:
-    """Yield findings about open transactions. Then yield findings about groups that have problems
-    although no transaction blocks them.
+    """Yield a diagnosis for each long-open transaction, and then for each group that is stuck,
+    keeps rebalancing, or has lag but no members.
+
+    A group that is blocked by a transaction is reported with that transaction, not as stuck.
     """
     held: set[str] = set()
     by_id: dict[object, list[OpenTransaction]] = {}

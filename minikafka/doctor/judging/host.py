@@ -31,15 +31,17 @@ ANOTHER_CLUSTER: Final = (
 
 
 def cluster_id_of(host: Host) -> str | None:
-    """Return the cluster id of the first formatted directory, starting with the metadata
-    directory.
+    """Return the cluster id from a node's first formatted log directory, or None if none is
+    formatted. The metadata directory is checked first.
     """
     return next((each.meta.cluster_id for each in host.directories if each.meta), None)
 
 
 def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> Iterator[Finding]:
-    """Yield findings about problems on a node's machine. `cluster_id` is the cluster id with which
-    the node is started, if any.
+    """Yield a diagnosis for each problem with a node's log directories, disk space and open file
+    limit.
+
+    `cluster_id` is the cluster id with which the node is started, if any.
     """
     for directory in host.directories:
         yield from _access(host, directory)
@@ -52,8 +54,8 @@ def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> 
 
 
 def judge_closed_port(host: Host, probe: Probe) -> Finding:
-    """Return the finding for a node whose listener accepts no connections, when no other check has
-    found the cause.
+    """Return a diagnosis for a node whose listener accepts no connections: the node is either not
+    ready yet or not running.
     """
     problem, at = f"at {probe.address} {obstacle_text(probe)}.", (str(probe.address),)
     if host.process is not None:
@@ -71,7 +73,9 @@ def judge_closed_port(host: Host, probe: Probe) -> Finding:
 
 
 def judge_own_port(host: Host, probe: Probe) -> Iterator[Finding]:
-    """Yield a finding if another program is using the port of one of the node's listeners."""
+    """Yield a diagnosis if a node is stopped and a program other than Kafka is using the port of
+    its listener.
+    """
     if host.process is None and probe.obstacle in (Obstacle.WEB_SERVER, Obstacle.NOT_KAFKA):
         yield Finding(
             "port-taken",

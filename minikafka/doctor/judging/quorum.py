@@ -28,9 +28,10 @@ _OF_SECURITY: Final = (
 def judge_quorum(
     settings: BrokerSettings, host: Host, voters: Sequence[Voter]
 ) -> Iterator[Finding]:
-    """Yield findings for voters that are unreachable or belong to another cluster.
+    """Yield a diagnosis for each problem with a node's metadata quorum, such as voters that are
+    unreachable, belong to another cluster, or have no leader.
 
-    If the examined node is stopped, it does not count as a missing voter, because it will vote once
+    If the node itself is stopped, it does not count as a missing voter, because it will vote once
     it is started.
     """
     is_static = bool(settings.controller_quorum_voters)

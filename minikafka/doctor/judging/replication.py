@@ -37,8 +37,8 @@ _ON_ITS_MACHINE: Final = (
 
 
 def judge_replication(state: ClusterState) -> Iterator[Finding]:
-    """Yield findings about problems with nodes and replication. A problem that causes other
-    problems is yielded before them.
+    """Yield a diagnosis for each problem with a cluster's nodes and replication. A problem that
+    causes other problems is yielded before them.
     """
     yield from _nodes(state)
     yield from _internal_topics(state)
@@ -61,8 +61,10 @@ def _holders(state: ClusterState) -> set[int]:
 
 
 def _hidden_brokers(state: ClusterState) -> set[int]:
-    """Return the brokers that hold replicas and fetch metadata but are not advertised to the
-    client.
+    """Return the ids of the running brokers that hold replicas but are missing from the broker list
+    that the client receives.
+
+    A broker counts as running if it has recently fetched the metadata log.
     """
     quorum = state.health.overview.quorum
     nodes = [] if quorum is None else [*quorum.voters, *quorum.observers]

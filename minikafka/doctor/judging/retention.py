@@ -46,7 +46,7 @@ def is_nearly_full(total_bytes: int, usable_bytes: int) -> bool:
 
 
 def judge_retention(state: ClusterState) -> Iterator[Finding]:
-    """Yield findings about problems with retention.
+    """Yield a diagnosis for each problem with a cluster's log retention, disk space or clock.
 
     The age of a record is measured with the cluster's clock, because the brokers use that clock to
     apply retention.
@@ -216,7 +216,9 @@ def _largest_ms(topic: _Topic) -> int:
 
 
 def _unit(timestamp: int, now_ms: int) -> str:
-    """Return a hint if a timestamp appears to use the wrong unit, or else an empty string."""
+    """Return a hint for the user if a record timestamp appears to be in seconds, microseconds or
+    nanoseconds instead of milliseconds. Otherwise return an empty string.
+    """
     for per_ms, name in ((0.001, "seconds"), (1000, "microseconds"), (1_000_000, "nanoseconds")):
         if 0.5 < timestamp / per_ms / now_ms < 2:
             return f". The timestamp {timestamp} looks like {name}, not milliseconds"

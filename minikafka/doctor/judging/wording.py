@@ -1,4 +1,4 @@
-"""Formats names, amounts and commands for the text of findings."""
+"""Formats names, amounts and commands for the messages of `minikafka doctor`."""
 
 import shlex
 from collections.abc import Iterable

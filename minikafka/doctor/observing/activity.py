@@ -86,8 +86,8 @@ async def observe_activity(
 
 
 def _most_active(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
-    """Return the ids of the groups to check. Groups that are rebalancing come first, followed by
-    stable groups and then by empty groups.
+    """Return the ids of up to 200 groups for `minikafka doctor` to check. Groups that are
+    rebalancing come first, followed by stable groups and then by empty groups.
     """
     if len(groups) > _GROUPS_MAX:
         survey.record_gap(
@@ -114,7 +114,12 @@ async def _offsets(
 
 
 async def _blocked_partitions(survey: Survey) -> dict[TopicPartition, int]:
-    """Return the last stable offset of each partition where it is below the high watermark."""
+    """Find the partitions of non-internal topics that have an open transaction, and return the last
+    stable offset of each.
+
+    Such a partition's last stable offset is below its high watermark. At most 10,000 partitions are
+    checked.
+    """
     topics = await describe_topics(survey)
     topic_partitions = partitions_of(
         {name: each for name, each in topics.items() if not each.is_internal}
@@ -141,7 +146,9 @@ async def _blocked_partitions(survey: Survey) -> dict[TopicPartition, int]:
 async def _transactions(
     survey: Survey, blocked: Mapping[TopicPartition, int]
 ) -> list[OpenTransaction]:
-    """Identify the transaction that blocks each partition, as far as the client's ACLs allow."""
+    """Describe the open transaction that holds back the last stable offset of each partition in
+    `blocked`. Details are omitted if the client's ACLs do not allow reading them.
+    """
     if not blocked:
         return []
     admin = survey.admin

@@ -42,9 +42,10 @@ _BROKER_KEYS: Final = (*INTERNAL_TOPICS, DEFAULT_FACTOR, CHECK_INTERVAL)
 
 
 async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> ClusterState:
-    """Return the current state of the cluster, recording any unavailable data in `survey.gaps`.
+    """Return a snapshot of the cluster's health, configs, log sizes and record timestamps.
 
-    Raises ClientError if no broker responds.
+    Data that cannot be fetched is recorded as a failure in `survey`. Raises ClientError if no
+    broker responds.
     """
     admin, clock = survey.admin, WallClock()
     before_ms = clock.now_ms()
@@ -99,9 +100,11 @@ def _values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
 
 
 def _clock_ahead_ms(health: Health, before_ms: int, after_ms: int) -> int:
-    """Estimate how far the quorum leader's clock is ahead of the local clock.
+    """Estimate how many milliseconds the quorum leader's clock is ahead of the local clock. Return
+    0 if its time is unknown.
 
-    The leader reports its current time as its own last caught-up timestamp.
+    In a DescribeQuorum response, the leader reports its current time as its own last caught-up
+    timestamp.
     """
     quorum = health.overview.quorum
     theirs_ms = -1 if quorum is None else max(each.last_caught_up_ms for each in quorum.voters)
@@ -124,8 +127,10 @@ def _largest_topics(
 async def _record_times(
     survey: Survey, health: Health, names: Sequence[str]
 ) -> tuple[dict[TopicPartition, RecordTimes], list[TopicPartition]]:
-    """Return the record timestamps of the partitions that contain records. Also return the
-    partitions whose records have all been deleted.
+    """Return the first and the largest record timestamp of each non-empty partition of the named
+    topics. Also return the partitions whose records have all been deleted.
+
+    Internal topics and offline partitions are skipped, and at most 2,000 partitions are checked.
     """
     topics = {name: health.topics[name] for name in names if not health.topics[name].is_internal}
     offline = set(health.offline)

@@ -98,9 +98,7 @@ def _likely_user_id(process: Process | None, path: Path) -> int:
 
 
 def _text(path: Path) -> str | None:
-    """Return a file's text, or None if it cannot be read. Permission problems are reported
-    elsewhere.
-    """
+    """Return a file's text, or None if it cannot be read."""
     try:
         return path.read_text(errors="replace")
     except OSError:
@@ -108,9 +106,9 @@ def _text(path: Path) -> str | None:
 
 
 def _known_voters(path: Path) -> frozenset[int]:
-    """Return the voter ids in a quorum state file.
+    """Return the voter ids in a KRaft quorum state file.
 
-    The file lists no voters for a dynamic quorum.
+    The result is empty if the file is unreadable or the quorum is dynamic.
     """
     try:
         return frozenset(each["voterId"] for each in json.loads(_text(path) or "")["currentVoters"])
@@ -196,9 +194,10 @@ def _forbidden(paths: list[Path], user: User, access: int) -> list[Path]:
 
 
 def _find_process(directory: str) -> Process | None:
-    """Return the process that has the directory's lock file open, or None.
+    """Return the process that has the lock file of a log directory open, or None if no such process
+    is visible.
 
-    A relative directory is resolved against each process's working directory.
+    A relative path is resolved against each process's working directory.
     """
     for folder in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):  # The process has exited or belongs to another user.

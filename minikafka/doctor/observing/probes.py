@@ -45,8 +45,8 @@ _PROPAGATION_S: Final = 1.0
 
 
 class Connector(NamedTuple):
-    """A function that opens an authenticated connection, and the timeout for each step of a
-    probe.
+    """How the `doctor` command connects to a node: a function that opens an authenticated
+    connection, whether it uses TLS, and the timeout for each step.
     """
 
     open: Callable[[Address], Awaitable[Channel]]
@@ -55,7 +55,7 @@ class Connector(NamedTuple):
 
 
 def as_client(security: Security, timeout_s: float) -> Connector:
-    """Return a connector that uses a client's certificates and credentials."""
+    """Return a `Connector` that opens broker connections with a client's TLS and SASL settings."""
     authenticator = security.authenticator()
 
     async def open_and_authenticate(address: Address) -> Channel:
@@ -75,8 +75,8 @@ def as_client(security: Security, timeout_s: float) -> Connector:
 async def probe_connection_path(
     bootstrap: Iterable[Address], connector: Connector
 ) -> ConnectionPath:
-    """Probe the bootstrap addresses, then every broker that the first responding broker
-    advertises.
+    """Test the connection to each bootstrap address, and then to every broker address that the
+    first responding broker advertises. Return the results.
     """
     probes = await probe_all(bootstrap, connector)
     given = list(probes)
@@ -98,8 +98,10 @@ async def probe_connection_path(
 def _with_lasting_differences(
     before: Collection[Probe], after: dict[Address, Probe]
 ) -> dict[Address, Probe]:
-    """Compare two rounds of probes, and return the results of the first round without the topics
-    that appeared or disappeared in between. Those topics were being created or deleted.
+    """Compare two rounds of Metadata responses from the same brokers.
+
+    Return the results of the first round by address, without the topics that appeared or
+    disappeared between the rounds. Those topics were being created or deleted.
     """
     passing: set[str] = set()
     for each in before:
@@ -111,10 +113,11 @@ def _with_lasting_differences(
 async def probe_all(
     addresses: Iterable[Address], connector: Connector, expected_ids: Collection[int] = ()
 ) -> dict[Address, Probe]:
-    """Probe all of the given addresses concurrently, and return the results by address.
+    """Connect to all of the given addresses concurrently. Return, by address, the cluster metadata
+    that the node reported or the reason why the connection failed.
 
-    To determine the id of a node, the probe tries the ids in `expected_ids` and the node ids that
-    the node lists in its response.
+    `expected_ids` lists node ids to try when identifying each node, in addition to the ids that the
+    node reports.
     """
     probes = (_probe(address, connector, expected_ids) for address in dict.fromkeys(addresses))
     return {each.address: each for each in await asyncio.gather(*probes)}
@@ -144,7 +147,7 @@ async def _probe(address: Address, connector: Connector, expected_ids: Collectio
 
 
 async def probe_port(address: Address, timeout_s: float) -> Probe:
-    """Probe an address with only a DNS lookup and a TCP connection."""
+    """Check that an address resolves in DNS and accepts a TCP connection, and return the result."""
     loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(timeout_s):
@@ -187,10 +190,12 @@ async def _ask_about_cluster(channel: Channel, probe: Probe, timeout_s: float) -
 
 
 async def _node_id(channel: Channel, candidates: Collection[int], timeout_s: float) -> int | None:
-    """Determine which of the candidate node ids is at the other end of a connection.
+    """Determine which of the candidate node ids belongs to the node at the other end of a
+    connection.
 
     No response contains the sender's id, but a node rejects DescribeConfigs for any broker id
-    except its own.
+    except its own. Return `ANOTHER_NODE` if the node rejects all candidates, and None if the check
+    is inconclusive.
     """
     resources = [
         DescribeConfigsResource(
@@ -212,7 +217,10 @@ async def _node_id(channel: Channel, candidates: Collection[int], timeout_s: flo
 
 
 async def _mechanisms(address: Address, connector: Connector) -> list[str]:
-    """Return a listener's SASL mechanisms by requesting a mechanism that does not exist."""
+    """Return the SASL mechanisms that a listener offers, or an empty list if the request fails.
+
+    The request names a nonexistent mechanism, so that the broker responds with its list.
+    """
     try:
         with closing(await connector.open(address)) as channel:
             request = SaslHandshakeRequest(mechanism="WHICH")
