@@ -59,7 +59,11 @@ class Coordinator:
         *,
         response_timeout_s: float | None = None,
     ) -> R:
-        """Send one request to the coordinator, without retries. See `Cluster.ask`."""
+        """Send one request to the group or transaction coordinator, without retries, and return the
+        response.
+
+        After a connection failure or a timeout, the next request looks up the coordinator again.
+        """
         node = COORDINATOR - await self.node_id(deadline)
         try:
             return await self._cluster.ask(
@@ -75,7 +79,11 @@ class Coordinator:
             raise
 
     def check(self, code: int, message: str | None = None) -> None:
-        """Raise BrokerError unless `code` is `NONE`, and forget the coordinator if it has moved."""
+        """Raise BrokerError unless the error code from a coordinator's response is `NONE`.
+
+        If the code means that the coordinator has moved or is unavailable, the next request looks
+        up the coordinator again.
+        """
         if code:
             self.forget_if_moved(code)
             kind = "group" if self._key_type is CoordinatorType.GROUP else "transactional id"
@@ -87,7 +95,9 @@ class Coordinator:
             self._node = None
 
     def disconnect(self) -> None:
-        """Close the connection, which fails the requests in flight."""
+        """Close the connection to the coordinator, if one is open. Requests in flight on that
+        connection fail.
+        """
         node = self._node
         if (
             node is not None

@@ -68,7 +68,9 @@ class UnknownOption(ConfigError, TypeError):
 
 
 class AuthenticationError(ClientError):
-    """A connection could not be secured. Retrying with the same settings will not help."""
+    """The TLS handshake or SASL authentication failed. Retrying with the same settings will not
+    help.
+    """
 
 
 class TlsError(AuthenticationError):
@@ -146,7 +148,9 @@ class BrokerError(ClientError):
     """
 
     def __new__(cls, code: object = 0, *_: object, **__: object) -> Self:
-        """Choose the subclass from the error code, as OSError does from errno."""
+        """Create an instance of the exception subclass that matches the Kafka error code, as
+        OSError does for errno.
+        """
         name = error_code(code).name if isinstance(code, int) and cls is BrokerError else ""
         chosen: type[BrokerError] = cls
         if name.endswith("_AUTHORIZATION_FAILED"):
@@ -227,7 +231,9 @@ _ENDS_ONE_TRANSACTION = frozenset(
 
 
 class TransactionOutcomeUnknown(TransactionError, Timeout):
-    """The commit is unconfirmed, so repeating the transaction could duplicate its records."""
+    """The producer could not confirm whether a transaction was committed. Repeating the transaction
+    could duplicate its records.
+    """
 
     retriable = False
 
@@ -237,7 +243,9 @@ class ProducerFenced(TransactionError):
 
 
 class TransactionStateError(TransactionError):
-    """A call is invalid in the current state, such as `send` outside a transaction."""
+    """A producer method was called in the wrong transaction state, such as `send` outside a
+    transaction.
+    """
 
 
 class HandlerError(ClientError):
@@ -259,7 +267,9 @@ class HandlerError(ClientError):
 
 
 class BufferFull(ClientError):
-    """The producer's unacknowledged records fill `buffer_bytes`. Await `Producer.ready` first."""
+    """The producer's buffer (`buffer_bytes`) is full of unacknowledged records. Await
+    `Producer.ready` before sending more.
+    """
 
     retriable = True
 

@@ -85,16 +85,23 @@ class GroupCoordinator(Coordinator):
 
     @property
     def is_joining(self) -> bool:
-        """Whether a JoinGroup or SyncGroup exchange is running, which will change `generation`."""
+        """Whether the consumer is in the middle of joining its group with JoinGroup and SyncGroup
+        requests.
+        """
         return not self._joined.is_set()
 
     def is_in_generation(self, generation: int) -> bool:
-        """Return whether the member is still in this generation and is not rejoining."""
+        """Return whether the consumer is still in the given generation of its group and is not
+        rejoining.
+        """
         return self.generation == generation and not self.is_joining
 
     @contextmanager
     def joining(self) -> Iterator[None]:
-        """Set `is_joining` for the duration of a JoinGroup and SyncGroup exchange."""
+        """Mark the consumer as joining its group for the duration of the `with` block.
+
+        If the block is cancelled, close the connection to the coordinator.
+        """
         self._joined.clear()
         try:
             yield
@@ -105,7 +112,7 @@ class GroupCoordinator(Coordinator):
             self._joined.set()
 
     async def until_joined(self) -> None:
-        """Wait until no JoinGroup or SyncGroup exchange is running."""
+        """Wait until the consumer's current attempt to join its group, if any, has ended."""
         while self.is_joining:
             await self._joined.wait()
 
@@ -198,9 +205,11 @@ class GroupCoordinator(Coordinator):
     async def fetch_offsets(
         self, partitions: list[TopicPartition] | None, deadline: float, *, stable: bool = True
     ) -> tuple[dict[TopicPartition, int], Failures]:
-        """Send one OffsetFetch request and return the offsets and the errors by partition.
+        """Send one OffsetFetch request and return the committed offsets and the errors by
+        partition.
 
-        With `stable`, a partition whose offset is pending in an open transaction has an error.
+        If `stable` is true, a partition whose offset is pending in an open transaction is reported
+        as an error.
         """
         request = partial(_offset_fetch, self.group_id, partitions, stable)
         answer = await self.ask(request, OffsetFetchResponse, deadline, _NAMES_AT_MOST)

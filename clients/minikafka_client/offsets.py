@@ -59,7 +59,8 @@ async def list_offsets(
 async def try_list_offsets(
     cluster: Cluster, asked: Mapping[TopicPartition, int], deadline: float, isolation_level: int
 ) -> dict[TopicPartition, FoundOffset | ClientError]:
-    """Look up offsets like `list_offsets`, but return errors instead of raising them.
+    """Return each partition's offset for a timestamp or a constant such as LATEST, or the error if
+    its lookup failed.
 
     The leaders are queried concurrently, so a slow leader does not delay the others.
     """
@@ -172,7 +173,8 @@ def _request(
 
 
 def _idle_connection(cluster: Cluster, node_id: int) -> int:
-    """Return the key of the less busy connection to a broker: the main or the coordinator one.
+    """Choose the less busy of the client's two connections to a broker (for data and for
+    coordinator requests), and return its key.
 
     A broker responds in order, so an offset lookup should not queue behind a Fetch request that is
     waiting for records.
@@ -195,6 +197,8 @@ def no_leader(cluster: Cluster, topic: str, partition: int) -> BrokerError:
 
 
 def raise_worst(failures: Collection[ClientError]) -> None:
-    """Raise the first non-retriable failure, or else the first failure, if there is any."""
+    """Raise the first non-retriable error in `failures`, or the first error if all are retriable.
+    Do nothing if `failures` is empty.
+    """
     if failures:
         raise min(failures, key=lambda failure: failure.retriable)

@@ -16,11 +16,15 @@ class Wakeup:
         self._event = asyncio.Event()
 
     def set(self) -> None:
-        """Wake the waiter now, or at its next `wait` if it is not waiting."""
+        """Wake the task that is waiting for this event. If no task is waiting, the next `wait`
+        returns immediately.
+        """
         self._event.set()
 
     async def wait(self, timeout_s: float | None = None) -> None:
-        """Wait until `set` is called or the timeout expires."""
+        """Wait until this event is set or the timeout expires, and then clear the event. A timeout
+        does not raise an exception.
+        """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
                 await self._event.wait()

@@ -30,5 +30,5 @@ class Backoff:
         return max(0.001, delay_ms / 1000)
 
     def reset(self) -> None:
-        """Start again from the initial delay."""
+        """Reset the retry delay to its initial value."""
         self._attempts = 0

@@ -36,7 +36,11 @@ def boolean(value: Any) -> bool:
 
 
 def offset_reset(value: Any) -> str:
-    """Convert `auto.offset.reset`, including librdkafka's synonyms, to a `start` value."""
+    """Convert a value of `auto.offset.reset` to "earliest" or "latest", for the consumer's `start`
+    option.
+
+    librdkafka's synonyms are accepted. Any other value raises ValueError.
+    """
     start = _OFFSET_RESETS.get(str(value).lower())
     if start is None:
         raise ValueError(

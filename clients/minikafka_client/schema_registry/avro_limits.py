@@ -19,20 +19,23 @@ the process.
 
 
 class Limits:
-    """Counts the nesting depth and the zero-byte array items of the payload being read.
+    """Limits the nesting depth and the number of zero-byte array items while an Avro payload is
+    decoded.
 
-    fastavro calls the methods as conversions of logical types.
+    The methods are installed in the schema as logical type conversions, so fastavro calls them as
+    it reads.
     """
 
     def __init__(self) -> None:
         self.reset()
 
     def reset(self) -> None:
-        """Reset the counters before a new payload is read."""
         self._empty_items = self._depth = 0
 
     def count_empty_item(self, _: None) -> None:
-        """Count a zero-byte array item, and raise ValueError above the limit."""
+        """Count an Avro array item that is encoded in zero bytes. Raise ValueError if the payload
+        has more than `EMPTY_ITEMS_MAX` such items.
+        """
         self._empty_items += 1
         if self._empty_items > EMPTY_ITEMS_MAX:
             raise ValueError(
@@ -41,15 +44,18 @@ class Limits:
             )
 
     def descend(self, _: None) -> None:
-        """Enter a recursively nested record, and raise ValueError above the depth limit."""
+        """Increase the nesting depth before a recursive Avro record is read. Raise ValueError if
+        the depth exceeds `DEPTH_MAX`.
+        """
         self._depth += 1
         if self._depth > DEPTH_MAX:
             raise ValueError(f"records are nested more than {DEPTH_MAX} deep")
 
     def ascend(self, wrapper: dict[str, Any]) -> Any:
-        """Decrease the nesting depth after a recursively nested record has been read.
+        """Decrease the nesting depth after a recursive Avro record has been read, and return that
+        record.
 
-        Return the record without the wrapper that was added to count the depth.
+        `wrapper` is an artificial outer record that holds the real one in its "value" field.
         """
         self._depth -= 1
         return wrapper["value"]
@@ -75,7 +81,9 @@ def takes_no_bytes(of: AvroType) -> bool:
 
 
 class _Branches(list[Any]):
-    """The branches of a union. Unlike a plain list, this rejects negative indexes."""
+    """A list of the branches of an Avro union that raises ValueError for a negative or out-of-range
+    index.
+    """
 
     def __len__(self) -> int:
         return 0  # Cython adds the length to a negative index before it calls `__getitem__`.
@@ -87,10 +95,11 @@ class _Branches(list[Any]):
 
 
 def with_checked_unions(node: Any) -> Any:
-    """Replace the unions in a parsed schema with `_Branches`, modifying the schema in place.
+    """Replace each union in a parsed Avro schema with a list that rejects invalid branch indexes,
+    and return the schema.
 
-    This must run after fastavro's parser, which creates plain lists. fastavro's table of named
-    types shares its fields with the schema, so the table is updated too.
+    The schema is modified in place, which also updates fastavro's table of named types. This must
+    run after fastavro's parser, which creates plain lists.
     """
     if isinstance(node, list):
         return _Branches(map(with_checked_unions, node))

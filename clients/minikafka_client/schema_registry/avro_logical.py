@@ -45,7 +45,8 @@ def to_underlying(of: AvroType) -> Convert | None:
 
 
 def from_underlying(of: AvroType) -> Convert | None:
-    """Return a function that converts a value of an Avro logical type to a Python object, or None.
+    """Return a function that converts a value of an Avro logical type to a Python object. Return
+    None if the Avro type has no known logical type.
 
     The function returns a value unchanged if the Python type cannot represent it.
     """

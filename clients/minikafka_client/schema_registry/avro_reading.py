@@ -54,9 +54,8 @@ LOGICAL_READERS.update({f"{kind}-{_CONVERTED}": _convert for kind in _KINDS})
 
 
 class Resolution:
-    """Builds the schema with which data of a writer's schema is read as a reader's schema.
-
-    It also tracks the named types of the schema that it builds.
+    """Builds a schema that makes fastavro decode data written with one Avro schema (the writer's)
+    into the form of another (the reader's).
     """
 
     def __init__(self, *, return_record_name: bool) -> None:
@@ -67,7 +66,8 @@ class Resolution:
         self.limits = Limits()
 
     def of(self, writer: AvroType, reader: AvroType) -> Any:
-        """Return the schema that reads values of the `writer` type as values of the `reader` type.
+        """Return a fastavro schema that reads values of the Avro type `writer` as values of the
+        Avro type `reader`.
 
         If the types do not match, ValueError is raised only when such a value is read, because the
         mismatch may be in a union branch that never occurs in the data.
@@ -91,7 +91,9 @@ class Resolution:
         return _converted(node, resolve, _logical(writer, matched), tag)
 
     def _recursion(self, name: str) -> Any:
-        """Return a reference to an enclosing record, wrapped to count the nesting depth."""
+        """Return a fastavro schema for a recursive reference to the Avro record `name`. The schema
+        enforces a limit on the nesting depth while data is read.
+        """
         return self._wrapped(name, self.limits.descend, self.limits.ascend)
 
     def _wrapped(self, node: Any, before: Convert, after: Convert) -> Any:
@@ -106,9 +108,10 @@ class Resolution:
         return self._return_record_name and reader.kind == "union" and branch.kind == "record"
 
     def _complete(self, node: dict[str, Any], writer: AvroType, reader: AvroType) -> Convert | None:
-        """Fill in the schema `node`, so that it describes the encoding of the writer's type.
+        """Fill in the fastavro schema `node` so that it decodes values of the Avro type `writer`.
 
-        Return the function that converts a decoded value to the reader's type.
+        Return a function that converts a decoded value to the Avro type `reader`, or None if no
+        conversion is needed.
         """
         match writer.kind:
             case "record":
@@ -155,7 +158,9 @@ class Resolution:
         return lambda: self._as_read(field.type, field.default())
 
     def _as_read(self, of: AvroType, value: Any) -> Any:
-        """Convert a field's default value to the form of a value decoded from a payload."""
+        """Convert the default value of an Avro field to the Python form that the same value would
+        have if it were decoded from a record.
+        """
         match of.kind:
             case "union":
                 branch = next(each for each in of.members if each.name == value[0])
@@ -176,10 +181,11 @@ class Resolution:
 
 
 def _best_match(writer: AvroType, candidates: list[AvroType]) -> AvroType | None:
-    """Return the reader's type that best matches the writer's type, or None.
+    """Return the Avro type among `candidates` that is best suited to read data written as the type
+    `writer`, or None if none can.
 
     The same type is preferred, then a type that matches by alias or unqualified name, and then the
-    first type to which the writer's type can be promoted.
+    first type to which `writer` can be promoted.
     """
     same_kind = [each for each in candidates if each.kind == writer.kind]
     if writer.kind == "fixed":
@@ -205,10 +211,11 @@ def _unqualified(name: str) -> str:
 
 
 def _logical(writer: AvroType, reader: AvroType) -> Convert | None:
-    """Return the function that converts values of a logical type.
+    """Return the function that converts a decoded Avro value to the Python object for its logical
+    type, or None if there is no logical type.
 
-    The writer's logical type takes precedence over the reader's, because it defines the unit in
-    which the value was written.
+    The logical type in the writer's schema takes precedence over the one in the reader's schema,
+    because it defines the unit in which the value was written.
     """
     keeps_its_form = _PROMOTIONS.get((writer.kind, reader.kind)) is None
     return (from_underlying(writer) if keeps_its_form else None) or from_underlying(reader)

@@ -40,7 +40,9 @@ class AvroType:
 
     @property
     def logical_type(self) -> str | None:
-        """The name of the logical type, or None if it is absent or is an invalid decimal."""
+        """The name of this Avro type's logical type, or None if it has none or declares an invalid
+        decimal.
+        """
         name = self.attributes.get("logicalType")
         if not isinstance(name, str) or (name == "decimal" and not self._is_valid_decimal()):
             return None
@@ -56,7 +58,7 @@ class AvroType:
 
 @dataclass(eq=False)
 class Field:
-    """A field of a record."""
+    """A field of an Avro record type."""
 
     name: str
     type: AvroType
@@ -64,7 +66,7 @@ class Field:
 
     @property
     def names(self) -> list[str]:
-        """The field's name, followed by its aliases."""
+        """The name of the Avro field, followed by its aliases."""
         return [self.name, *self.attributes.get("aliases", ())]
 
     def default(self) -> Any:
@@ -81,7 +83,7 @@ class Field:
 
 
 def parse(resolved: ResolvedSchema) -> AvroType:
-    """Parse a schema with its references and return its root type.
+    """Parse an Avro schema and the schemas that it refers to, and return its top-level type.
 
     Raise ValueError, KeyError or TypeError if a declaration is malformed.
     """
@@ -99,10 +101,11 @@ def full_name(declaration: Mapping[str, Any], enclosing_namespace: str) -> str:
 
 
 def _parse(node: Any, namespace: str, named: dict[str, AvroType], declared: set[str]) -> AvroType:
-    """Parse one node of a schema document.
+    """Parse the JSON declaration of one Avro type, and add the named types that it defines to
+    `named`.
 
-    `declared` holds only this document's names, because several references may declare the same
-    type.
+    `declared` holds the names defined so far in the current schema, to detect duplicates. It
+    excludes referenced schemas, because several of those may define the same type.
     """
     if isinstance(node, list):
         branches = [_parse(each, namespace, named, declared) for each in node]

@@ -31,9 +31,10 @@ _BYTES: Final = (bytes, bytearray, memoryview)
 
 
 def declaration(of: AvroType, declared: set[str], *, is_bare: bool) -> Any:
-    """Return the type's JSON declaration for fastavro.
+    """Return the JSON declaration of an Avro type in the form that fastavro accepts.
 
-    With `is_bare`, logical types are omitted, because validated values are already converted.
+    Named types in `declared` are referred to by name. If `is_bare` is true, logical types are
+    omitted, for use with values that are already converted to their underlying types.
     """
     if of.kind == "union":
         return [declaration(each, declared, is_bare=is_bare) for each in of.members]
@@ -58,13 +59,15 @@ def declaration(of: AvroType, declared: set[str], *, is_bare: bool) -> Any:
 
 
 class Checks:
-    """Compiles and caches a validation function for each type of one schema."""
+    """Compiles and caches a function that validates Python values for each type of one Avro
+    schema.
+    """
 
     def __init__(self) -> None:
         self._compiled: dict[AvroType, Check] = {}
 
     def of(self, kind: AvroType) -> Check:
-        """Return the validation function for values of this type."""
+        """Return the function that validates Python values against the Avro type `kind`."""
         if kind not in self._compiled:
             # This placeholder lets a recursive record refer to its own check before it is compiled.
             self._compiled[kind] = lambda value, losses: self._compiled[kind](value, losses)
@@ -145,9 +148,10 @@ class Checks:
 
 
 def _absent(field: Field, check: Check, record: Mapping[str, Any], losses: list[int]) -> Any:
-    """Return the value to write for a field that is missing from a record.
+    """Return the value to write for an Avro field that is missing from the application's record.
 
-    The value is looked up under the field's aliases. Otherwise it is the field's default, or null.
+    Use the value under one of the field's aliases, or else the field's default, or else null if the
+    field allows it. Raise ValueError if none of these applies.
     """
     losses.append(_CHANGED)
     for alias in field.names:

@@ -305,10 +305,11 @@ class SchemaRegistry:
         self._results.clear()
 
     async def _referenced(self, subject: str, version: int) -> RegisteredSchema:
-        """Fetch a referenced version, even if it is soft-deleted.
+        """Fetch the version of a subject that another schema refers to, even if that version is
+        soft-deleted.
 
-        `get_version` caches and hides soft-deleted versions, so it is used only if a subclass
-        overrides it.
+        If a subclass overrides `get_version`, try that method first. The built-in `get_version` is
+        not used, because it caches results and hides soft-deleted versions.
         """
         if getattr(self.get_version, "__func__", None) is not _GET_VERSION:
             try:
@@ -325,7 +326,8 @@ class SchemaRegistry:
     async def _cached(
         self, request: _Request, read: Callable[[Any], T], keep_s: float = _SUBJECTS_CACHED_S
     ) -> T:
-        """Return a cached result, or send the request and cache its result for `keep_s`.
+        """Return the cached result of a schema registry request, or send the request and cache its
+        result for `keep_s` seconds.
 
         The request continues if the caller is cancelled. A consumer therefore gets its schema even
         if it polls with a timeout that is shorter than the registry's latency.

@@ -41,7 +41,11 @@ _CATEGORY_NAMES: Final = {
 
 
 def adapted(node: Any) -> Any:
-    """Return an adapted copy of a schema. Raise ValueError for an untranslatable pattern."""
+    """Return a copy of a JSON Schema with its `$schema` URIs, `multipleOf` values and regular
+    expressions converted for the `jsonschema` package.
+
+    Raise ValueError if a regular expression cannot be translated to Python's syntax.
+    """
     if isinstance(node, list):
         return [adapted(each) for each in node]
     if not isinstance(node, dict):
@@ -78,7 +82,9 @@ class _DecimalStep(Fraction):
 
 
 class _Translated(str):
-    """A pattern in Python's syntax, whose `repr` shows the original pattern in error messages."""
+    """A JSON Schema regular expression that has been translated to Python's syntax. Its `repr`
+    shows the original, for use in error messages.
+    """
 
     __slots__ = ("original",)
     original: str
@@ -134,7 +140,9 @@ def _category(name: str, *, is_negated: bool) -> str:
 
 @cache
 def _category_runs() -> list[tuple[str, int, int]]:
-    """Return (category, first code point, last code point) for each run of one category."""
+    """Return (category, first code point, last code point) for each range of consecutive Unicode
+    code points that have the same general category.
+    """
     runs, first = [], 0
     categories = map(unicodedata.category, map(chr, range(sys.maxunicode + 1)))
     for category, members in groupby(categories):

@@ -93,7 +93,9 @@ class JsonSchemaDeserializer(RegistryDeserializer[T]):
 
 
 def _validating_parser(writer: ResolvedSchema) -> Decode:
-    """Return a function that parses a JSON payload and raises ValueError if it is invalid."""
+    """Return a function that parses a JSON payload and raises ValueError if it does not match the
+    JSON Schema `writer`.
+    """
     root = _document(writer.schema)
     draft = _draft(root)
     validator = draft(root, registry=_resources(writer, root, draft))

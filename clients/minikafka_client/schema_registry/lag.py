@@ -44,11 +44,12 @@ class LagAllowance:
         self._failed_waits = deque([-math.inf] * _FAILED_WAITS_PER_MINUTE, _FAILED_WAITS_PER_MINUTE)
 
     async def retry_not_found(self, ask: Callable[[], Awaitable[T]], *, is_new: bool = True) -> T:
-        """Return the result of `ask()`, retrying "not found" errors for up to `max_lag_s`.
+        """Return the result of the schema registry lookup `ask()`, retrying "not found" errors for
+        up to `max_lag_s`.
 
-        If `is_new` is False, or if too many recent lookups have waited and still failed, each
-        registry node is queried once without waiting. If all attempts fail, the last
-        SchemaRegistryError is raised.
+        If `is_new` is False (the same lookup has failed before), or if too many recent lookups have
+        waited and still failed, each registry node is queried once without waiting. If all attempts
+        fail, the last SchemaRegistryError is raised.
         """
         now = asyncio.get_running_loop().time
         waits = is_new and now() - self._failed_waits[0] > 60

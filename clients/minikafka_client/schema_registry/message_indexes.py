@@ -40,17 +40,25 @@ class Outline(NamedTuple):
     names: dict[Indexes, str]
 
     def full_name(self, indexes: Indexes) -> str:
-        """Return a message's name with its package. Raise KeyError for unknown indexes."""
+        """Return the package-qualified name of the Protobuf message type at the path `indexes` in
+        the `.proto` file. Raise KeyError if there is no such type.
+        """
         return f"{self.package}.{self.names[indexes]}".removeprefix(".")
 
 
 def write_indexes(indexes: Indexes) -> bytes:
-    """Encode the message indexes, which follow the schema id in a payload."""
+    """Encode the message indexes of Confluent's Protobuf wire format, which identify a message type
+    within its `.proto` file.
+    """
     return b"\0" if indexes == (0,) else b"".join(map(varint, (len(indexes), *indexes)))
 
 
 def read_indexes(payload: bytes) -> tuple[Indexes, bytes]:
-    """Split a payload into its message indexes and its message. Raise ValueError if malformed."""
+    """Split a payload in Confluent's Protobuf format into the indexes that identify its message
+    type and the encoded message.
+
+    The schema id must already be removed. Raise ValueError if the indexes are malformed.
+    """
     refusal = "the payload has no message indexes, so it was not written by a Protobuf serializer"
     indexes = []
     try:

@@ -251,7 +251,9 @@ class ProtobufDeserializer(FramedDeserializer[M]):
 
 
 class _ByRegisteredName(RegistryDeserializer[M]):
-    """Chooses the message class by looking up the message indexes in the writer's schema."""
+    """A Protobuf deserializer that uses the schema registry to find the type with which each record
+    was written, and decodes the record into the matching class.
+    """
 
     _schema_type = "PROTOBUF"
 

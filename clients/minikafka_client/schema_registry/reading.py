@@ -126,7 +126,11 @@ class RegistryDeserializer(FramedDeserializer[T]):
     async def _fetch(
         self, schema_id: SchemaId, context: SerializationContext, *, is_new: bool
     ) -> ResolvedSchema | SchemaRegistryError:
-        """Return the schema, or the registry's "not found" error. Raise all other errors."""
+        """Fetch a schema and its references from the schema registry by id.
+
+        If the registry does not know the id, return its "not found" error instead of raising it.
+        Raise all other errors.
+        """
         registry, subject = self._registry, self._subject(context)
         try:
             ask = partial(registry.resolve, schema_id, subject)
@@ -149,9 +153,11 @@ class RegistryDeserializer(FramedDeserializer[T]):
             return None
 
     def _decoder(self, writer: ResolvedSchema) -> Decode:
-        """Return a decoder that is compiled on first use.
+        """Return a function that decodes payloads that were written with the schema `writer`.
 
-        An invalid schema therefore fails only the records that were written with it.
+        The schema is compiled on first use, so an invalid schema fails only the records that use
+        it. If the schema has the wrong format (such as Protobuf instead of Avro), the function
+        raises ValueError.
         """
         if (written_as := writer.schema.schema_type) != self._schema_type:
             return refusal(f"the record was written as {written_as}, not as {self._schema_type}")
@@ -164,7 +170,7 @@ class RegistryDeserializer(FramedDeserializer[T]):
 
 
 def refusal(reason: str) -> Callable[[Any], Any]:
-    """Return a conversion function that always raises `ValueError(reason)`."""
+    """Return a function of one argument that always raises `ValueError(reason)`."""
 
     def refuse(_: object) -> None:
         raise ValueError(reason)

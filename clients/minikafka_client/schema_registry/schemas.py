@@ -101,7 +101,11 @@ SchemaSource: TypeAlias = Schema | str | Mapping[str, Any] | list[Any]
 
 
 def as_schema(source: SchemaSource, schema_type: SchemaType) -> Schema:
-    """Convert `source` to a `Schema` of the given type. Raise ConfigError if it is not JSON."""
+    """Convert an Avro or JSON schema, given as text, parsed JSON or a `Schema`, to a `Schema` of
+    the given type.
+
+    Raise ConfigError if it is not valid JSON.
+    """
     try:
         if not isinstance(source, Schema):
             source = Schema(source if isinstance(source, str) else json.dumps(source))

@@ -56,14 +56,17 @@ def topic_record_name_strategy(context: SerializationContext, record_name: str |
 
 
 def context_of(subject: str | None) -> str:
-    """Return the `:.context:` prefix of a subject, or an empty string for the default context."""
+    """Return the `:.context:` prefix of a schema registry subject, or an empty string if the
+    subject is in the default context (namespace).
+    """
     found = re.match(r":\.[^:]+:", subject or "")
     return found[0] if found else ""
 
 
 def qualified(subject: str, referrer: str | None) -> str:
-    """Add the context prefix of the referring subject to the name of a referenced subject.
+    """Return `subject` with the schema registry context (namespace) prefix of the subject
+    `referrer`.
 
-    A name that already has a context prefix is returned unchanged.
+    A subject that already has a context prefix is returned unchanged.
     """
     return subject if context_of(subject) else context_of(referrer) + subject.removeprefix(":.:")

@@ -74,7 +74,8 @@ class Transport:
         return len(self._urls)
 
     async def request(self, method: str, path: str, body: str | None = None) -> Any:
-        """Send a request with retries and return the parsed JSON response.
+        """Send an HTTP request to the schema registry, with retries, and return the parsed JSON
+        response.
 
         Raise SchemaRegistryError if the request is rejected or the timeout expires.
         """

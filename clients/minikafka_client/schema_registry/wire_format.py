@@ -19,7 +19,9 @@ _GUID_END: Final = 17
 
 
 def prefix(schema_id: int) -> bytes:
-    """Return the five bytes that precede a payload with this schema id."""
+    """Return the five-byte prefix (a zero byte and the schema id) that Confluent's wire format puts
+    before a serialized key or value.
+    """
     return b"\0" + schema_id.to_bytes(4)
 
 
@@ -35,7 +37,10 @@ def prefix_of(data: bytes) -> bytes:
 
 
 def unframe(data: bytes) -> tuple[SchemaId, bytes]:
-    """Split data into its schema id and its payload. Raise ValueError if it has no prefix."""
+    """Split a key or value in Confluent's wire format into its schema id and its payload.
+
+    Raise ValueError if it does not start with a schema id.
+    """
     head = prefix_of(data)
     if not head:
         raise ValueError(

@@ -56,7 +56,11 @@ class WriterSchema(NamedTuple):
 
 
 class Registration:
-    """Registers a serializer's schema, looks it up, or takes the subject's latest version."""
+    """Obtains a serializer's schema id from the schema registry.
+
+    Depending on the serializer's options, it registers the schema, looks it up, or uses the
+    subject's latest version.
+    """
 
     def __init__(
         self, registry: SchemaRegistry, schema_type: SchemaType, options: SerializerOptions
@@ -76,10 +80,13 @@ class Registration:
             raise ConfigError("use_latest_version and auto_register_schemas exclude each other")
 
     async def writer_schema(self, subject: str, schema: Schema | None) -> WriterSchema:
-        """Register or look up `schema`, or fetch the subject's latest one, as the options require.
+        """Return the schema with which to serialize records for a subject, and its id in the schema
+        registry.
 
-        Raise SchemaRegistryError if the request fails, and ConfigError if the latest schema has
-        another format.
+        If `use_latest_version` is set or `schema` is None, fetch the subject's latest schema.
+        Otherwise register `schema`, or only look it up if automatic registration is off. Raise
+        SchemaRegistryError if the request fails, and ConfigError if the latest schema has another
+        format.
         """
         registry, normalize = self.registry, self.normalizes
         if self.uses_latest or schema is None:
@@ -104,7 +111,9 @@ class Registration:
         return WriterSchema(found.schema_id, schema, qualified(found.subject, subject))
 
     async def version_of(self, subject: str, schema: Schema) -> int:
-        """Return the version of a referenced schema, after registering it if that is allowed."""
+        """Return the version number of `schema` under a schema registry subject, registering the
+        schema first if `auto_register_schemas` is on.
+        """
         await self.writer_schema(subject, schema)
         return (await self._lookup(subject, schema)).version
 
@@ -163,7 +172,7 @@ class DocumentSerializer(Serializer[T]):
         return lambda data: head + encode(data if to_dict is None else to_dict(data))
 
     def _check(self, schema: Schema) -> None:
-        """Raise an exception if the application's schema, which has no references, is invalid."""
+        """Raise an exception if `schema` is invalid. The schema must not refer to other schemas."""
         self._compile(ResolvedSchema(schema, {}))
 
     @abstractmethod

@@ -1,4 +1,6 @@
-"""Authenticates a client's channels with SASL, and names the option to check after a failure."""
+"""Authenticates a client's broker connections with SASL, and names the option to check after a
+failure.
+"""
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ChannelError
@@ -20,7 +22,7 @@ from minikafka_client.security.tokens import TokenCache
 
 
 class Authenticator:
-    """Authenticates all channels of one client."""
+    """Performs SASL authentication for all broker connections of one client."""
 
     def __init__(self, credentials: SaslCredentials) -> None:
         self._credentials = credentials
@@ -29,10 +31,12 @@ class Authenticator:
         self._with_password = password_exchanges(mechanism, username, password)
 
     async def authenticate(self, channel: Channel, timeout_s: float) -> float:
-        """Authenticate a channel, and return the seconds until it must authenticate again.
+        """Authenticate a broker connection with SASL, and return the seconds until it must
+        authenticate again.
 
-        The result may be infinite. `timeout_s` applies to each step. Raise SaslError if
-        authentication is rejected, and NotConnected if it is interrupted.
+        The result may be infinite. `timeout_s` applies to each request. Raise SaslError if
+        authentication is rejected, and NotConnected if it is interrupted or the OAuth token
+        provider fails.
         """
         mechanism = self._credentials.mechanism
         exchange = await self._new_exchange(timeout_s)

@@ -89,10 +89,10 @@ class Security(NamedTuple):
 
     @classmethod
     def of(cls, options: SecurityOptions) -> Security:
-        """Build the security settings from a client's options.
+        """Build a client's TLS context and SASL credentials from its options.
 
         Raise ConfigError for an invalid option, and for a certificate or credential that the
-        protocol would not use.
+        security protocol would not use.
         """
         tls_given = [name for name in ("ssl", *_TLS_FILES) if options.get(name)]
         sasl_given = [name for name in _CREDENTIALS if options.get(name)]
@@ -117,7 +117,9 @@ class Security(NamedTuple):
         )
 
     def authenticator(self) -> Authenticator | None:
-        """Return a new authenticator for one client, or None if SASL is not used."""
+        """Return a new object that authenticates one client's connections with SASL, or None if
+        SASL is not used.
+        """
         if self.sasl is None:
             return None
         from minikafka_client.security.authenticator import Authenticator
@@ -126,7 +128,11 @@ class Security(NamedTuple):
 
 
 def tls_context(options: TlsOptions) -> SSLContext:
-    """Return a TLS context that verifies the server. Raise ConfigError for invalid options."""
+    """Return the `SSLContext` given in the `ssl` option, or else build one that verifies the server
+    from the `ssl_*` options.
+
+    Raise ConfigError for invalid options.
+    """
     ready: object = options.get("ssl")
     if not isinstance(ready, SSLContext | bool | None):
         raise ConfigError(f"ssl is {ready!r}: pass an SSLContext, or a file as ssl_cafile")
@@ -163,7 +169,7 @@ def tls_context(options: TlsOptions) -> SSLContext:
 
 
 def _context_with_cas(location: str | PathLike[str] | None, pem: str | None) -> SSLContext:
-    """Return a context that trusts the given CAs, or the system's CAs if none are given.
+    """Return an `SSLContext` that trusts the given CAs, or the system's CAs if none are given.
 
     `location` is a PEM file or a hashed directory, and `pem` is PEM text.
     """

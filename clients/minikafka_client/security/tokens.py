@@ -14,7 +14,9 @@ renewed after a larger fraction, so the renewal gets a new token.
 
 
 class TokenCache:
-    """Caches the current token. Concurrent callers wait for a single call of the provider."""
+    """Caches the OAuth token from the application's token provider. Concurrent callers wait for the
+    same call of the provider.
+    """
 
     def __init__(self, provider: TokenProvider) -> None:
         self._provider = provider
@@ -24,10 +26,12 @@ class TokenCache:
         self._stale_at = 0.0
 
     async def get(self, timeout_s: float) -> OAuthToken:
-        """Return the cached token, or call the provider if the token is stale.
+        """Return the cached OAuth token, or get a new one from the application's token provider if
+        none is cached or it is close to expiry.
 
-        Raise NotConnected, which is retriable, if the provider fails, because an identity service
-        may recover. Raise SaslError if the provider returns something other than a token.
+        Raise NotConnected, which is retriable, if the provider fails or times out, because an
+        identity service may recover. Raise SaslError if the provider returns something other than a
+        token.
         """
         try:
             async with asyncio.timeout(timeout_s), self._lock:
@@ -42,7 +46,11 @@ class TokenCache:
             raise NotConnected(f"the token provider failed: {error!r}") from error
 
     async def _call(self) -> object:
-        """Call the provider. A plain function runs in a thread, because fetching a token blocks."""
+        """Call the application's OAuth token provider and return its result.
+
+        A synchronous provider runs in a thread, because it may block, unless it turns out to need
+        the event loop.
+        """
         if self._runs_on_loop:
             result = self._provider()
         else:
@@ -57,7 +65,7 @@ class TokenCache:
         return await result if inspect.isawaitable(result) else result
 
     def invalidate(self) -> None:
-        """Discard the cached token after the server has rejected it."""
+        """Discard the cached OAuth token. Call this after the server has rejected the token."""
         self._token = None
 
 

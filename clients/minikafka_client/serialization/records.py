@@ -45,7 +45,7 @@ _Field: TypeAlias = Literal["key", "value"]
 
 
 class RecordSerializer:
-    """A producer's key and value serializers, and the functions that they return for each topic."""
+    """Applies a producer's key and value serializers, and caches their setup for each topic."""
 
     def __init__(self, key: SerializerLike[Any] | None, value: SerializerLike[Any] | None) -> None:
         _check("key_serializer", key, Serializer)
@@ -65,11 +65,17 @@ class RecordSerializer:
         return None if key is None and value is None else cls(key, value)
 
     def is_ready(self, topic: str) -> bool:
-        """Return whether `serialize` can be called for the topic without `prepare`."""
+        """Return whether records for a topic can be serialized now, because the serializers need no
+        setup or are already set up for that topic.
+        """
         return self._plain is not None or topic in self._bound
 
     async def prepare(self, topic: str) -> None:
-        """Bind the serializers to a topic. A failure raises ClientError, which may be retriable."""
+        """Set up the key and value serializers for a topic, for example by registering their
+        schemas.
+
+        A failure raises ClientError, which may be retriable.
+        """
         if not self.is_ready(topic):
             self._bound[topic] = (
                 await _bind(self._key, SerializationContext(topic, "key")),
@@ -77,7 +83,10 @@ class RecordSerializer:
             )
 
     def serialize(self, topic: str, key: Any, value: Any) -> tuple[bytes | None, bytes | None]:
-        """Return the serialized key and value for a prepared topic, or raise SerializationError."""
+        """Return a record's serialized key and value, or raise SerializationError.
+
+        The serializers must already be set up for the topic (see `is_ready`).
+        """
         for_key, for_value = self._plain or self._bound[topic]
         return (
             None if key is None else _serialize(for_key, key, topic, "key"),
@@ -98,7 +107,9 @@ class RecordSerializer:
 
 
 class DeferredRecord(NamedTuple):
-    """A record that waits for `RecordSerializer.prepare`. `size` is its estimated size in bytes."""
+    """A produced record that is not serialized yet, because the serializers are still being set up
+    for its topic. `size` is its estimated size in bytes.
+    """
 
     serializer: RecordSerializer
     topic: str
@@ -107,7 +118,6 @@ class DeferredRecord(NamedTuple):
     size: int
 
     def serialize(self) -> tuple[bytes | None, bytes | None]:
-        """Return the serialized key and value, or raise SerializationError."""
         return self.serializer.serialize(self.topic, self.key, self.value)
 
 
