@@ -9,7 +9,9 @@ from minikafka.records.record import decode_records
 
 
 class AbortedTransactions:
-    """Tracks which aborted transactions are open while a response is read (KIP-98)."""
+    """Identifies the record batches in a Fetch response that belong to aborted transactions
+    (KIP-98).
+    """
 
     def __init__(self, listed: Iterable[AbortedTransaction]) -> None:
         self._ahead = sorted(

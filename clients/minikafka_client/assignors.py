@@ -216,9 +216,10 @@ def _withhold_moving(members: Members, found: Assignment) -> Assignment:
 
 
 def _balance(members: Members, found: Assignment) -> None:
-    """Even out an assignment by moving one partition at a time.
+    """Even out a consumer group's partition assignment in place, by moving one partition at a time.
 
-    A partition moves to a member that has at least two partitions fewer than the current owner.
+    A partition moves to a member that subscribes to its topic and has at least two partitions fewer
+    than the current owner.
     """
     moved = True
     while moved:
@@ -241,7 +242,8 @@ def _balance(members: Members, found: Assignment) -> None:
 
 
 def _in_order(members: Members) -> list[str]:
-    """Sort member ids, with static members first in the order of their instance ids.
+    """Return a group's member ids in the order that assignors use: static members by instance id,
+    and then the others by member id.
 
     A static member keeps its instance id when it restarts, so it also keeps its position in this
     order.

@@ -13,7 +13,9 @@ _GENERATORS: Final = (GeneratorType, AsyncGeneratorType)
 
 
 class NeverRuns(ConfigError):
-    """Raised if a handler or hook is a generator function, whose body a call would not run."""
+    """Raised if a callback that the application supplied is a generator function, because calling
+    it would not run its body.
+    """
 
     def __init__(self, function: object) -> None:
         name = getattr(function, "__qualname__", function)
@@ -24,7 +26,9 @@ class NeverRuns(ConfigError):
 
 
 def check_hook(hook: object) -> None:
-    """Raise NeverRuns if `hook` is a generator function or an async generator function."""
+    """Raise ConfigError (the subclass `NeverRuns`) if the application's callback `hook` is a
+    generator function or an async generator function.
+    """
     for function in (hook, type(hook).__call__):
         if inspect.isasyncgenfunction(function) or (
             inspect.isgeneratorfunction(function) and not _is_old_coroutine(function)
@@ -38,12 +42,20 @@ def _is_old_coroutine(function: object) -> bool:
 
 
 async def call_hook(hook: Callable[[T], object], argument: T) -> None:
-    """Call a hook and await its result if necessary. Raise NeverRuns if it returns a generator."""
+    """Call the application's callback `hook` with `argument`, and await the result if it is
+    awaitable.
+
+    Raise ConfigError (the subclass `NeverRuns`) if the callback returns a generator.
+    """
     await complete_call(hook(argument))
 
 
 async def complete_call(result: object) -> None:
-    """Await a function's result if it is awaitable. Raise NeverRuns if it is a generator."""
+    """Await the value that an application's callback returned, if it is awaitable.
+
+    Raise ConfigError (the subclass `NeverRuns`) if the value is a generator, because the callback's
+    body has then not run.
+    """
     if inspect.isawaitable(result):
         result = await result
     # An async decorator around an async function can return another coroutine.

@@ -46,7 +46,7 @@ _TIMER_SLACK_S: Final = 0.001  # Event loops fire timers up to a millisecond ear
 
 
 class _InFlightRequest:
-    """A request that is waiting for its response."""
+    """DELETE"""
 
     __slots__ = ("api_key", "correlation_id", "deadline", "deliver", "header_bytes", "sent_at")
 

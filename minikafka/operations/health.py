@@ -47,7 +47,7 @@ class Health(NamedTuple):
 
     @property
     def fenced_brokers(self) -> list[int]:
-        """The ids of the brokers that are registered but fenced."""
+        """DELETE"""
         return [broker.node_id for broker in self.overview.brokers if broker.is_fenced]
 
     @property

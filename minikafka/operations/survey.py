@@ -117,11 +117,11 @@ class Survey:
         return True
 
     async def should_give_up(self, waited_s: float) -> bool:
-        """Return whether a caller that has already waited for `waited_s` seconds should stop
-        waiting.
+        """Return whether a caller that has already waited `waited_s` seconds for the cluster should
+        stop waiting.
 
-        The caller should stop after `timeout_s` if any broker or the controller is unavailable, and
-        after `timeout_ms` in any case.
+        The caller should stop after `self.timeout_s` if any broker is unavailable, and after
+        `self.timeout_ms` in any case.
         """
         if waited_s < self.timeout_s:
             return False
@@ -130,9 +130,10 @@ class Survey:
     async def request(self, call: Callable[[float], Awaitable[T]], of: int | None = None) -> T:
         """Run the admin request `call(timeout_ms)` and return its result.
 
-        `of` is the id of the broker that must respond, if known. Raises ClientError if the request
-        fails. If broker liveness is being checked, raises Timeout early when a required broker is
-        unavailable.
+        `of` is the id of the broker that must respond, if known, or `CONTROLLER`. Raises
+        ClientError if the request fails. If broker liveness is being checked, raises Timeout after
+        about `self.timeout_s` when a required broker is unavailable or the controller has not
+        responded.
         """
         if self._liveness is None:
             return await call(self.timeout_ms)
@@ -165,7 +166,9 @@ class Survey:
         """Return a message such as "broker 2 is down" if the broker with the id `of` is known to be
         unavailable, and None otherwise.
 
-        If `of` is None or the pseudo id `CONTROLLER`, any unavailable broker counts.
+        If `of` is None, any unavailable broker counts. If `of` is the pseudo id `CONTROLLER`, blame
+        the controller whenever at least one broker responds, because this method is called only for
+        requests that are slow.
         """
         absent = None if self._liveness is None else await self._liveness.absent()
         if absent is None:

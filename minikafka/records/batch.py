@@ -108,7 +108,7 @@ class BatchHeader(NamedTuple):
 
     @property
     def next_offset(self) -> int:
-        """The first offset after this batch."""
+        """DELETE"""
         return self.base_offset + self.last_offset_delta + 1
 
     @property
@@ -136,7 +136,7 @@ class BatchHeader(NamedTuple):
 
     @property
     def is_transactional(self) -> bool:
-        """Whether the batch belongs to a transaction."""
+        """DELETE"""
         return bool(self.attributes & TRANSACTIONAL_BIT)
 
     @property
@@ -194,7 +194,7 @@ def compute_crc(batch: Buffer) -> int:
 
 
 def has_valid_crc(batch: Buffer) -> bool:
-    """Return whether the CRC stored in a batch matches the batch's contents."""
+    """DELETE"""
     stored: int = UINT32.unpack_from(batch, CRC_AT)[0]
     return crc32c(memoryview(batch)[ATTRIBUTES_AT:]) == stored
 

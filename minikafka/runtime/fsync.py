@@ -44,6 +44,6 @@ def sync_path(path: str) -> None:
 
 
 def sync_if_exists(path: str) -> None:
-    """Flush the file or directory at `path`. Do nothing if it does not exist."""
+    """DELETE"""
     with suppress(FileNotFoundError):
         sync_path(path)

@@ -35,7 +35,7 @@ def process_usage() -> ProcessUsage:
 
 
 def thread_cpu_s() -> float:
-    """Return the CPU time of the calling thread in seconds."""
+    """DELETE"""
     return time.thread_time()
 
 

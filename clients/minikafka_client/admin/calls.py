@@ -18,7 +18,9 @@ T = TypeVar("T")
 
 
 class AdminCalls:
-    """The base class of the mixins that make up `Admin`."""
+    """The base class that gives the admin client's methods their request routing, deadlines and
+    retries.
+    """
 
     _cluster: Cluster
 
@@ -35,12 +37,13 @@ class AdminCalls:
         node: int | None = None,
         leader_of: TopicPartition | None = None,
     ) -> T:
-        """Send a request and return `read(response)`.
+        """Send an admin request, and return the result of passing its response to the function
+        `read`.
 
-        The request goes to `node`, to the leader of the partition `leader_of`, or else to any
-        broker. It is retried after retriable errors, including those that `read` raises. Brokers in
-        ZooKeeper mode do not forward requests, so after `NOT_CONTROLLER` the request is sent
-        directly to the controller.
+        The request goes to the broker `node`, to the leader of the partition `leader_of`, or else
+        to any broker. It is retried after retriable errors, including those that `read` raises.
+        Brokers in ZooKeeper mode do not forward requests, so after `NOT_CONTROLLER` a request that
+        may go to any broker is sent directly to the controller.
         """
         needs_controller = False
 
@@ -102,7 +105,9 @@ class AdminCalls:
         return self._cluster.remaining(deadline)
 
     def _broker_ms(self, deadline: float) -> int:
-        """Return the milliseconds until `deadline`, for the timeout field of a request."""
+        """Return the milliseconds until `deadline`, but at least 1, for the timeout field of a
+        request.
+        """
         return max(1, int(self._remaining(deadline) * 1000))
 
 

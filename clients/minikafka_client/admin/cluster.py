@@ -40,7 +40,7 @@ _UPGRADE, _SAFE_DOWNGRADE = 1, 2
 
 
 class ClusterAdmin(AdminCalls):
-    """The cluster methods of `Admin`."""
+    """The admin client's methods for brokers, log directories, the metadata quorum and features."""
 
     async def describe_cluster(
         self,

@@ -78,7 +78,6 @@ class ConfigAdmin(AdminCalls):
         deadline: float,
         node: int | None,
     ) -> dict[str, ConfigEntry]:
-        """Return a resource's configs as reported by broker `node`, or by any broker if None."""
         resource = DescribeConfigsResource(
             resource_type=kind,
             resource_name=name,
@@ -273,7 +272,12 @@ class ConfigAdmin(AdminCalls):
 
 
 def _broker_of(kind: ResourceType, name: str) -> int | None:
-    """Return the broker that must handle requests for a resource, or None if any broker can."""
+    """Return the id of the broker that must handle config requests for a resource, or None if any
+    broker can.
+
+    Raise ConfigError if `kind` is not a `ResourceType`, or if the name of a broker resource is not
+    a node id.
+    """
     if not isinstance(kind, ResourceType):
         raise ConfigError(f"kind must be a ResourceType such as ResourceType.TOPIC, not {kind!r}")
     if kind not in _BROKER_RESOURCES or not name:

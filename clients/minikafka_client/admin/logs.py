@@ -45,7 +45,7 @@ class StoredBatch(NamedTuple):
 
 
 class LogAdmin(AdminCalls):
-    """The log inspection method of `Admin`."""
+    """The admin client's method for reading raw record batches from a partition."""
 
     @accepts_old_keyword("place", "topic_partition")
     async def read_batches(
@@ -124,7 +124,11 @@ def _partition(answer: FetchResponse, where: str) -> PartitionData:
 
 
 def _batches(data: PartitionData, last_stable_offset: int) -> list[StoredBatch]:
-    """Split fetched data into classified batches. Raise CorruptRecordError for a damaged batch."""
+    """Split a partition's fetched data into record batches, and label each as visible records,
+    aborted, undecided or a transaction marker.
+
+    Raise CorruptRecordError for a damaged batch.
+    """
     view = data.records or memoryview(b"")
     assert isinstance(view, memoryview), (
         "the records of a decoded Fetch response must be a memoryview"

@@ -20,7 +20,7 @@ _BY_NAME: Final = 9
 
 
 class ManyGroupsAdmin(AdminCalls):
-    """The method of `Admin` that fetches offsets in bulk."""
+    """The admin client's method for fetching the committed offsets of many groups in one call."""
 
     async def list_offsets_of_groups(
         self, group_ids: Iterable[str], *, timeout_ms: float | None = None

@@ -126,7 +126,12 @@ class TopicAdmin(AdminCalls):
         return _as_created(info) if created.topic_id == ZERO_UUID else created
 
     async def _with_broker_defaults(self, topic: NewTopic, deadline: float) -> NewTopic:
-        """Replace -1 in `topic` with the broker's defaults if the broker predates KIP-464."""
+        """Return `topic` with a partition count or replication factor of -1 replaced by the
+        broker's default.
+
+        This is needed only for brokers that predate KIP-464 and reject -1. For newer brokers,
+        return `topic` unchanged.
+        """
         cluster = self._cluster
         channel = await cluster.channel(None, self._remaining(deadline))
         try:

@@ -102,8 +102,8 @@ def _has_progressed(before: PartitionProgress, after: PartitionProgress) -> bool
 
 
 def judge_activity(activity: Activity) -> Iterator[Finding]:
-    """Yield a diagnosis for each long-open transaction, and then for each group that is stuck,
-    keeps rebalancing, or has lag but no members.
+    """Yield a diagnosis for each transaction that stayed open while it was observed, and then for
+    groups that are stuck, keep rebalancing, or have lag but no members.
 
     A group that is blocked by a transaction is reported with that transaction, not as stuck.
     """

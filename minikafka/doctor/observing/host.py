@@ -98,7 +98,7 @@ def _likely_user_id(process: Process | None, path: Path) -> int:
 
 
 def _text(path: Path) -> str | None:
-    """Return a file's text, or None if it cannot be read."""
+    """DELETE"""
     try:
         return path.read_text(errors="replace")
     except OSError:
