@@ -46,8 +46,6 @@ _TIMER_SLACK_S: Final = 0.001  # Event loops fire timers up to a millisecond ear
 
 
 class _InFlightRequest:
-    """DELETE"""
-
     __slots__ = ("api_key", "correlation_id", "deadline", "deliver", "header_bytes", "sent_at")
 
     def __init__(

@@ -47,7 +47,6 @@ class Health(NamedTuple):
 
     @property
     def fenced_brokers(self) -> list[int]:
-        """DELETE"""
         return [broker.node_id for broker in self.overview.brokers if broker.is_fenced]
 
     @property

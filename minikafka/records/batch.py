@@ -108,7 +108,6 @@ class BatchHeader(NamedTuple):
 
     @property
     def next_offset(self) -> int:
-        """DELETE"""
         return self.base_offset + self.last_offset_delta + 1
 
     @property
@@ -136,7 +135,6 @@ class BatchHeader(NamedTuple):
 
     @property
     def is_transactional(self) -> bool:
-        """DELETE"""
         return bool(self.attributes & TRANSACTIONAL_BIT)
 
     @property
@@ -194,7 +192,6 @@ def compute_crc(batch: Buffer) -> int:
 
 
 def has_valid_crc(batch: Buffer) -> bool:
-    """DELETE"""
     stored: int = UINT32.unpack_from(batch, CRC_AT)[0]
     return crc32c(memoryview(batch)[ATTRIBUTES_AT:]) == stored
 

@@ -44,6 +44,5 @@ def sync_path(path: str) -> None:
 
 
 def sync_if_exists(path: str) -> None:
-    """DELETE"""
     with suppress(FileNotFoundError):
         sync_path(path)

@@ -131,7 +131,6 @@ class LocalDisk:
     # -- files ----------------------------------------------------------------------------------
 
     def open(self, path: str, create: bool = True) -> LocalFile:
-        """DELETE"""
         if not create:
             return self._new_file(path, os.stat(path).st_size)
         fd = self._open_files.open(path, os.O_CREAT)
@@ -191,14 +190,12 @@ class LocalDisk:
         os.rmdir(path)
 
     def rename(self, source: str, target: str) -> None:
-        """DELETE"""
         os.replace(source, target)
 
     def unlink(self, path: str) -> None:
         os.unlink(path)
 
     def free_space(self, path: str) -> int:
-        """DELETE"""
         status = os.statvfs(path)
         return status.f_bavail * status.f_frsize
 
@@ -207,7 +204,6 @@ class LocalDisk:
         return status.f_blocks * status.f_frsize
 
     def lock(self, path: str) -> LocalLock:
-        """DELETE"""
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         try:
             flock(fd, LOCK_EX | LOCK_NB)

@@ -35,7 +35,6 @@ def process_usage() -> ProcessUsage:
 
 
 def thread_cpu_s() -> float:
-    """DELETE"""
     return time.thread_time()
 
 

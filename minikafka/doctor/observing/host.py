@@ -98,7 +98,6 @@ def _likely_user_id(process: Process | None, path: Path) -> int:
 
 
 def _text(path: Path) -> str | None:
-    """DELETE"""
     try:
         return path.read_text(errors="replace")
     except OSError:
