@@ -108,7 +108,6 @@ class BatchHeader(NamedTuple):
 
     @property
     def next_offset(self) -> int:
-        """The first offset after this batch."""
         return self.base_offset + self.last_offset_delta + 1
 
     @property
@@ -136,7 +135,6 @@ class BatchHeader(NamedTuple):
 
     @property
     def is_transactional(self) -> bool:
-        """Whether the batch belongs to a transaction."""
         return bool(self.attributes & TRANSACTIONAL_BIT)
 
     @property
@@ -164,7 +162,9 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
 
 
 def encode_batch(header: BatchHeader, body: Buffer) -> bytes:
-    """Encode a batch from a header and a body. Compute the length, magic and CRC fields."""
+    """Encode a record batch from a header and a body. The length, magic and CRC fields are
+    computed, not taken from `header`.
+    """
     checked = HEADER_INSIDE_CRC.pack(*header[5:])
     unchecked = HEADER_OUTSIDE_CRC.pack(
         header.base_offset,
@@ -192,7 +192,6 @@ def compute_crc(batch: Buffer) -> int:
 
 
 def has_valid_crc(batch: Buffer) -> bool:
-    """Return whether the CRC stored in a batch matches the batch's contents."""
     stored: int = UINT32.unpack_from(batch, CRC_AT)[0]
     return crc32c(memoryview(batch)[ATTRIBUTES_AT:]) == stored
 

@@ -96,12 +96,12 @@ class _Thread:
 
 
 class LocalDisk:
-    """The implementation of `Disk` for the local file system. `name` is used in thread names.
+    """The implementation of the `Disk` interface for the local file system.
 
-    The disk keeps at most `open_files_max` descriptors open, by default the process's budget for
-    log files. When descriptors run out, the files of the `lender` disk are closed first. If
-    `durable` is false, every fsync is skipped, which suits data that does not have to survive a
-    machine crash.
+    `name` is used in thread names. At most `open_files_max` files are kept open, by default the
+    process's budget for log files. `lender` is another instance whose files are closed first when
+    the process runs out of descriptors. If `durable` is false, every fsync is skipped, which suits
+    data that does not have to survive a machine crash.
     """
 
     def __init__(
@@ -131,7 +131,6 @@ class LocalDisk:
     # -- files ----------------------------------------------------------------------------------
 
     def open(self, path: str, create: bool = True) -> LocalFile:
-        """Open the file at `path`. If it does not exist and `create` is true, create it empty."""
         if not create:
             return self._new_file(path, os.stat(path).st_size)
         fd = self._open_files.open(path, os.O_CREAT)
@@ -151,13 +150,17 @@ class LocalDisk:
         self._with_descriptor(partial(_replace_file, path, data, durable=False))
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
-        """Replace a file's contents durably. This call blocks, so use it only at startup and
-        shutdown.
+        """Replace a file's contents atomically, and flush the file to disk unless fsync is
+        disabled.
+
+        This call blocks, so use it only at startup and shutdown.
         """
         self._with_descriptor(self._replace_durably, path, data)
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
-        """Replace a file's contents atomically and durably, in the worker thread."""
+        """Replace a file's contents atomically in a worker thread, and flush the file to disk
+        unless fsync is disabled.
+        """
         await self.in_thread(self._replace_durably, path, data)
 
     # -- names ----------------------------------------------------------------------------------
@@ -187,14 +190,12 @@ class LocalDisk:
         os.rmdir(path)
 
     def rename(self, source: str, target: str) -> None:
-        """Rename a file or directory, replacing any existing file at `target`."""
         os.replace(source, target)
 
     def unlink(self, path: str) -> None:
         os.unlink(path)
 
     def free_space(self, path: str) -> int:
-        """Return the number of bytes available to this process on the file system of `path`."""
         status = os.statvfs(path)
         return status.f_bavail * status.f_frsize
 
@@ -203,7 +204,6 @@ class LocalDisk:
         return status.f_blocks * status.f_frsize
 
     def lock(self, path: str) -> LocalLock:
-        """Lock the file at `path`. Raises `BlockingIOError` if another process holds the lock."""
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         try:
             flock(fd, LOCK_EX | LOCK_NB)
@@ -238,11 +238,13 @@ class LocalDisk:
         await self._remover.run(remove_paths, tuple(paths))
 
     async def in_thread(self, work: Callable[..., None], *arguments: object) -> None:
-        """Run the blocking function `work` in the flush thread. Calls run in submission order."""
+        """Run the blocking function `work` in the worker thread that performs fsync calls. Calls
+        run in submission order.
+        """
         await self._flusher.run(work, *arguments)
 
     def close(self) -> None:
-        """Wait for pending work and stop the worker threads."""
+        """Wait for pending flushes and file removals, and stop the threads that perform them."""
         self._flusher.close()
         self._remover.close()
 
