@@ -101,10 +101,10 @@ class LogAppender:
     def _require_consecutive(
         self, batches: Buffer, *, may_have_gaps: bool
     ) -> list[tuple[BatchHeader, memoryview]]:
-        """Check batches that were fetched from the leader, and return (header, bytes) for each
-        batch.
+        """Check the CRCs and offsets of record batches from the leader, and return a (header,
+        bytes) pair for each batch.
 
-        `append_replicated` describes the checks and the exceptions.
+        Raises the same exceptions as `append_replicated`.
         """
         log, view = self._log, memoryview(batches)
         end_offset = log.log_end_offset
@@ -135,7 +135,6 @@ class LogAppender:
         return f"{self._log.topic}-{self._log.partition}"
 
     def _write(self, batches: list[tuple[BatchHeader, memoryview]]) -> None:
-        """Write consecutive batches to the active segment with one system call."""
         if not batches:
             return
         segments = self._segments
@@ -149,7 +148,6 @@ class LogAppender:
             self._batch_written(header, header.base_offset, batch)
 
     def _batch_written(self, header: BatchHeader, base_offset: int, batch: memoryview) -> None:
-        """Update the segment, the log end offset and the producer state after a write."""
         segments = self._segments
         segment, recent = segments.active, segments.recent_positions
         if len(recent) >= _RECENT_BATCHES:
@@ -191,7 +189,6 @@ class LogAppender:
         self._segments.last_batch_epoch = epoch
 
     def _roll_if_due(self, header: BatchHeader, base_offset: int, size: int, wall_ms: int) -> None:
-        """Roll a new segment if the batch cannot go into the active segment."""
         segments = self._segments
         segments.wall_ms = wall_ms
         last_offset = base_offset + header.last_offset_delta

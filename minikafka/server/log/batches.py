@@ -31,7 +31,10 @@ _unpack_short_header = _SHORT_HEADER.unpack_from
 
 
 class NoBatchError(Exception):
-    """The file has no complete batch at `position`. `reason` describes what was found instead."""
+    """A segment file has no complete, valid record batch at the byte position `position`.
+
+    `reason` describes what was found instead.
+    """
 
     def __init__(self, position: int, reason: str) -> None:
         super().__init__(f"at byte {position}: {reason}")
@@ -86,10 +89,11 @@ def find_batch(
 def batch_holding(
     file: DataFile, offset: int, position: int, last_offset: int
 ) -> tuple[int, int, int, int] | None:
-    """Return the batch at `position` if it contains `offset`, and None otherwise.
+    """Return (position, size in bytes, base offset, last offset) for the record batch at `position`
+    in a segment file.
 
-    The result has the same form as in `find_batch`. `last_offset` is the last offset that the index
-    records for this batch.
+    `last_offset` is the batch's last offset according to the offset index. Return None if the batch
+    starts after `offset`, does not end at `last_offset`, or has an invalid header.
     """
     chunk = file.pread(_SHORT_HEADER_BYTES, position)
     if len(chunk) < _SHORT_HEADER_BYTES:
@@ -170,10 +174,12 @@ def scan_batches(
 
 
 def with_max_timestamp(header: BatchHeader) -> BatchHeader:
-    """Return the header, replacing a missing maximum timestamp (-1 or 0) with the base timestamp.
+    """Return a batch header in which a missing maximum timestamp (-1 or 0) is replaced by the base
+    timestamp.
 
     minikafka 0.1.0 stored such headers when the producer omitted the maximum. Leaders now fill it
-    in (ADR 4).
+    in (ADR 4). The header is unchanged if its base timestamp is also missing or holds a delete
+    horizon.
     """
     if header.max_timestamp > 0 or header.base_timestamp <= 0 or header.has_delete_horizon:
         return header

@@ -68,7 +68,6 @@ def encode_partition_metadata(topic_id: UUID) -> bytes:
 
 
 def decode_partition_metadata(data: bytes) -> UUID:
-    """Return the topic id from a `partition.metadata` file."""
     for line in data.decode().splitlines():
         key, _, value = line.partition(":")
         if key.strip() == "topic_id":

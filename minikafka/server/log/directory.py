@@ -168,7 +168,6 @@ class LogDirectory:
         return self.disk.total_space(self.path), self.disk.free_space(self.path)
 
     def log_path(self, topic: str, partition: int) -> str:
-        """Return the path of a partition's directory."""
         return f"{self.path}/{topic}-{partition}"
 
     def open_log(
@@ -181,7 +180,8 @@ class LogDirectory:
         producer_expiration_ms: int,
         random: Random | None = None,
     ) -> PartitionLog:
-        """Open a log that `scan` found, and recover it if the last shutdown was not clean.
+        """Open the log of a partition in this log directory, and recover the log if the last
+        shutdown was not clean.
 
         Raises `CorruptLogError` or `OSError` if the log cannot be opened.
         """
@@ -205,7 +205,6 @@ class LogDirectory:
         return log
 
     def add(self, log: PartitionLog) -> None:
-        """Register an open log with this directory."""
         self.logs[log.topic, log.partition] = log
         log.segments.on_files_deleted = self._note_deleted_files
         self._may_have_deleted_files |= bool(log.segments.deleted_files)
@@ -344,10 +343,11 @@ class LogDirectory:
         broker_epoch: int = NO_BROKER_EPOCH,
         high_watermarks: Mapping[TopicPartition, int] | None = None,
     ) -> None:
-        """Close all logs and release the lock.
+        """Close all partition logs in this log directory and release the directory's lock.
 
-        A clean close flushes everything and then writes the clean shutdown marker. If an `OSError`
-        occurs, no marker is written, so the next startup runs recovery.
+        If `clean` is true, also flush the logs, write the checkpoints and then write the clean
+        shutdown marker. If an `OSError` occurs, no marker is written, so the next startup runs
+        recovery.
         """
         try:
             unsynced: list[str] = []

@@ -15,9 +15,10 @@ from minikafka.server.log.partition_log import PartitionLog
 
 
 class DirectoryCheckpoints:
-    """The checkpoints for the open `logs` in the log directory `path`.
+    """The recovery point, log start offset and high watermark checkpoint files of one log
+    directory.
 
-    `high_watermarks` holds the values that the previous run stored.
+    `high_watermarks` holds the values that were read at startup.
     """
 
     def __init__(self, disk: Disk, path: str, logs: Mapping[TopicPartition, PartitionLog]) -> None:
@@ -36,10 +37,11 @@ class DirectoryCheckpoints:
         return self.recovery_points.offsets.get((topic, partition), 0) > 0
 
     def forget(self, topic: str, partition: int, *, durably: bool = False) -> None:
-        """Drop a partition's checkpoint entries, because they belong to a deleted topic.
+        """Drop the checkpointed offsets of a partition whose log has been deleted.
 
-        Pass `durably` before creating a new log with the same name. Otherwise, after a crash, the
-        new log could inherit the old log's start offset.
+        If `durably` is true, the recovery point and log start offset are also removed from their
+        files immediately. Pass it before creating a new log with the same name. Otherwise, after a
+        crash, the new log could inherit the old log's start offset.
         """
         self.high_watermarks.pop((topic, partition), None)
         for checkpoint in (self.log_start_offsets, self.recovery_points):

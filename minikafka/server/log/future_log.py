@@ -37,11 +37,11 @@ def create_future_log(
 
 
 def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) -> int:
-    """Copy the next batches from the original log to its copy, the future log.
+    """Copy up to about 256 KiB of batches from the log `source` to `future`, its copy in another
+    log directory.
 
-    Return the number of bytes copied, which is 0 if the future log has caught up.
-
-    Raises `CorruptRecordError` for a corrupt batch and `OSError` for a disk failure.
+    Return the number of bytes copied, which is 0 if the copy has caught up. Raises
+    `CorruptRecordError` for a corrupt batch and `OSError` for a disk failure.
     """
     if future.log_end_offset < source.log_start_offset:
         future.truncate_fully_and_start_at(source.log_start_offset)
@@ -64,10 +64,12 @@ def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) 
 def replace_log(
     directory: LogDirectory, future: PartitionLog, source: PartitionLog, wall_ms: int
 ) -> PartitionLog:
-    """Make a complete copy (the future log) the partition's log, and return the reopened log.
+    """Finish moving a partition to another log directory by making the complete copy `future` the
+    partition's log.
 
-    The copy and its new name are flushed first, because only then may `source` be deleted. The call
-    blocks while the data since the last flush is written. Raises `OSError` on failure.
+    Return the reopened log. The copy and its new name are flushed first, because only then may the
+    original log `source` be deleted. The call blocks while the data since the last flush is
+    written. Raises `OSError` on failure.
     """
     disk = directory.disk
     topic, partition = source.topic, source.partition

@@ -28,14 +28,20 @@ assert _INT32_BYTES == 4, "array('i') must hold 32-bit integers"
 
 
 class TimeEntry(NamedTuple):
-    """A timestamp in ms, and the absolute last offset of the batch that contains it."""
+    """A time index entry: a timestamp in ms, and the last offset of the record batch that has this
+    timestamp.
+    """
 
     timestamp: int
     offset: int
 
 
 class OffsetIndex:
-    """Maps the relative last offsets of batches to file positions, using two parallel arrays."""
+    """A segment's offset index, which maps the last offsets of batches to their positions in the
+    `.log` file.
+
+    The offsets are relative to the segment's base offset.
+    """
 
     __slots__ = ("offsets", "positions")
 
@@ -47,7 +53,6 @@ class OffsetIndex:
         return len(self.offsets)
 
     def add(self, relative_offset: int, position: int) -> None:
-        """Add an entry for the batch at `position`, whose last offset is `relative_offset`."""
         self.offsets.append(relative_offset)
         self.positions.append(position)
 
@@ -90,13 +95,11 @@ class OffsetIndex:
         return start if self.positions[at] - start >= _SPARSE_BYTES else position
 
     def truncate(self, relative_offset: int) -> None:
-        """Remove the entries at or after `relative_offset`."""
         at = bisect_left(self.offsets, relative_offset)
         del self.offsets[at:]
         del self.positions[at:]
 
     def encode(self) -> bytes:
-        """Return the contents of the `.index` file."""
         cells = array("i", bytes(OFFSET_ENTRY_BYTES * len(self.offsets)))
         cells[0::2] = self.offsets
         cells[1::2] = self.positions
@@ -116,7 +119,11 @@ class OffsetIndex:
 
 
 class TimeIndex:
-    """Maps timestamps to relative offsets. Both are in ascending order."""
+    """A segment's time index, which maps timestamps to offsets relative to the segment's base
+    offset.
+
+    Both the timestamps and the offsets are in ascending order.
+    """
 
     __slots__ = ("offsets", "timestamps")
 
@@ -128,7 +135,9 @@ class TimeIndex:
         return len(self.timestamps)
 
     def add(self, timestamp: int, relative_offset: int) -> None:
-        """Add an entry if `timestamp` is larger than the timestamp of the last entry."""
+        """Add an entry to the time index, unless `timestamp` is not larger than the timestamp of
+        the last entry.
+        """
         if timestamp > (self.timestamps[-1] if self.timestamps else -1):
             self.timestamps.append(timestamp)
             self.offsets.append(relative_offset)
@@ -146,13 +155,11 @@ class TimeIndex:
         return (self.timestamps[at - 1], self.offsets[at - 1]) if at else (-1, 0)
 
     def truncate(self, relative_offset: int) -> None:
-        """Remove the entries at or after `relative_offset`."""
         at = bisect_left(self.offsets, relative_offset)
         del self.timestamps[at:]
         del self.offsets[at:]
 
     def encode(self) -> bytes:
-        """Return the contents of the `.timeindex` file."""
         cells = array("i", bytes(TIME_ENTRY_BYTES * len(self.timestamps)))
         halves = _from_big_endian(_big_endian(self.timestamps))
         cells[0::3] = halves[0::2]

@@ -31,10 +31,11 @@ _unpack_length = Struct(">8xi").unpack_from
 def verify_preexisting(
     segment: Segment, position: int, end: int, end_offset: int, epochs: LeaderEpochs
 ) -> None:
-    """Verify the batch headers in [position, end), unless they have already been verified.
+    """Verify the batch headers between the byte positions `position` and `end` of a segment.
 
-    The batches must be in offset order, match the leader epoch cache, and end below `end_offset`.
-    Raises `CorruptLogError` otherwise.
+    Only data that existed when the log was opened is checked, and a range that was just verified is
+    skipped. The batches must be in offset order, match the leader epoch cache, and end below
+    `end_offset`. Raises `CorruptLogError` otherwise.
     """
     end = min(end, segment.preexisting_bytes)
     if segment.verified_from <= position and end <= segment.verified_to:
@@ -71,10 +72,11 @@ def verify_preexisting(
 
 
 def intact_size(segment: Segment, position: int, size: int) -> int:
-    """Return how many of the `size` bytes at `position` come before the first CRC mismatch.
+    """Check the CRCs of the batches in `size` bytes of a segment, and return the number of bytes
+    before the first corrupt batch.
 
-    The headers must already be verified. Raises `CorruptLogError` if the first batch has a wrong
-    CRC.
+    The range starts at `position`, and its headers must already be verified. Only data that existed
+    when the log was opened is checked. Raises `CorruptLogError` if the first batch has a wrong CRC.
     """
     end, intact = min(position + size, segment.preexisting_bytes), segment.intact
     if not intact.start <= position <= intact.stop:

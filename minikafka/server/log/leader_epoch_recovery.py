@@ -102,7 +102,9 @@ def _take(epochs: LeaderEpochs, header: BatchHeader, log_end_offset: int) -> Non
 def _contradiction(
     epochs: LeaderEpochs, segments: Sequence[Segment], log_start_offset: int, log_end_offset: int
 ) -> str | None:
-    """Describe how the leader epochs contradict the batches, or return None if they agree."""
+    """Compare the leader epoch cache with the batches in the log. Return a description of the first
+    mismatch, or None if they agree.
+    """
     first_offset = max(log_start_offset, segments[0].base_offset)
     entries = [entry for entry in epochs.entries() if entry[1] < log_end_offset]
     inside = [entry for entry in entries if entry[1] >= first_offset]

@@ -25,7 +25,6 @@ class LeaderEpochs:
         self.dirty = False
 
     def entries(self) -> list[tuple[int, int]]:
-        """Return the (epoch, start offset) pairs in ascending order."""
         return list(zip(self._epochs, self._starts, strict=True))
 
     @property
@@ -74,7 +73,7 @@ class LeaderEpochs:
         return self._epochs[above - 1] if above else NO_EPOCH
 
     def truncate_from_end(self, end_offset: int) -> None:
-        """Remove the epochs that start at or after `end_offset`."""
+        """Remove the leader epochs that start at or after `end_offset`, the new log end offset."""
         while self._starts and self._starts[-1] >= end_offset:
             self._epochs.pop()
             self._starts.pop()

@@ -115,10 +115,11 @@ def load(
 
 
 def _remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -> None:
-    """Delete the leftovers of an interrupted deletion or compaction, and complete any swap.
+    """Delete the files that an interrupted segment deletion or compaction left in a partition
+    directory.
 
-    A `.swap` file is a fully written compacted segment. It replaces the segments that it was built
-    from, and its offset and time indexes are rebuilt.
+    A `.log.swap` file is a fully written compacted segment, so it is kept. It replaces the segments
+    that it was built from, and its offset and time indexes are rebuilt later.
     """
     for name in [name for name in names if name.endswith(LOG_SUFFIX + SWAP_SUFFIX)]:
         _finish_swap(disk, directory, names, names[name])

@@ -5,8 +5,9 @@ from typing import Any, Protocol
 
 
 class LogState(Protocol):
-    """The fields of `PartitionLog` that its components use. `PartitionLog` documents their
-    meaning.
+    """The attributes of a partition's log that its appender, reader and flush tracker need.
+
+    They are documented in `PartitionLog`.
     """
 
     topic: str

@@ -40,7 +40,9 @@ def first_at_or_after(
 
 
 def latest(segments: Sequence[Segment]) -> RecordPosition | None:
-    """Return the first record that has the largest timestamp in the log."""
+    """Return the first record that has the largest timestamp in the log, or None if no record has a
+    timestamp.
+    """
     newest: Segment | None = None
     for segment in segments:
         segment.load_timestamps()

@@ -33,7 +33,9 @@ class OffsetCheckpoint:
         self._template = offsets_template(self._partitions)
 
     async def write(self, offsets: Mapping[TopicPartition, int]) -> None:
-        """Replace the contents of the file with `offsets` and flush it."""
+        """Atomically replace the contents of the checkpoint file with `offsets`, and flush the
+        file.
+        """
         written = dict(offsets)
         self.offsets = dict(written)
         await self._disk.replace_atomically(self._path, self._encode(written))
@@ -50,7 +52,6 @@ class OffsetCheckpoint:
         return self._template % tuple(offsets.values())
 
     def exceeds(self, partition: TopicPartition, offset: int) -> bool:
-        """Return whether the checkpointed offset of `partition` is greater than `offset`."""
         return self.offsets.get(partition, 0) > offset
 
     async def lower(self, partition: TopicPartition, offset: int) -> None:
@@ -59,11 +60,17 @@ class OffsetCheckpoint:
             await self.write(self.offsets | {partition: offset})
 
     def forget(self, partition: TopicPartition) -> None:
-        """Drop the entry of a deleted partition. The file is updated by the next write."""
+        """Drop a deleted partition's checkpoint entry from memory. The checkpoint file is updated
+        by the next write.
+        """
         self.offsets.pop(partition, None)
 
     def forget_now(self, partition: TopicPartition) -> None:
-        """Drop a partition's entry and update the file now, before the partition is recreated."""
+        """Drop a partition's checkpoint entry, and rewrite the checkpoint file immediately if it
+        holds a nonzero offset for the partition.
+
+        Call this before the partition is recreated.
+        """
         self.forget(partition)
         if self.durable.get(partition, 0):
             self._disk.replace_atomically_now(self._path, self._encode(self.offsets))

@@ -37,13 +37,21 @@ class FoundPartition(NamedTuple):
 
 
 def renamed_directory_name(topic: str, partition: int, unique: UUID, suffix: str) -> str:
-    """Return the name for a deleted, stray or future directory, shortening long topic names."""
+    """Return the directory name `<topic>-<partition>.<unique id><suffix>` for a log that is
+    deleted, stray or being moved.
+
+    The topic name is shortened if the name would exceed 255 characters.
+    """
     tail = f"-{partition}.{unique.hex}{suffix}"
     return f"{topic[: _NAME_LENGTH_MAX - len(tail)]}{tail}"
 
 
 def renamed_partition(path: str) -> tuple[str, int]:
-    """Return the (topic, partition) of a renamed directory. The topic name may be shortened."""
+    """Return the (topic, partition) from the path of a `-delete`, `-stray` or `-future` partition
+    directory.
+
+    A long topic name may have been shortened in the path.
+    """
     topic, _, partition = path.rpartition("/")[2].rpartition(".")[0].rpartition("-")
     return topic, int(partition) if partition.isdigit() else -1
 
@@ -51,10 +59,11 @@ def renamed_partition(path: str) -> tuple[str, int]:
 def scan_partitions(
     disk: Disk, log_directory: str, *, was_clean: bool
 ) -> tuple[list[FoundPartition], list[str], list[str]]:
-    """Scan a log directory, as described in `LogDirectory.scan`.
+    """List the partition directories in a log directory, excluding the metadata log and stray
+    directories.
 
     Return the partitions sorted by name, the paths of the `-delete` directories, and the paths of
-    the `-future` directories.
+    the `-future` directories. Raises `LogDirectoryError` for any other subdirectory.
     """
     found, deleted, future = [], [], []
     for status in disk.scan(log_directory):

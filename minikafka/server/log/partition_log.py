@@ -172,7 +172,11 @@ class PartitionLog:
     def append_replicated(
         self, batches: Buffer, wall_ms: int, *, may_have_gaps: bool = True
     ) -> int:
-        """Append batches that already have offsets. See `LogAppender.append_replicated`."""
+        """Append record batches that were fetched from the leader, keeping their offsets, and
+        return the new log end offset.
+
+        `LogAppender.append_replicated` lists the exceptions.
+        """
         return self._appender.append_replicated(batches, wall_ms, may_have_gaps=may_have_gaps)
 
     # -- segments ---------------------------------------------------------------------------------
@@ -207,10 +211,11 @@ class PartitionLog:
             self.producers.transactions.forget_ended_below(offset)
 
     def truncate_to(self, offset: int) -> None:
-        """Truncate the log so that it ends at `offset`. Do nothing if it is not longer than that.
+        """Truncate the log so that it ends at `offset`. Do nothing if the log ends at or before
+        that offset.
 
-        If `offset` is inside a batch, the whole batch is removed. File regions that cover removed
-        data are no longer `intact`.
+        If `offset` is inside a batch, the whole batch is removed. A `FileRegion` from an earlier
+        read that covers removed data becomes invalid, and its `intact` property becomes false.
         """
         segments = self.segments
         if offset >= self.log_end_offset:
@@ -249,18 +254,18 @@ class PartitionLog:
         self._unflushed.add(self.segments.active.files.path(LOG_SUFFIX))
 
     def _require_descriptor(self) -> None:
-        """Raise `OSError` if no file descriptor is available.
+        """Raise `OSError` if the process has run out of file descriptors.
 
-        Checking this in advance keeps a truncation from failing halfway.
-
-        A truncation needs only one descriptor at a time.
+        Checking this in advance keeps a log truncation from failing halfway. A truncation needs
+        only one descriptor at a time.
         """
         self._disk.listdir(self.directory)
 
     def delete_old_segments(self, wall_ms: int, high_watermark: int) -> int:
-        """Apply retention and return the number of deleted segments.
+        """Delete the segments that the topic's retention settings no longer keep, and return their
+        number.
 
-        The files are removed later by `segments.purge`.
+        The files are removed from the disk later, by `segments.purge`.
         """
         return sum(self.apply_retention(wall_ms, high_watermark, len(self.segments.all)).values())
 

@@ -25,9 +25,11 @@ from minikafka.server.log.transaction_index import AbortedTransaction
 
 
 class LogRead:
-    """The result of a log read. If there is no data, `region` is None and `size` is 0.
+    """The result of a log read: `region` is the byte range of a segment file that holds the
+    batches, and `size` is its length.
 
-    The caller must release the region.
+    If there is no data, `region` is None and `size` is 0. The caller must call `region.release()`
+    so that the file can be closed.
     """
 
     __slots__ = ("region", "size")
@@ -151,8 +153,10 @@ class LogReader:
         verify_preexisting(segment, position, end, end_offset, self._leader_epochs)
 
     def earlier_batches(self, producer: ProducerState) -> list[CachedBatch]:
-        """Return a producer's batches in its current epoch that are older than its cached
-        batches.
+        """Read from the log a producer's recent batches that are too old to be cached in its state,
+        for duplicate detection.
+
+        Only batches of the producer's current epoch are returned.
         """
         return earlier_batches(self._segments.all, producer)
 

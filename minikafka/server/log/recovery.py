@@ -56,9 +56,11 @@ def recover(
     keep_below: int,
     wall_ms: int,
 ) -> None:
-    """Verify the segments from index `first` on, and truncate the log at the first damage.
+    """Recover a log after a crash: verify its segments from list index `first` on, and truncate the
+    log at the first damage.
 
-    Raises `CorruptLogError` instead of truncating below the offset `keep_below`.
+    Raises `CorruptLogError` instead of truncating below the offset `keep_below`, unless the only
+    damage is an incomplete batch at the end of the last segment.
     """
     cut_files = CutFiles(disk, directory, wall_ms)
     segments, snapshots = loaded.segments, loaded.snapshots
@@ -145,11 +147,10 @@ def _cut_segment(
 
 
 def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: str) -> None:
-    """Remove the segments from index `at` on.
+    """Remove `segments[at:]` from the log, and keep their data in `.cut` files for inspection.
 
-    The last segment is removed first, so that a crash cannot leave a gap in the log.
-
-    The removal is flushed before the preceding segment is truncated or appended to.
+    The last segment is removed first, so that a crash cannot leave a gap in the log. The removal is
+    flushed before the preceding segment is truncated or appended to.
     """
     dropped = segments[at:]
     for segment in reversed(dropped):

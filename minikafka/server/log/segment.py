@@ -147,7 +147,9 @@ class Segment:
 
     @property
     def index(self) -> OffsetIndex:
-        """The offset index. It is loaded on first use, and rebuilt if its file is missing."""
+        """The segment's offset index. It is loaded on first use, and rebuilt if its file is
+        missing.
+        """
         if self._index is None:
             try:
                 data = self.files.read(INDEX_SUFFIX) if self.size else b""
@@ -158,7 +160,9 @@ class Segment:
 
     @property
     def time_index(self) -> TimeIndex:
-        """The time index. It is loaded on first use, and rebuilt if its file is missing."""
+        """The segment's time index. It is loaded on first use, and rebuilt if its file is
+        missing.
+        """
         if self._time_index is None:
             try:
                 data = self.files.read(TIME_INDEX_SUFFIX) if self.size else b""
@@ -168,7 +172,9 @@ class Segment:
         return self._time_index
 
     def load_timestamps(self) -> None:
-        """Load `largest` and `first_timestamp` from the time index and the first batch."""
+        """Load the segment's largest timestamp and the timestamp of its first batch, unless they
+        are already in memory.
+        """
         if not self.has_timestamps:
             self._read_timestamps()
             # Set this last, because the read may fail for lack of descriptors.
@@ -192,13 +198,17 @@ class Segment:
                 self.largest = TimeEntry(header.max_timestamp, header.last_offset)
 
     def load_for_appending(self) -> None:
-        """Load everything that an append needs, so that nothing can fail after the write."""
+        """Load the segment's timestamps and indexes into memory, so that an append cannot fail
+        after its data has been written.
+        """
         self.load_timestamps()
         self._index, self._time_index = self.index, self.time_index
         self.transaction_index.entries()
 
     def reset_indexes(self, first_timestamp: int = NO_TIMESTAMP) -> None:
-        """Reset both indexes and the timestamps, for a segment that is empty or will be re-read."""
+        """Clear the segment's in-memory offset index, time index and timestamps, so that they can
+        be rebuilt batch by batch.
+        """
         self._index = OffsetIndex()
         self._time_index = TimeIndex()
         self.largest = NO_TIME_ENTRY
@@ -208,7 +218,12 @@ class Segment:
         self.indexes_written = False
 
     def rebuild_indexes(self, reason: str) -> tuple[OffsetIndex, TimeIndex]:
-        """Rebuild both indexes from the batch headers. The files are written at the next close."""
+        """Rebuild the segment's offset index and time index from its batch headers, and return
+        them.
+
+        `reason` is logged as an error. The index files are not written until the segment is rolled
+        or the log is closed cleanly.
+        """
         _LOG.error("%s: rebuilding the index: %s", self.files.path(INDEX_SUFFIX), reason)
         size = self.size
         self.file.fileno()  # If no descriptor is available, fail before the indexes are cleared.
@@ -227,13 +242,18 @@ class Segment:
         return self._index, self._time_index
 
     def forget_indexes(self) -> None:
-        """Drop the in-memory indexes if they can be reloaded from their files."""
+        """Free the memory of the segment's offset and time indexes, provided that their files are
+        up to date.
+        """
         if self.indexes_written:
             self._index = None
             self._time_index = None
 
     def write_indexes(self) -> list[str]:
-        """Write the index files and trim any preallocated space. Return the index file paths."""
+        """Write the segment's index files, and trim preallocated space from its `.log` file.
+
+        Return the paths of the offset index and the time index.
+        """
         if self._file is not None:
             self._file.trim()
         index, time_index = self.index, self.time_index
@@ -250,7 +270,8 @@ class Segment:
     # -- writing ----------------------------------------------------------------------------------
 
     def batch_appended(self, last_offset: int, timestamp: int, size: int, interval: int) -> None:
-        """Update the size, timestamps and indexes after a batch was appended to the file.
+        """Update the segment's size, timestamps and indexes after a batch was appended to its
+        `.log` file.
 
         As in Kafka, the largest timestamp is updated first. Then an index entry is added if more
         than `interval` bytes were appended since the previous entry.
@@ -343,8 +364,9 @@ class Segment:
             raise self.corrupt(fault) from fault
 
     def corrupt(self, fault: NoBatchError) -> CorruptLogError:
-        """Build a `CorruptLogError` for this segment. If it is the segment's first such error, also
-        log it.
+        """Return a `CorruptLogError` that reports an invalid batch in this segment.
+
+        The first such error of a segment is also logged, with repair instructions.
         """
         path = self.files.path(LOG_SUFFIX)
         if not self.is_corruption_logged:
@@ -356,7 +378,9 @@ class Segment:
     # -- flushing and closing ---------------------------------------------------------------------
 
     def truncate_file(self) -> None:
-        """Truncate the `.log` file to `size`, after recovery has found the last valid batch."""
+        """Truncate the segment's `.log` file to `self.size`, which recovery has set to the end of
+        the last valid batch.
+        """
         self.file.truncate(self.size)
 
     async def flush(self) -> None:

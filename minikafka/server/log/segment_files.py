@@ -22,7 +22,10 @@ SWAP_SUFFIX = ".swap"
 
 
 class SegmentFiles:
-    """The files of the segment at `base_offset`. `file_suffix` is appended to each file name."""
+    """The paths of the `.log` and index files of one segment.
+
+    `file_suffix` is empty, or a temporary suffix such as `.cleaned` that follows each file name.
+    """
 
     __slots__ = ("_base_offset", "_directory", "_file_suffix", "disk")
 
@@ -33,11 +36,9 @@ class SegmentFiles:
         self._file_suffix = file_suffix
 
     def path(self, kind: str) -> str:
-        """Return the path of the segment's file with the extension `kind`."""
         return f"{self._directory}/{self._base_offset:020d}{kind}{self._file_suffix}"
 
     def read(self, kind: str) -> bytes:
-        """Read the segment's file with the extension `kind`."""
         return self.disk.read_bytes(self.path(kind))
 
     def existing(self) -> list[str]:
@@ -45,7 +46,8 @@ class SegmentFiles:
         return [path for path in map(self.path, reversed(KINDS)) if self.disk.exists(path)]
 
     def rename(self, file_suffix: str) -> None:
-        """Change the suffix of all of the segment's files.
+        """Rename all files of the segment to have a new temporary suffix, such as `.swap`, or no
+        suffix.
 
         The `.log` file is renamed last, because its name determines whether the rename counts as
         complete.

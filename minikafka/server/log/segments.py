@@ -77,14 +77,18 @@ class LogSegments:
         self.configure(settings)
 
     def configure(self, settings: TopicSettings) -> None:
-        """Apply new topic settings, starting with the next append."""
+        """Apply changed topic settings, such as `segment.bytes`, to this log from the next append
+        on.
+        """
         self.settings = settings
         self.segment_bytes = settings.segment_bytes
         self.index_interval_bytes = settings.index_interval_bytes
         self.active.roll_at = ROLL_TIME_UNKNOWN
 
     def _use(self, segments: list[Segment]) -> None:
-        """Replace the list of segments and invalidate the cached positions."""
+        """Replace the log's list of segments, and clear all values that were cached for the old
+        list.
+        """
         self.all = segments
         self.base_offsets = [segment.base_offset for segment in segments]
         self.active = segments[-1]
@@ -100,7 +104,6 @@ class LogSegments:
 
     @property
     def size_bytes(self) -> int:
-        """The total size of all segments in bytes."""
         return sum(segment.size for segment in self.all)
 
     def largest_timestamp(self) -> int:
@@ -142,7 +145,6 @@ class LogSegments:
         return segment
 
     def after(self, segment: Segment) -> Segment | None:
-        """Return the segment that follows `segment`, or None if it is the last."""
         at = bisect_right(self.base_offsets, segment.base_offset)
         return self.all[at] if at < len(self.all) else None
 
@@ -253,7 +255,8 @@ class LogSegments:
         self._use(kept)
 
     def replace(self, old: Sequence[Segment], cleaned: Segment) -> Segment:
-        """Replace the adjacent sealed segments `old` with `cleaned`, and return the new segment.
+        """Replace the adjacent sealed segments `old` with the compacted segment `cleaned`, and
+        return the new segment.
 
         The files of `cleaned` must already be flushed. The renames run without yielding, so no read
         sees an intermediate state. A crash leaves a prefix of the renames, because directory
@@ -280,7 +283,8 @@ class LogSegments:
         return segment
 
     def _delete(self, segments: Sequence[Segment]) -> None:
-        """Rename the files of the given segments, so that they are removed later.
+        """Add the suffix `.deleted` to the files of the given segments, and schedule their removal
+        after `file.delete.delay.ms`.
 
         Data from these files that is still being sent to clients stays readable.
         """

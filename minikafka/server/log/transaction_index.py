@@ -45,18 +45,22 @@ class TransactionIndex:
 
     @property
     def path(self) -> str:
-        """The path of the `.txnindex` file."""
         return self._files.path(TRANSACTION_INDEX_SUFFIX)
 
     def entries(self) -> list[AbortedTransaction]:
-        """Return all entries, ordered by abort marker offset. The caller must not modify them."""
+        """Return the transactions that were aborted in this segment, ordered by the offset of their
+        abort markers.
+
+        The caller must not modify the list.
+        """
         if self._entries is None:
             data = self._files.read(TRANSACTION_INDEX_SUFFIX) if self.exists else b""
             self._entries = decode_aborted(data)
         return self._entries
 
     def append(self, transaction: AbortedTransaction) -> None:
-        """Append an entry to the index, after its abort marker has been written to the log.
+        """Add an aborted transaction to the segment's transaction index, after its abort marker has
+        been written to the log.
 
         If the write raises `OSError`, the entry stays in memory, and the file is incomplete until
         `write_missing` succeeds.
@@ -75,12 +79,14 @@ class TransactionIndex:
         self.is_incomplete = False
 
     def write_missing(self) -> None:
-        """Rewrite the file if an earlier write failed."""
+        """Rewrite the transaction index file from memory if an earlier write to it failed."""
         if self.is_incomplete:
             self.replace(self.entries())
 
     def replace(self, entries: list[AbortedTransaction]) -> None:
-        """Replace the index with `entries`. If there are no entries, remove the file."""
+        """Replace the contents of the transaction index with `entries`. If there are no entries,
+        remove the index file.
+        """
         if entries:
             self._files.disk.replace(self.path, b"".join(map(encode_aborted, entries)))
         elif self.exists:
@@ -90,7 +96,9 @@ class TransactionIndex:
         self.is_incomplete = False
 
     def truncate(self, offset: int) -> None:
-        """Remove the transactions whose marker is at or after `offset`."""
+        """Remove from the transaction index the aborted transactions whose marker is at or after
+        `offset`.
+        """
         kept = [entry for entry in self.entries() if entry.last_offset < offset]
         if len(kept) != len(self.entries()):
             self.replace(kept)

@@ -45,7 +45,6 @@ class UnflushedFiles:
         self.is_directory_new = False
 
     def add(self, *paths: str) -> None:
-        """Mark the given files or directories as needing a flush."""
         self._paths += paths
 
     def write_leader_epochs(self, epochs: LeaderEpochs) -> None:
@@ -57,7 +56,9 @@ class UnflushedFiles:
             self.add(path)
 
     def request_flush(self) -> None:
-        """Notify the log's `on_flush_due` callback that the log should be flushed soon."""
+        """Ask for this log to be flushed soon, by calling its `on_flush_due` callback if one is
+        set.
+        """
         if self._log.on_flush_due is not None:
             self._log.on_flush_due(self._log)
 
@@ -77,7 +78,11 @@ class UnflushedFiles:
             return log.recovery_point
 
     async def _flush_once(self) -> None:
-        """Call fsync once on each file that is not known to be durable."""
+        """Call fsync once on each file of the log that has unflushed changes, and advance the log's
+        recovery point.
+
+        The recovery point is not advanced if the log was truncated in the meantime.
+        """
         self.require_no_failure()
         log, segments = self._log, self._segments
         unflushed = segments.from_offset(log.recovery_point)
@@ -110,7 +115,9 @@ class UnflushedFiles:
             raise self._failure
 
     def take_all(self) -> list[str]:
-        """Return all paths that must be flushed for a clean close, including `.log` files."""
+        """Return the paths of all of the log's files that need an fsync in a clean shutdown. The
+        caller must flush them.
+        """
         log = self._log
         logs: list[str] = []
         if log.recovery_point < log.log_end_offset:

@@ -41,9 +41,11 @@ class Acceptor:
         self._rate_timer: asyncio.TimerHandle | None = None
 
     def admit_or_queue(self, connection: Connection, now_ms: int) -> bool:
-        """Return True if a new connection can be admitted now.
+        """Return True if no other connection is waiting and the connection limits allow a new
+        connection now.
 
-        Otherwise, add the connection to the queue, pause its requests, and return False.
+        Otherwise, add the connection to the listener's wait queue, pause its requests, and return
+        False.
         """
         if not self.waiting and self._is_next_allowed(now_ms):
             return True
@@ -62,15 +64,17 @@ class Acceptor:
             self._enter(connection)
 
     def limits_changed(self) -> None:
-        """Stop delaying connections for the old connection rate limit, because the limit may have
-        changed.
+        """Cancel the current connection rate delay, if any, because the rate limit may have been
+        reconfigured.
         """
         if self._rate_timer is not None:
             self._rate_timer.cancel()
             self._rate_is_met()
 
     def close(self) -> None:
-        """Close the listener's ports. The caller must close the waiting connections."""
+        """Close the listener's ports. The caller must close the connections that are still waiting
+        for admission.
+        """
         for port in self.ports.values():
             port.close()
         if self._rate_timer is not None:
@@ -78,9 +82,10 @@ class Acceptor:
             self._rate_timer = None
 
     def _is_next_allowed(self, now_ms: int) -> bool:
-        """Return whether the next connection can be admitted now.
+        """Return whether the connection count and rate limits allow the listener to admit its next
+        connection now.
 
-        If the connection rate limit requires a delay, start a timer for that delay.
+        If the rate limit requires a delay, start a timer that tries again after that delay.
         """
         if not self._first_is_recorded:
             wait_ms = self._quotas.record(self.name, now_ms)

@@ -35,7 +35,11 @@ class ClientConnection(Protocol):
         ...
 
     def close(self, reason: str, level: int = logging.INFO) -> None:
-        """Log `reason` and close the connection, after sending the responses already completed."""
+        """Log `reason` and close the connection after sending the responses that are already
+        buffered.
+
+        If a response is still being streamed from a log file, the connection is aborted instead.
+        """
         ...
 
     def abort(self, reason: str, level: int = logging.INFO) -> None:
@@ -54,9 +58,13 @@ class ClientConnection(Protocol):
         ...
 
     def unmute(self, reason: int = MUTED) -> None:
-        """Clear one reason for muting, and resume processing if no other reason remains."""
+        """Undo `mute` for one reason, and resume processing the connection's requests if no other
+        reason remains.
+        """
         ...
 
     def serve_waiting(self) -> None:
-        """Retry the received requests that could not be processed earlier."""
+        """Resume processing the requests that were received while the connection was muted or busy
+        with an earlier request.
+        """
         ...

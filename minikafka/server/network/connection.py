@@ -50,10 +50,12 @@ class ConnectionServer(RequestServer, Protocol):
 
 
 class Connection(asyncio.BufferedProtocol):
-    """A client connection that a `Server` has accepted. Request handlers use `ClientConnection`.
+    """A client connection that a `Server` has accepted.
 
-    With TLS, the transport is a `TlsTransport`. The server's idle check maintains `quiet_since` and
-    `was_answered`.
+    Request handlers see it through the `ClientConnection` interface. With TLS, the transport is a
+    `TlsTransport`. The server's check for idle connections maintains two attributes. `quiet_since`
+    is the time of the last observed activity, and `was_answered` is true once the client has been
+    sent a response.
     """
 
     __slots__ = (
@@ -193,8 +195,12 @@ class Connection(asyncio.BufferedProtocol):
 
     @property
     def busy(self) -> bool:
-        """Whether the client is waiting for the broker, because a request is pending or the
-        connection is muted.
+        """Whether the client is waiting for the broker, so that the connection does not count as
+        idle.
+
+        That is the case if a request is pending, a request handler has muted the connection, or the
+        connection is waiting for request memory. It is false while the broker waits for the client
+        to read a response.
         """
         reasons = self.mute_state.reasons
         if reasons & (WRITE_PAUSED | SENDING):
@@ -210,17 +216,19 @@ class Connection(asyncio.BufferedProtocol):
         self.mute_state.update_reading()
 
     def unmute(self, reason: int = MUTED) -> None:
-        """Clear one reason for muting, and resume processing if no other reason remains."""
+        """Undo `mute` for one reason, and resume processing the connection's requests if no other
+        reason remains.
+        """
         if self.mute_state.reasons & reason:
             self.mute_state.reasons &= ~reason
             self.serve_waiting()
             self.mute_state.update_reading()
 
     def serve_waiting(self) -> None:
-        """Retry the received requests that could not be processed earlier.
+        """Resume processing the requests that were received while the connection was muted or busy
+        with an earlier request.
 
-        If the connection is being drained, close it instead, provided that no responses are
-        pending.
+        If `drain` was called, close the connection instead, provided that no responses are pending.
         """
         state = self.mute_state
         if state.reasons & DRAINING:
@@ -240,7 +248,11 @@ class Connection(asyncio.BufferedProtocol):
             self.close("the broker is shutting down", logging.DEBUG)
 
     def close(self, reason: str, level: int = logging.INFO) -> None:
-        """Log `reason` and close the connection, after sending the responses already completed."""
+        """Log `reason` and close the connection after sending the responses that are already
+        buffered.
+
+        If a response is still being streamed from a log file, the connection is aborted instead.
+        """
         if self.closed:
             return
         logger.log(level, "%s:%d on %s closed: %s", *self.peer, self.listener, reason)

@@ -54,12 +54,10 @@ class ConnectionQuotas:
         self._measured_ip_rates: dict[str, ConnectionRate] = {}
 
     def reconfigure(self, limits: NetworkLimits) -> None:
-        """Apply new connection limits."""
         self._limits = limits
         self._limits_by_listener = {}
 
     def forget_rates(self) -> None:
-        """Reset all measured connection rates."""
         self._broker_rate = self._new_rate()
         self._listener_rates.clear()
         self._measured_ip_rates.clear()
@@ -76,7 +74,10 @@ class ConnectionQuotas:
     # --- listeners
 
     def is_protected(self, listener: str) -> bool:
-        """Return whether this listener is exempt from the broker-wide connection limits."""
+        """Return whether a listener is exempt from the broker-wide connection limits.
+
+        Only the inter-broker listener is exempt, and only if the broker has more than one listener.
+        """
         return listener == self._limits.inter_broker_listener and len(self.listeners) > 1
 
     # --- limits that delay connections
@@ -114,7 +115,11 @@ class ConnectionQuotas:
     # --- limits that close connections
 
     def admit(self, listener: str, ip: str, now_ms: int) -> Refusal | None:
-        """Count a new connection, or return a `Refusal` if its IP address is over a limit."""
+        """Check a new connection against the per-IP limits on connection rate and count.
+
+        If it is within the limits, count it as open and return None. Otherwise, return the reason
+        for rejecting it.
+        """
         limit = self.ip_rates.get(ip, self.default_ip_rate)
         if limit is not None and (wait_ms := self._record_ip(ip, limit, now_ms)):
             return Refusal(f"{ip} exceeds its connection_creation_rate of {limit}", wait_ms)

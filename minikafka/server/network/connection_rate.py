@@ -21,7 +21,6 @@ class ConnectionRate:
         self._samples: deque[list[int]] = deque(maxlen=sample_count)
 
     def record(self, now_ms: int) -> None:
-        """Count one new connection."""
         samples = self._samples
         if samples and now_ms - samples[-1][0] < self._sample_ms:
             samples[-1][1] += 1
@@ -29,13 +28,16 @@ class ConnectionRate:
             samples.append([now_ms, 1])
 
     def undo_record(self) -> None:
-        """Undo the last `record`, because that connection was rejected."""
+        """Remove the most recent connection from the measured connection rate, because it was
+        rejected.
+        """
         self._samples[-1][1] -= 1
 
     def throttle_time_ms(self, limit: int, now_ms: int) -> int:
-        """Return how many milliseconds to wait until the connection rate is within `limit`.
+        """Return how many milliseconds to wait until the connection rate is within `limit`
+        connections per second.
 
-        The result is at most the length of one sample.
+        The result is at most `quota.window.size.seconds`, the length of one rate sample.
         """
         samples = self._samples
         while samples and now_ms - samples[0][0] >= self._sample_count * self._sample_ms:
@@ -52,5 +54,4 @@ class ConnectionRate:
 
     @property
     def is_empty(self) -> bool:
-        """Whether all samples have expired."""
         return not self._samples

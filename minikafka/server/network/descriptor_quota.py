@@ -54,7 +54,12 @@ class DescriptorQuota:
         self._next_scan_s = self._next_warning_s = 0.0
 
     def has_capacity(self, listener: str) -> bool:
-        """Return whether the descriptor budget allows this listener to accept a connection."""
+        """Return whether the server has a file descriptor left for another connection on this
+        listener.
+
+        If there are several listeners, the inter-broker listener may also use descriptors that are
+        reserved for other brokers.
+        """
         shares = descriptor_shares()
         allowed = shares.to_controller if self.is_beside_broker else shares.clients
         if self._quotas.is_protected(listener):
@@ -62,7 +67,12 @@ class DescriptorQuota:
         return self._count_sockets() + len(self.arriving) < allowed
 
     def evict_idle_connection(self) -> bool:
-        """Close the least important idle connection. Return False if no connection is idle."""
+        """Close one idle connection to free its file descriptor, and return False if no connection
+        has been idle long enough.
+
+        Connections that have never received a response are closed first, and then those that have
+        been idle longest.
+        """
         now = self._loop.time()
         if now >= self._next_scan_s:
             self._next_scan_s = now + _SCAN_INTERVAL_S

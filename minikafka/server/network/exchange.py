@@ -49,7 +49,11 @@ class ResponseQueue(list["Exchange"]):
         self.sender = sender
 
     def serve(self, serve: Serve, frame: memoryview) -> None:
-        """Create an exchange for the connection's next request and pass it to `serve`."""
+        """Pass a request frame to the handler `serve`, together with a new `Exchange` through which
+        the handler responds.
+
+        If the handler raises an exception, close the connection.
+        """
         exchange = Exchange(self)
         if is_queued := bool(self):
             self.append(exchange)
@@ -62,7 +66,9 @@ class ResponseQueue(list["Exchange"]):
             self.append(exchange)
 
     def fail(self, error: Exception) -> None:
-        """Close the connection because a frame was invalid or its handler raised an exception."""
+        """Close the connection because a request was malformed or its handler raised an
+        exception.
+        """
         if isinstance(error, ProtocolError):
             self.connection.close(str(error))
         else:
@@ -70,7 +76,9 @@ class ResponseQueue(list["Exchange"]):
             self.connection.close("a request failed")
 
     def send_ready(self) -> None:
-        """Send the completed responses at the head of the queue."""
+        """Send the connection's completed responses in request order, stopping at the first request
+        that has no response yet.
+        """
         sender = self.sender
         mute_state = self.mute_state
         corked = sender.collected is not None
@@ -92,7 +100,7 @@ class ResponseQueue(list["Exchange"]):
             self.connection.serve_waiting()
 
     def lose_all(self) -> None:
-        """Abandon all pending exchanges because the connection has closed."""
+        """Abandon all pending requests of a connection, because the connection has closed."""
         lost = self.copy()
         self.clear()
         for exchange in lost:
@@ -100,11 +108,12 @@ class ResponseQueue(list["Exchange"]):
 
 
 class Exchange:
-    """A request in progress, through which the handler sends its response.
+    """A request in progress, through which the request handler sends its response.
 
-    Complete each exchange exactly once, by calling `answer` or `no_answer` or by closing the
-    connection. After the connection has closed, `closed` is true and the `when_closed` callback is
-    called. `answer` then only releases its file regions.
+    The handler must complete the request exactly once, by calling `answer` or `no_answer` or by
+    closing the connection. After the connection has closed, `closed` is true and the `when_closed`
+    callback is called. `answer` then sends nothing, but still releases the file ranges in the
+    response.
     """
 
     __slots__ = ("_on_closed", "_parts", "_queue", "state")
@@ -128,10 +137,11 @@ class Exchange:
         return self._queue.mute_state.reasons & CLOSED != 0
 
     def answer(self, parts: Sequence[Part]) -> None:
-        """Send the concatenated `parts` as the response. The size prefix is added automatically.
+        """Send the response to this request. `parts` holds its buffers and file ranges
+        (`FileRegion`), without the size prefix.
 
-        The exchange takes ownership of the file regions and releases them. The response may have to
-        wait for earlier responses, so the parts must not alias the request's frame or change
+        The caller must not release the file ranges, because this object does. The response may have
+        to wait for earlier responses, so the parts must not share memory with the request or change
         afterwards.
         """
         queue = self._queue
@@ -184,15 +194,17 @@ class Exchange:
         self._queue.connection.close(reason)
 
     def take_parts(self) -> Sequence[Part]:
-        """Return the response of a READY exchange and mark the exchange as DONE."""
+        """Return the buffers and file ranges of a completed response, and mark the response as
+        sent.
+        """
         self.state = DONE
         return self._parts
 
     def lose(self) -> None:
-        """Clean up after the connection has closed.
+        """Abandon this request because its connection has closed.
 
-        If the response is ready but unsent, release it. If the handler has not responded yet, run
-        its `when_closed` callback.
+        If the response is ready but unsent, release its file ranges. If the handler has not
+        responded yet, run its `when_closed` callback.
         """
         state, self.state = self.state, DONE
         if state == READY:

@@ -50,14 +50,18 @@ class Handshakes:
         self._is_scheduled = False
 
     def add(self, handshake: Handshake) -> None:
-        """Start the handshake timeout for a newly admitted connection."""
+        """Start tracking the TLS handshake of a new connection, and abort the handshake if it takes
+        more than 30 seconds.
+        """
         reason = f"no TLS handshake within {HANDSHAKE_TIMEOUT_S:g} s"
         self._timers[handshake] = self._loop.call_later(
             HANDSHAKE_TIMEOUT_S, handshake.give_up, reason
         )
 
     def wait_for_turn(self, handshake: Handshake) -> None:
-        """Schedule a call to the handshake's `step`, because new data has arrived."""
+        """Queue a TLS handshake to be continued soon, because new data has arrived from its
+        client.
+        """
         (self._ready_to_continue if handshake in self._begun else self._ready_to_start)[
             handshake
         ] = None

@@ -44,7 +44,10 @@ class ListenError(Exception):
 
 
 class Listeners:
-    """A network server and its bound listeners. `configured` holds each listener's settings."""
+    """The broker or controller listeners of a node, and the network server that serves them.
+
+    `configured` maps the name of each open listener to its settings.
+    """
 
     def __init__(self, settings: BrokerSettings, security: NodeSecurity) -> None:
         self._settings = settings
@@ -156,7 +159,9 @@ class Listeners:
             connections.ip_rates = found
 
     async def drain(self, timeout_s: float) -> None:
-        """Stop accepting connections and requests, and wait for the pending responses."""
+        """Stop accepting connections and requests, wait up to `timeout_s` for pending responses,
+        and close all connections.
+        """
         await self._server.drain(timeout_s)
 
     def close(self) -> None:

@@ -44,9 +44,8 @@ class MemoryOwner(Protocol):
     """A connection that can wait for request memory."""
 
     def memory_granted(self, size: int) -> None:
-        """Notify the connection that it has been granted the `size` bytes for which it was waiting.
-
-        See `MemoryPool.grow`.
+        """Notify a connection that the memory pool has granted the `size` bytes that it needs to
+        continue reading a request.
         """
         ...
 
@@ -54,8 +53,9 @@ class MemoryOwner(Protocol):
 class RequestBuffer:
     """The buffer for a partially received request.
 
-    `filled` of the request's `size` bytes have arrived, and the connection may read up to `granted`
-    bytes. `charged` is the amount counted against the budget. `view` spans the whole request.
+    `filled` of the request's `size` bytes have arrived. The memory pool has so far allowed the
+    connection to read up to `granted` bytes. `charged` is the amount that counts against
+    `queued.max.request.bytes`. `view` spans the whole request.
     """
 
     __slots__ = ("charged", "filled", "granted", "mapping", "size", "view")
@@ -69,25 +69,33 @@ class RequestBuffer:
         self.charged = filled
 
     def window(self) -> memoryview:
-        """Return the part of the buffer into which the next bytes may be read."""
+        """Return the unfilled part of the request buffer that the connection may read into next."""
         return self.view[self.filled : self.granted]
 
     def next_grant(self) -> int:
-        """Return the number of additional bytes to request for this buffer."""
+        """Return how many more bytes this request buffer should ask the memory pool for.
+
+        The allowance grows to 64 KiB or four times the bytes received, whichever is more, but never
+        beyond the size of the request.
+        """
         return min(self.size, max(_FIRST_GRANT_BYTES, _GROWTH * self.filled)) - self.granted
 
     def grant(self, size: int) -> None:
-        """Allow `size` more bytes to be read. The caller has already charged them to the pool."""
+        """Allow `size` more bytes to be read into this request buffer. The memory pool must already
+        count them as used.
+        """
         self.charged += size
         self.granted += size
 
 
 class MemoryPool:
-    """Allocates and limits the request memory of one server. See the module documentation.
+    """Allocates the buffers for a server's incoming requests, and limits their total size
+    (`queued.max.request.bytes`).
 
-    Connections without their own buffer read into `scratch`. That is all of `whole`, or only its
-    first 4 KiB when memory is low. One scratch buffer is enough, because the event loop runs
-    nothing else between `get_buffer` and `buffer_updated`.
+    A connection that has no partially received request reads into the shared buffer `scratch`. That
+    is all of the 256 KiB buffer `whole`, or only its first 4 KiB when memory is low. One shared
+    buffer is enough, because the event loop runs nothing else between `get_buffer` and
+    `buffer_updated`.
     """
 
     def __init__(self, budget_bytes: int, request_max_bytes: int) -> None:
@@ -105,16 +113,20 @@ class MemoryPool:
 
     @property
     def is_short(self) -> bool:
-        """Whether any connection is waiting for memory."""
+        """Whether any connection is waiting for memory to read its request into."""
         return bool(self._waiting)
 
     @property
     def used_bytes(self) -> int:
-        """The number of bytes in use, including spare mappings."""
+        """The size of all request buffers in bytes, including freed buffers that are kept for
+        reuse.
+        """
         return self.held_bytes + self._spare_bytes
 
     def allocate(self, size: int, head: memoryview) -> RequestBuffer:
-        """Allocate a buffer for a request of `size` bytes, and copy the received `head` into it."""
+        """Allocate a buffer for a request of `size` bytes, and copy into it `head`, the bytes that
+        have arrived so far.
+        """
         filled = len(head)
         if size <= _SMALL_BYTES:
             if self._try_common(size):
@@ -157,7 +169,9 @@ class MemoryPool:
                 self.scratch = self._narrow
 
     def free(self, owner: MemoryOwner, buffer: RequestBuffer) -> None:
-        """Free a buffer after its request was processed or its connection was closed."""
+        """Return a request buffer to the memory pool, after its request was processed or its
+        connection was closed.
+        """
         mapping = buffer.mapping
         if (
             mapping is not None
@@ -173,7 +187,9 @@ class MemoryPool:
         self.release(buffer.charged)
 
     def release(self, size: int) -> None:
-        """Return `size` bytes to the budget, and grant memory to waiting connections."""
+        """Return `size` bytes of request memory to the pool, and grant memory to the connections
+        that are waiting for it.
+        """
         self.held_bytes -= size
         if self._waiting:
             self._serve_waiting()
@@ -181,12 +197,16 @@ class MemoryPool:
             self.scratch = self.whole
 
     def drop_spares(self) -> None:
-        """Return the spare mappings to the operating system."""
+        """Return to the operating system the freed request buffers that were kept for reuse."""
         self._spares.clear()
         self._spare_bytes = 0
 
     def _try_common(self, size: int) -> bool:
-        """Reserve `size` bytes from the shared budget, if available and the wait queue is empty."""
+        """Try to reserve `size` bytes of request memory, and return whether that succeeded.
+
+        It fails if other connections are waiting for memory, or if too little would remain for one
+        request of the maximum size.
+        """
         if self._waiting or self.held_bytes + size > self._common_bytes:
             return False
         if self.used_bytes + size > self._common_bytes:
@@ -207,10 +227,9 @@ class MemoryPool:
             owner.memory_granted(size)
 
     def _allocate_in_spare(self, size: int, filled: int) -> RequestBuffer | None:
-        """Allocate a request buffer in the most recently freed memory mapping, and grant its full
-        size.
+        """Reuse the most recently freed memory mapping as the buffer for a request of `size` bytes.
 
-        Return None if the request does not fit into that mapping.
+        Return None if there is no such mapping, if it is too small, or if request memory is short.
         """
         spares = self._spares
         if not spares or self._waiting:

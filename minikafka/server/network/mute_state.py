@@ -24,8 +24,9 @@ With any other reason, reading stops only when a complete request is waiting to 
 
 
 class MuteState:
-    """The mute state of a connection. No request is processed while any flag in `reasons` is set.
+    """Records why a connection has paused processing its requests.
 
+    `reasons` is a set of bit flags, and no request is processed while any flag is set.
     `frame_waits` is true if a complete request has been read but cannot be processed yet.
     """
 
@@ -39,7 +40,11 @@ class MuteState:
         self._reading_paused = False
 
     def update_reading(self) -> None:
-        """Pause or resume reading from the transport, according to `frame_waits` and `reasons`."""
+        """Pause or resume reading from the connection's socket.
+
+        Reading is paused while a complete request waits to be processed, and while the connection
+        is muted by a handler, throttled, out of request memory or shutting down.
+        """
         if self.reasons & CLOSED:
             return
         pause = self.frame_waits or self.reasons & _STOPS_READING != 0

@@ -101,7 +101,9 @@ class Port:
             self._loop.remove_reader(each.fileno())
 
     def _pause(self) -> None:
-        """Stop accepting briefly. New connections wait in the kernel's queue in the meantime."""
+        """Stop accepting connections for 100 ms. New connections wait in the kernel's listen queue
+        in the meantime.
+        """
         self._stop_watching()
         self._paused = self._loop.call_later(_PAUSE_S, self._watch)
 

@@ -56,11 +56,13 @@ _MSG_MORE: Final[int] = getattr(socket, "MSG_MORE", 0)
 
 
 Part = Buffer | FileRegion
-"""One part of a response, which is either a buffer or a file region."""
+"""One part of a response: either a buffer in memory or a byte range of a log file."""
 
 
 class RegionLostError(Exception):
-    """A file region can no longer be read, because its file was truncated or is too short."""
+    """A byte range of a log file can no longer be sent to a client, because the file was truncated
+    or is too short.
+    """
 
 
 class SendfileRefusedError(Exception):
@@ -68,27 +70,34 @@ class SendfileRefusedError(Exception):
 
 
 class RegionSender(Protocol):
-    """Sends the queued parts of responses. `parts` holds the parts that are still unsent."""
+    """Sends responses that consist of buffers and byte ranges of log files. `parts` holds the
+    unsent buffers and ranges.
+    """
 
     parts: deque[Part]
 
     def pump(self) -> bool:
-        """Send more data, and return True if everything has been sent.
+        """Send as much of the queued response data as possible now, and return True if all of it
+        has been sent.
 
-        Raises `RegionLostError` or `OSError` if the response cannot be completed.
+        Raises `RegionLostError` if a log file was truncated in the meantime, and `OSError` if
+        reading or sending fails.
         """
         ...
 
     def close(self) -> None:
-        """Release the unsent parts. This is called once, whether or not everything was sent."""
+        """Discard any unsent response data and release its files. This is called once, whether or
+        not everything was sent.
+        """
         ...
 
 
 class WriteSender:
-    """Sends file regions by reading them and writing the bytes to the transport.
+    """Sends responses that contain log file data by reading the files and writing the bytes to the
+    transport.
 
     Writing pauses while the transport's buffer is above its high-water mark. `position` is the
-    number of bytes of the first region that were already sent.
+    number of bytes of the first file range that were already sent.
     """
 
     __slots__ = ("_again", "_is_paused", "_position", "_transport", "parts")
@@ -108,7 +117,11 @@ class WriteSender:
         self._again = again
 
     def pump(self) -> bool:
-        """Write until the transport pauses or the limit for one event loop iteration is reached."""
+        """Write response data to the transport until its buffer is full or about 2 MiB have been
+        written.
+
+        Return True if no data remains.
+        """
         parts = self.parts
         write = self._transport.write
         small: list[Buffer] = []
@@ -153,19 +166,19 @@ class WriteSender:
         return data
 
     def close(self) -> None:
-        """Release the regions that were not sent."""
         release_regions(self.parts)
         self.parts.clear()
 
 
 class SendfileSender:
-    """Sends file regions with sendfile(2) on a non-blocking duplicate of the transport's socket.
+    """Sends responses that contain log file data with sendfile(2), on a non-blocking duplicate of
+    the transport's socket.
 
     The duplicate is needed because neither uvloop nor asyncio allows a writer callback on a
     transport's own descriptor. The sender first waits for the transport's buffer to drain, by
     setting the high-water mark to 0 and waiting for `resume_writing`. It is then the only writer
-    until it finishes. Data before a region is sent with MSG_MORE, so that it shares packets with
-    the region.
+    until it finishes. Data before a file range is sent with MSG_MORE, so that it shares packets
+    with the file data.
     """
 
     __slots__ = ("_again", "_socket", "_transport", "_watching", "parts", "position")
@@ -185,7 +198,11 @@ class SendfileSender:
         self._socket = duplicate
 
     def pump(self) -> bool:
-        """Send until the socket is full or the limit for one event loop iteration is reached."""
+        """Send response data until the socket is full or about 2 MiB have been sent. Return True if
+        no data remains.
+
+        Nothing is sent while the transport still has buffered data.
+        """
         if self._transport.get_write_buffer_size():
             self._transport.set_write_buffer_limits(high=0)
             return False
@@ -205,7 +222,9 @@ class SendfileSender:
         return not self.parts
 
     def _send_some(self) -> tuple[int, int]:
-        """Send from the first part. Return the number of bytes offered and the number sent."""
+        """Write to the socket once, from the first unsent buffer or file range. Return (bytes
+        attempted, bytes sent).
+        """
         part = self.parts[0]
         if isinstance(part, FileRegion):
             size = part.size
@@ -251,7 +270,9 @@ class SendfileSender:
         return rest, self.position
 
     def close(self) -> None:
-        """Hand the socket back to the transport and release the regions that were not sent."""
+        """Stop using sendfile: let the transport write to the socket again, and release the file
+        ranges that were not sent.
+        """
         if self._watching:
             asyncio.get_running_loop().remove_writer(self._socket.fileno())
         if not self._transport.is_closing():
@@ -265,8 +286,9 @@ def should_sendfile(
 ) -> bool:
     """Return whether to use sendfile for a response of `size` bytes.
 
-    The `path` setting must select it, the socket must be unencrypted, and every region's file must
-    have a descriptor.
+    `path` must be "sendfile", or "auto" with a response of at least 256 KiB. The platform must
+    support sendfile, the transport must be a real socket without TLS, and every file in the
+    response must have a descriptor.
     """
     return (
         (path == "sendfile" or (path == "auto" and size >= _SENDFILE_FROM_BYTES))
@@ -279,14 +301,20 @@ def should_sendfile(
 
 
 def release_regions(parts: Iterable[Part]) -> None:
-    """Release the file regions of a response that will not be sent."""
+    """Release the log file ranges in a response that will not be sent, so that their files can be
+    closed.
+    """
     for part in parts:
         if isinstance(part, FileRegion):
             part.release()
 
 
 def read_region(region: FileRegion, position: int, size: int) -> bytes:
-    """Read exactly `size` bytes from a region. Raises `RegionLostError` or `OSError`."""
+    """Read exactly `size` bytes at `position` in a byte range of a log file.
+
+    Raises `RegionLostError` if the file was truncated or is too short, and `OSError` if the read
+    fails.
+    """
     if not region.intact:
         raise RegionLostError("a log file was truncated while its data was being sent")
     data = region.read(position, size)

@@ -39,12 +39,14 @@ class RequestServer(Protocol):
 
 
 class Gate(Protocol):
-    """Intercepts a connection's requests before `RequestServer.serve`. See `sasl_gate`."""
+    """Intercepts a connection's requests before the server's request handler, to enforce SASL
+    authentication.
+    """
 
     frame_max_bytes: int
 
     def serve(self, exchange: Exchange, frame: memoryview) -> None:
-        """Handle a request frame instead of the server's handler."""
+        """Process a request that would otherwise go directly to the server's request handler."""
         ...
 
     def holds(self, size: int) -> None:
@@ -85,8 +87,8 @@ class RequestReceiver:
 
     @property
     def buffer_bytes(self) -> int:
-        """The size of the request for which this connection holds a pool buffer, or 0 if it holds
-        no buffer.
+        """The size of the request that this connection is receiving into a dedicated buffer, or 0
+        if there is none.
         """
         return self._buffer.size if self._buffer is not None else 0
 
@@ -145,7 +147,11 @@ class RequestReceiver:
         return data[position:end]
 
     def _serve_buffer(self, buffer: RequestBuffer) -> None:
-        """Dispatch the complete frame in `buffer`, or keep it if it must wait."""
+        """Pass a fully received request to the request handler and free its buffer.
+
+        If the connection is muted or an earlier request must finish first, keep the request and
+        pause reading instead.
+        """
         queue = self._queue
         if (queue or queue.mute_state.reasons) and not self._may_serve(buffer.view):
             self._let_frame_wait()
@@ -198,14 +204,18 @@ class RequestReceiver:
             self._server.memory_is_short()
 
     def memory_granted(self, size: int) -> None:
-        """Resume reading after the memory pool has granted `size` bytes. See `MemoryPool.grow`."""
+        """Resume reading a partially received request, because the memory pool has granted `size`
+        more bytes for it.
+        """
         assert self._buffer is not None, "only a partially received request can wait for memory"
         self._buffer.grant(size)
         self.active = True
         self._queue.connection.unmute(OUT_OF_MEMORY)
 
     def abort_slow_request(self) -> None:
-        """Abort the connection because its slow request holds memory that others need."""
+        """Abort the connection because its request is arriving too slowly and holds memory that
+        other connections need.
+        """
         self._queue.connection.abort(
             "the request is arriving too slowly and other connections need its memory"
         )
@@ -223,7 +233,8 @@ class RequestReceiver:
     # --- waiting frames
 
     def serve_waiting_soon(self) -> None:
-        """Retry the waiting requests in the next event loop iteration.
+        """Schedule another attempt to process the connection's queued requests in the next event
+        loop iteration.
 
         The delay keeps request handlers from running inside the code that calls this method.
         """
@@ -236,7 +247,9 @@ class RequestReceiver:
         self._queue.mute_state.update_reading()
 
     def _serve_waiting(self) -> None:
-        """Dispatch the waiting frames that may run now, and resume reading if none remain."""
+        """Process the connection's queued requests that may run now, and resume reading from the
+        socket if none remain.
+        """
         self._resuming = False
         if self._queue.mute_state.reasons & CLOSED:
             return
@@ -272,8 +285,7 @@ def _starts_with_whole_frame(data: memoryview) -> bool:
 
 
 def _size_of_read(waiting: memoryview) -> int:
-    """Return the amount of request memory that the waiting requests occupy.
-
-    That is the size of the whole buffer that contains them.
+    """Return the size of the whole buffer that `waiting` is a view of, which is the amount that the
+    memory pool counts as used.
     """
     return memoryview(waiting.obj).nbytes

@@ -81,7 +81,9 @@ class ResponseSender:
         self._collected_bytes = 0
 
     def send(self, parts: Sequence[Part]) -> None:
-        """Send the next response. An empty sequence of parts means that there is no response."""
+        """Send a response that consists of buffers and log file ranges, adding its size prefix.
+        Send nothing if `parts` is empty.
+        """
         if not parts:
             return
         if FileRegion in map(type, parts):
@@ -105,13 +107,17 @@ class ResponseSender:
             self.transport.write(b"".join((_pack_size(size), *parts)))  # type: ignore[arg-type]
 
     def flush(self) -> None:
-        """Write the collected responses to the transport, and keep collecting."""
+        """Write the responses that were buffered for a combined write to the transport, and keep
+        buffering later responses.
+        """
         if self.collected:
             self.uncork()
             self.collected = []
 
     def uncork(self) -> None:
-        """Write the collected responses to the transport, and stop collecting."""
+        """Write the responses that were buffered for a combined write to the transport, and stop
+        buffering.
+        """
         collected, self.collected, self._collected_bytes = self.collected, None, 0
         if collected and not self.transport.is_closing():
             self.transport.write(b"".join(collected))
@@ -144,7 +150,11 @@ class ResponseSender:
         self.pump()
 
     def pump(self) -> None:
-        """Continue sending the current response with file regions, if there is one."""
+        """Continue streaming a response from log files to the client, if such a response is in
+        progress.
+
+        Abort the connection if the response cannot be completed.
+        """
         sender = self._region_sender
         if sender is None or self._mute_state.reasons & CLOSED:
             return
@@ -185,7 +195,7 @@ class ResponseSender:
         return self._mute_state.reasons & WRITE_PAUSED != 0
 
     def close(self) -> None:
-        """Release the unsent responses after the connection has closed."""
+        """Discard the unsent responses and release their files, after the connection has closed."""
         self.collected = None
         sender, self._region_sender = self._region_sender, None
         if sender is not None:

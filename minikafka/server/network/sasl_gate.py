@@ -56,8 +56,10 @@ class PendingAuthentications:
         )
 
     def holds(self, connection: ClientConnection, size: int) -> None:
-        """Update the request memory that an unauthenticated connection holds, and enforce the
-        limit.
+        """Record that an unauthenticated connection holds `size` bytes of request memory.
+
+        While several such connections hold more than 16 MiB together, close the one that holds the
+        most.
         """
         if connection not in self._timers:
             return
@@ -84,7 +86,10 @@ class PendingAuthentications:
 
 
 class SaslGate:
-    """Passes a connection's requests through its `SaslAuthenticator`, and sets its principal."""
+    """Enforces SASL authentication on one connection before its requests reach the request handler.
+
+    After a successful authentication, it sets the connection's principal.
+    """
 
     def __init__(
         self,

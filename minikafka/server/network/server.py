@@ -53,7 +53,6 @@ class Server:
     """
 
     def __init__(self, limits: NetworkLimits, serve: Serve) -> None:
-        """Create the server. Call this from the event loop that will run it."""
         self.limits = limits
         self.quotas = ConnectionQuotas(limits)
         self.serve = serve
@@ -147,7 +146,9 @@ class Server:
         return TlsTransport(connection, security.tls, self._handshakes, self.memory)
 
     def reconfigure(self, limits: NetworkLimits) -> None:
-        """Apply new limits, and close the connections above `max.connections`, idle ones first."""
+        """Apply new network limits. If the broker now exceeds `max.connections`, close the excess
+        connections, idle ones first.
+        """
         self.limits = limits
         self.quotas.reconfigure(limits)
         self._close_excess()
@@ -198,7 +199,9 @@ class Server:
         return None
 
     def _enter_late(self, connection: Connection) -> None:
-        """Admit a connection that has waited in its acceptor, or abort it if it is over a limit."""
+        """Admit a connection that has waited for the connection limits, or close it if its IP
+        address is over a per-IP limit.
+        """
         refusal = self._enter(connection, self.loop.time())
         if refusal:
             connection.abort(refusal, logging.WARNING)
@@ -328,8 +331,11 @@ class Server:
         self._schedule_idle_check()
 
     def _limit_overdraft(self, now: float) -> None:
-        """Abort the one request that may exceed the memory budget, if it has blocked other requests
-        for too long.
+        """Abort the connection that is allowed to exceed the shared request memory if its request
+        is arriving too slowly.
+
+        While other connections wait for memory, the request must arrive within 10 s plus its
+        transfer time at 256 KB/s.
         """
         owner = self.memory.overdraft_owner
         if self._overdraft is None or self._overdraft[0] is not owner:

@@ -66,10 +66,12 @@ class TlsSession:
         self.handshake_bytes += self.receive(data)
 
     def continue_handshake(self, contexts: SslContexts) -> bool:
-        """Continue the handshake with the received data, and return whether it is complete.
+        """Continue the TLS handshake with the data received from the client, and return whether it
+        is complete.
 
-        The `contexts` of the first call are used for the whole session. Raises `HandshakeRefused`
-        on failure, and `records` then returns the alert to send.
+        The SSL `contexts` of the first call are used for the whole session. Raises
+        `HandshakeRefused` on failure. The `records` method then returns the TLS alert to send to
+        the client.
         """
         if not self._is_tls:
             self.refuse("the client uses plaintext, but this listener expects TLS")
@@ -94,7 +96,9 @@ class TlsSession:
         return True
 
     def refuse(self, reason: str) -> NoReturn:
-        """Queue an internal_error alert and raise `HandshakeRefused` with the given reason."""
+        """Fail the TLS handshake: queue an `internal_error` alert for the client and raise
+        `HandshakeRefused` with `reason`.
+        """
         self._outgoing.write(_INTERNAL_ERROR_ALERT)
         raise HandshakeRefused(reason)
 
@@ -123,7 +127,8 @@ class TlsSession:
         return records
 
     def decrypt(self, buffer: memoryview) -> tuple[int, bool]:
-        """Decrypt into `buffer`. Return the number of bytes, and whether more data may be pending.
+        """Decrypt received TLS data into `buffer`. Return (number of bytes decrypted, whether more
+        data may be pending).
 
         Raises `ssl.SSLError` if the data is invalid.
         """
@@ -144,6 +149,8 @@ class TlsSession:
         return size, False
 
     def close(self) -> None:
-        """Close an established session. `records` then returns the close_notify alert to send."""
+        """Close an established TLS session. The `records` method then returns the `close_notify`
+        alert to send to the client.
+        """
         with suppress(ssl.SSLError):  # Do not wait for the client's close_notify.
             self._tls.unwrap()

@@ -44,9 +44,11 @@ _OPEN: Final = _State.OPEN
 
 
 class TlsTransport(asyncio.BufferedProtocol):
-    """Acts as the protocol for a socket and as the transport for `connection`.
+    """The TLS layer between a socket and a client connection, which decrypts requests and encrypts
+    responses.
 
-    It also sets the connection's principal from the client's certificate.
+    It is the asyncio protocol of the socket and the asyncio transport of `connection`. Unless the
+    listener uses SASL, it also sets the connection's principal from the client's certificate.
     """
 
     _transport: asyncio.Transport
@@ -75,7 +77,10 @@ class TlsTransport(asyncio.BufferedProtocol):
         self.connection.connection_made(self)  # type: ignore[arg-type]
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        """Return the shared scratch buffer, which is reusable once OpenSSL has copied the data."""
+        """Return the server's shared read buffer, into which the event loop reads encrypted data.
+
+        The buffer can be reused as soon as OpenSSL has copied the data.
+        """
         return self._pool.scratch[: PIECE_BYTES if self._state is _OPEN else _HANDSHAKE_PIECE_BYTES]
 
     def buffer_updated(self, nbytes: int) -> None:
@@ -113,7 +118,7 @@ class TlsTransport(asyncio.BufferedProtocol):
     # --- the handshake
 
     def begin(self) -> None:
-        """Start the handshake, now that the server has admitted the connection."""
+        """Start the TLS handshake, now that the connection limits have admitted the connection."""
         self._state = _State.HANDSHAKE
         self._handshakes.add(self)
         if self._session.handshake_bytes:
@@ -121,7 +126,9 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._handshakes.wait_for_turn(self)
 
     def step(self) -> None:
-        """Continue the handshake with the received data. `Handshakes` schedules these calls."""
+        """Continue the TLS handshake with the data that the client has sent. If the handshake
+        fails, send an alert and close the connection.
+        """
         try:
             if self._factory.is_closed:
                 self._session.refuse("the TLS settings of this listener could not be applied")
@@ -179,17 +186,23 @@ class TlsTransport(asyncio.BufferedProtocol):
                     self._transport.write(records)
 
     def writelines(self, parts: Iterable[Buffer]) -> None:
-        """Join and send the parts, so that they do not each become a separate TLS record."""
+        """Join the buffers and send them together, so that they do not each become a separate TLS
+        record.
+        """
         self.write(b"".join(parts))
 
     def pause_reading(self) -> None:
-        """Stop delivering data to the connection, including data that was already received."""
+        """Stop delivering decrypted data to the connection, including data that was already read
+        from the socket.
+        """
         self._is_reading = False
         if self._state is _OPEN:
             self._transport.pause_reading()
 
     def resume_reading(self) -> None:
-        """Resume delivering data in the next event loop iteration, to avoid reentrancy."""
+        """Resume delivering decrypted data to the connection, starting in the next event loop
+        iteration to avoid reentrancy.
+        """
         self._is_reading = True
         if self._state is _OPEN:
             asyncio.get_running_loop().call_soon(self._deliver_and_resume)
@@ -208,7 +221,6 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._transport.abort()
 
     def is_closing(self) -> bool:
-        """Return whether the transport is closed or closing."""
         return self._state is _State.ENDED or self._transport.is_closing()
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
@@ -223,7 +235,11 @@ class TlsTransport(asyncio.BufferedProtocol):
     # --- moving data between the socket and the connection
 
     def _deliver_and_resume(self) -> None:
-        """Deliver the buffered data and then resume reading, so that EOF is seen after all data."""
+        """Decrypt and deliver the data that was already received, and then resume reading the
+        socket unless the connection is paused or closing.
+
+        This order ensures that the connection sees EOF only after all data.
+        """
         self._deliver()
         if not self.is_closing() and (self._is_reading or self._state is not _OPEN):
             self._transport.resume_reading()

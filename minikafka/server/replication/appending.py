@@ -57,10 +57,12 @@ class RecordAppender:
         client_id: str | None = None,
         verified: VerificationState | None = None,
     ) -> Appended:
-        """Validate and append the single batch in `records`, which is modified in place.
+        """Validate the single record batch that a producer sent for a partition, and append it on
+        the leader.
 
-        For a transactional batch, `verified` is the result of `transaction_verification`. On
-        failure, the log is unchanged and `KafkaError` is raised with one of these codes:
+        `records` is modified in place. For a transactional batch, `verified` is the result of
+        `transaction_verification`. On failure, the log is unchanged and `KafkaError` is raised with
+        one of these codes:
 
         - Unknown partition: `UNKNOWN_TOPIC_OR_PARTITION`, `UNKNOWN_TOPIC_ID`.
         - Invalid batch: `CORRUPT_MESSAGE`, `MESSAGE_TOO_LARGE`, `RECORD_LIST_TOO_LARGE`,

@@ -66,7 +66,9 @@ class DelayedFetch:
         self._is_first_try = True
 
     def start(self) -> bool:
-        """Complete the fetch now if possible, or else add it to the purgatory and return True."""
+        """Complete the Fetch request and return False if it need not wait for data. Otherwise, add
+        it to the purgatory and return True.
+        """
         partitions, params = self._partitions, self._params
         reads, size, is_enough = self._read()
         self._is_first_try = False
@@ -86,7 +88,9 @@ class DelayedFetch:
         return True
 
     def try_complete(self) -> None:
-        """Read again after a partition changed, and complete the fetch if there is enough data."""
+        """Read the partitions of a waiting fetch again, and complete the fetch if there is now
+        enough data or a partition has an error.
+        """
         reads, size, is_enough = self._read()
         if is_enough:
             self.cancel()
@@ -100,7 +104,9 @@ class DelayedFetch:
         self._finish(self._read()[0])
 
     def fail(self, error: KafkaError) -> None:
-        """Complete the fetch with `error`, after an exception in `try_complete` or `expire`."""
+        """Fail the whole Fetch request with `error`. The purgatory calls this if retrying or
+        expiring the fetch raised an exception.
+        """
         self.cancel()
         self._complete(error)
 
@@ -113,7 +119,9 @@ class DelayedFetch:
         self._partitions.end_wait(self)
 
     def _read(self) -> tuple[_Reads, int, bool]:
-        """Read the partitions. Return the results, their total size, and whether to respond now."""
+        """Read the partitions of a Fetch request. Return (results per partition, total bytes,
+        whether to respond without waiting).
+        """
         partitions, params, is_incremental = self._partitions, self._params, self._is_incremental
         reads: _Reads = []
         unresolved: _Reads = []
@@ -175,7 +183,7 @@ class DelayedFetch:
 
 
 def _release(reads: _Reads) -> None:
-    """Release the file regions of read results that will not be sent to the client."""
+    """Release the log file ranges held by fetch results that will not be sent to the client."""
     for _, read in reads:
         if isinstance(read, PartitionRead):
             read.release()

@@ -11,7 +11,9 @@ class DelayedOperation(Protocol):
     """An operation that completes when a partition changes or when its timeout expires."""
 
     def try_complete(self) -> None:
-        """Complete the operation if its condition is now met, and otherwise keep waiting."""
+        """Complete the delayed operation if what it is waiting for has happened. Otherwise, do
+        nothing.
+        """
         ...
 
     def expire(self) -> None:
@@ -19,7 +21,9 @@ class DelayedOperation(Protocol):
         ...
 
     def fail(self, error: KafkaError) -> None:
-        """Complete the operation with `error`, after an exception in `try_complete` or `expire`."""
+        """Complete the delayed operation with `error`. The purgatory calls this if retrying or
+        expiring the operation raised an exception.
+        """
         ...
 
 
@@ -28,7 +32,9 @@ class Watcher(Protocol):
 
     @property
     def waiting(self) -> DelayedOperation | None:
-        """The operation that the purgatory retries after a change, if there is one."""
+        """The delayed operation, such as a fetch, that the purgatory must retry when a watched
+        partition changes, or None.
+        """
         ...
 
     def changed(self, entry: Any, /) -> None:

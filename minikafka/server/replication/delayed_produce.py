@@ -20,7 +20,8 @@ Errors = dict["Partition", KafkaError]
 
 
 class DelayedProduce:
-    """Waits until each partition of a Produce request is replicated or flushed far enough.
+    """A Produce request that waits until its records are replicated (acks=all) or flushed
+    (`flush.messages`).
 
     `complete` is called once within `timeout_ms`, unless the operation is cancelled. It receives
     the errors of the partitions that failed.
@@ -46,7 +47,9 @@ class DelayedProduce:
         purgatory.park(self, timeout_ms)
 
     def try_complete(self) -> None:
-        """Check the remaining partitions, and complete the request if none is still waiting."""
+        """Complete the Produce request if each of its partitions has either failed or replicated
+        and flushed the records as required.
+        """
         for partition, required_offset in list(self._required_offsets.items()):
             if not partition.is_leader:
                 self._errors[partition] = KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)

@@ -59,7 +59,10 @@ class FetchSession(FetchedPartitions):
         self.last_used_ms = now_ms
 
     def end_wait(self, waiting: DelayedOperation) -> None:
-        """Forget a fetch that has stopped waiting, unless a newer fetch has already replaced it."""
+        """Record that a Fetch request of this session is no longer waiting for data.
+
+        Do nothing if a newer request is already waiting in its place.
+        """
         if self.waiting is waiting:
             self.waiting = None
 
@@ -113,11 +116,12 @@ class FetchSessionCache:
         return self._by_id.get(session_id)
 
     def guard(self, request: FetchRequest, caller: Caller, replica_id: int) -> None:
-        """Check that the caller owns the request's session. Call this before `partitions_of`.
+        """Check that the fetch session in a request belongs to the client that sent the request.
 
-        A session that belongs to another client is treated as unknown. If the ACLs have changed,
-        all partitions of the session are authorized again. This check is needed only with an
-        authorizer.
+        If the session belongs to another client, clear the request's session id, so that the
+        session is treated as unknown. If the ACLs have changed, all partitions of the session are
+        authorized again. This check is needed only with an authorizer, and must come before
+        `partitions_of`.
         """
         session = self._by_id.get(request.session_id)
         if session is None or (owner := session.owner) is None:
@@ -132,9 +136,11 @@ class FetchSessionCache:
     def partitions_of(
         self, request: FetchRequest, params: FetchParams, by_id: bool, now_ms: int
     ) -> tuple[FetchedPartitions, bool]:
-        """Return the partitions that a request reads, and whether the request is incremental.
+        """Return the partitions that a Fetch request reads, and whether the request is incremental.
 
-        Raises the same errors as `use`.
+        The fetch session is created, updated or closed as the request specifies. An incremental
+        request can raise `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH` or
+        `FETCH_SESSION_TOPIC_ID_ERROR`.
         """
         session_id, epoch, replica_id = request.session_id, request.session_epoch, params.replica_id
         if epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
@@ -197,7 +203,6 @@ class FetchSessionCache:
         return session
 
     def remove(self, session_id: int) -> None:
-        """Close and remove a session. Unknown ids are ignored."""
         session = self._by_id.pop(session_id, None)
         if session is not None:
             session.close()

@@ -24,8 +24,10 @@ CONSUMER: Final = -1
 
 
 class PartitionFetch(RequestedPartition):
-    """The requested position in one fetched partition, and the offsets last sent to the client.
+    """One partition of a Fetch request or fetch session, with the offset from which the client
+    reads.
 
+    It also remembers the high watermark and log start offset that were last sent to the client.
     `has_read_all` is true if the last read found no more data for this client. `log_start_offset`
     is the follower's own log start offset.
     """
@@ -50,7 +52,9 @@ class PartitionFetch(RequestedPartition):
         self.update(wanted)
 
     def update(self, wanted: FetchPartition) -> None:
-        """Copy the fetch position from a request. A negative leader epoch counts as absent."""
+        """Copy the fetch offset, epochs and size limit from one partition of a Fetch request. A
+        negative current leader epoch counts as absent.
+        """
         epoch = wanted.current_leader_epoch
         self.current_leader_epoch = epoch if epoch >= 0 else NO_EPOCH
         self.fetch_offset = wanted.fetch_offset
@@ -69,10 +73,10 @@ def key_of(topic: str, topic_id: UUID, index: int) -> Hashable:
 
 
 class FetchedPartitions:
-    """The partitions of a single fetch request or of a fetch session.
+    """The partitions of a single Fetch request or of a fetch session.
 
-    Without a session, the partitions are watched only while the fetch is waiting (`is_watching`).
-    `replica_id` is -1 for a consumer.
+    `is_watching` is true while this object is notified of changes to the partitions. Without a
+    session, that is only while the request waits for data. `replica_id` is -1 for a consumer.
     """
 
     __slots__ = ("dirty", "entries", "is_watching", "replica_id", "session_id", "waiting")
@@ -108,7 +112,9 @@ class FetchedPartitions:
         return list((self.dirty if is_incremental else self.entries).values())
 
     def forget(self, key: Hashable) -> None:
-        """Drop a partition and stop watching it."""
+        """Remove a partition from the fetch session, and unsubscribe from the partition's
+        changes.
+        """
         fetch = self.entries.pop(key, None)
         self.dirty.pop(key, None)
         if fetch is not None and fetch.partition is not None:
@@ -116,7 +122,9 @@ class FetchedPartitions:
             fetch.partition = None
 
     def resolve_again(self) -> None:
-        """Clear the cached replicas, so that the next read looks up and authorizes them again."""
+        """Make the next fetch look up and authorize each of its partitions again, instead of using
+        the cached results.
+        """
         for fetch in self.entries.values():
             if fetch.partition is not None:
                 self._watchers(fetch.partition).pop(self, None)
@@ -127,12 +135,16 @@ class FetchedPartitions:
         return partition.watchers if self.replica_id == CONSUMER else partition.replica_watchers
 
     def watch(self, fetch: PartitionFetch) -> None:
-        """Subscribe to changes of one partition, if the partitions are currently being watched."""
+        """Subscribe to the changes of one fetched partition. Do nothing unless this is a fetch
+        session or a fetch that is waiting for data.
+        """
         if self.is_watching and fetch.partition is not None:
             self._watchers(fetch.partition)[self] = fetch
 
     def watch_all(self) -> None:
-        """Subscribe to changes of all partitions until `close` is called."""
+        """Subscribe to the changes of all fetched partitions, such as appended records, until
+        `close` is called.
+        """
         self.is_watching = True
         for fetch in self.entries.values():
             self.watch(fetch)
@@ -178,12 +190,13 @@ class FetchedPartitions:
                 self.dirty[key] = self.dirty.pop(key)
 
     def end_wait(self, waiting: DelayedOperation) -> None:
-        """Forget a fetch that has stopped waiting, and stop watching its partitions."""
+        """Record that a Fetch request without a session is no longer waiting for data, and
+        unsubscribe from its partitions.
+        """
         self.waiting = None
         self.close()
 
     def close(self) -> None:
-        """Stop watching all partitions."""
         self.is_watching = False
         for fetch in self.entries.values():
             if fetch.partition is not None:

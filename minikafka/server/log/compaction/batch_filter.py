@@ -89,7 +89,11 @@ def filter_batch(
 
 
 def _candidates(data: bytes, at: int, left: range, live: LiveOffsets) -> Iterator[Candidates]:
-    """Yield groups of records that may be the newest for their keys, starting at position `at`."""
+    """Yield the records of a batch that compaction may have to keep, as `Candidates` tuples.
+
+    `at` is the position of the first record in `data`, and `left` holds the offsets of the records.
+    Records that are known to be superseded by a newer record with the same key are left out.
+    """
     while left and not live.are_superseded(left[0], left[-1]):
         bounds = record_bounds(data, at, len(left))
         count = len(bounds) - 1
@@ -111,11 +115,11 @@ def expiring_marker(header: BatchHeader, batch: bytes, horizon_ms: int) -> Retai
 
 
 class RecordFilter:
-    """Examines the records of one batch in steps, and collects the records to retain.
+    """Selects the records of one batch that log compaction retains, a few records at a time.
 
-    `runs` holds the positions of the retained records in `data`. `kept_count` is their number,
-    `max_timestamp` is their largest timestamp, and `has_tombstone` is true if any of them has a
-    null value.
+    `runs` holds the (start, stop) byte ranges of the retained records in the uncompressed `data`.
+    `kept_count` is the number of retained records, `max_timestamp` is their largest timestamp, and
+    `has_tombstone` is true if any of them has a null value.
     """
 
     def __init__(self, header: BatchHeader, data: bytes) -> None:
@@ -127,11 +131,12 @@ class RecordFilter:
         self._base_timestamp = header.base_timestamp
 
     def keep(self, records: Candidates, offsets: OffsetMap, *, keep_tombstones: bool) -> None:
-        """Examine the next group of records and add the retained records to `runs`.
+        """Decide which of the given records survive compaction, and add their byte ranges to
+        `runs`.
 
-        A record is retained if it has a key and is the newest record for that key. A tombstone also
-        requires `keep_tombstones`. Raises `MalformedRecordError` or `IndexError` for malformed
-        records.
+        A record is retained if it has a key and is the newest record for that key. A tombstone is
+        retained only if `keep_tombstones` is also true. Raises `MalformedRecordError` or
+        `IndexError` for malformed records.
         """
         data, latest, runs = self._data, offsets.latest, self.runs
         first_offset, bounds, indexes, are_newest = records
@@ -170,7 +175,9 @@ class RecordFilter:
 
 
 def restamp(data: bytes, run: Run, base_timestamp: int, new_base_timestamp: int) -> bytes:
-    """Re-encode a run of records with timestamp deltas relative to `new_base_timestamp`."""
+    """Re-encode the records in the byte range `run` of `data`, with timestamp deltas relative to
+    `new_base_timestamp`.
+    """
     at, end = run
     parts: list[bytes] = []
     while at < end:
@@ -200,8 +207,8 @@ def replace_records(
 
 
 def empty_batch(header: BatchHeader) -> bytes:
-    """Build a batch without records that keeps the last offset and producer sequence number of the
-    original.
+    """Build a record batch that has no records but keeps the offsets and producer sequence numbers
+    of `header`.
     """
     attributes = header.attributes & (TIMESTAMP_TYPE_BIT | TRANSACTIONAL_BIT | CONTROL_BIT)
     return encode_batch(

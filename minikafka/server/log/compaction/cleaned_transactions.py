@@ -43,7 +43,9 @@ class CleanedTransactionMetadata:
             heappush(self._ahead, (entry.first_offset, entry))
 
     def on_batch_read(self, header: BatchHeader) -> bool:
-        """Process a data batch, and return whether it belongs to an aborted transaction."""
+        """Update the transaction state for a data batch that compaction has read, and return
+        whether the batch belongs to an aborted transaction.
+        """
         self._advance(header.last_offset)
         if not header.is_transactional:
             return False
@@ -55,7 +57,11 @@ class CleanedTransactionMetadata:
         return True
 
     def on_control_batch_read(self, header: BatchHeader, batch: Buffer) -> bool:
-        """Process a control batch, and return whether it is no longer needed."""
+        """Update the transaction state for a control batch that compaction has read.
+
+        Return true if the batch is obsolete: either it is empty, or it is the marker of a
+        transaction that has no data batches left.
+        """
         self._advance(header.last_offset)
         if not header.record_count:
             return True  # An earlier pass has emptied this batch.

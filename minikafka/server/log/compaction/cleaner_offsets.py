@@ -29,7 +29,11 @@ class CleanerOffsets:
         self._clean: dict[PartitionLog, tuple[int, int]] = {}
 
     def first_dirty(self, log: PartitionLog) -> int:
-        """Return the first offset of `log` that has not been compacted."""
+        """Return the first offset of `log` that has not been compacted.
+
+        Return 0 if the log has never been compacted or has been truncated since its last
+        compaction.
+        """
         if log not in self._clean:
             known = self._from_last_run.pop((log.topic, log.partition), 0)
             self._clean[log] = (known, log.segments.truncation_count)

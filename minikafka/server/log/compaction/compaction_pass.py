@@ -88,12 +88,14 @@ async def compact(
     pace: Pace,
     is_open: Callable[[], bool],
 ) -> int:
-    """Run one compaction pass over `log` and return the new first dirty offset.
+    """Run one compaction pass over `log`, and return the first offset that is still not compacted.
 
-    `offsets` must be empty, and is empty again after a successful pass. `is_open` returns whether
-    the log is still in use. Raises `LogChangedError` if the pass was abandoned, `CorruptLogError`
-    for unreadable data, `MissingExtraError` if a codec is not installed, and `OSError` for disk
-    failures.
+    `offsets` is the map from keys to their newest offsets that the pass fills. It must be empty,
+    and is empty again after a successful pass. `is_open` returns whether the log is still in use.
+
+    Raises `LogChangedError` if the log is closed, truncated or loses its first segment during the
+    pass. Raises `CorruptLogError` for unreadable data, `MissingExtraError` if a codec is not
+    installed, and `OSError` for disk failures.
     """
     work = Compaction(disk, log, span, offsets, wall_ms)
 
@@ -160,7 +162,12 @@ class Compaction:
     # -- reading the dirty part -------------------------------------------------------------------
 
     def build_offset_map(self) -> Iterator[int]:
-        """Record the newest offset of each key in the dirty range, until the offset map is full."""
+        """Read the uncompacted part of the log and record the newest offset of each key in the
+        offset map.
+
+        Stop early if the map is full. This generator yields the number of bytes read after each
+        step.
+        """
         span, offsets, log = self._span, self._offsets, self._log
         transactions = CleanedTransactionMetadata()
         transactions.add_aborted(log.reader.aborted_transactions(span.first_dirty, span.end))
@@ -184,9 +191,11 @@ class Compaction:
             offsets.latest_offset = next_offset - 1
 
     def _put_keys(self, header: BatchHeader, batch: bytes) -> Iterator[int]:
-        """Add the keys of a batch to the offset map until the map is full.
+        """Add the record keys of a batch to compaction's key-to-offset map, stopping when the map
+        is full.
 
-        The first batch of a pass is always added completely, so that the pass makes progress.
+        The first batch of a compaction pass is always added completely, so that the pass makes
+        progress.
         """
         offsets = self._offsets
         data, at = records_of(header, batch)
@@ -196,8 +205,8 @@ class Compaction:
             yield 0
 
     def find_live_offsets(self) -> Iterator[int]:
-        """Mark the offset of the newest record for each key, so that batches without such a record
-        can be skipped.
+        """Mark the offset of the newest record for each key, so that compaction can drop batches
+        that have no such record without decoding them.
         """
         first, last = self._span.first_dirty, self._offsets.latest_offset
         self._live = LiveOffsets(first, last, only_newest=not self._offsets.has_older_offsets)
@@ -208,13 +217,19 @@ class Compaction:
     # -- rewriting segments -----------------------------------------------------------------------
 
     def groups(self) -> Iterator[Group]:
-        """Yield the groups of segments to rewrite. Each group becomes one segment."""
+        """Yield the groups of adjacent segments that this compaction pass rewrites. Each group is
+        merged into one segment.
+        """
         end = min(self._offsets.latest_offset + 1, self._span.end)
         segments = self._between(0, end)
         yield from group_segments(segments, self._log.settings)
 
     def rewrite(self, group: Group) -> Iterator[int]:
-        """Write the retained batches of a group of segments to the new segment `cleaned`."""
+        """Compact a group of segments into one new segment, and store the new segment in
+        `self.cleaned`.
+
+        This generator yields the number of bytes read or written after each step.
+        """
         log = self._log
         first, _ = group[0]
         interval = log.settings.index_interval_bytes
@@ -241,7 +256,9 @@ class Compaction:
         cleaned.write_indexes()
 
     def swap(self, group: Group) -> None:
-        """Replace the segments of `group` with the new segment, which must already be flushed."""
+        """Replace the segments of `group` in the log with their compacted segment, which must
+        already be flushed.
+        """
         assert self.cleaned is not None, "`rewrite` must be called before `swap`"
         old = [segment for segment, _ in group]
         segment = self._log.replace_segments(old, self.cleaned)
@@ -250,7 +267,9 @@ class Compaction:
         self.cleaned = None
 
     async def discard(self) -> None:
-        """Delete the new segment's files if the segment has not been swapped into the log."""
+        """Delete the files of the segment that compaction is writing, unless that segment is
+        already part of the log.
+        """
         cleaned, self.cleaned = self.cleaned, None
         if cleaned is not None:
             cleaned.close()
@@ -259,7 +278,9 @@ class Compaction:
     def _retain(
         self, segment: Segment, position: int, header: BatchHeader
     ) -> Generator[int, None, Retained | None]:
-        """Return the retained part of a batch, or None if the whole batch is removed."""
+        """Compact one record batch. Return (largest timestamp, encoded batch) for the records that
+        remain, or None if none remain.
+        """
         # The offset map omits markers and aborted records, and transaction tracking needs every
         # batch.
         live = _NOTHING_KNOWN if header.is_transactional or header.is_control else self._live
@@ -353,13 +374,13 @@ def group_segments(
 
 
 class CleanedSegmentWriter:
-    """Writes batches to a new segment, combining small batches and splitting up large writes."""
+    """Writes the batches that compaction retains to a new segment, in writes of about 64 KiB."""
 
     def __init__(
         self, disk: Disk, directory: str, first: Segment, index_interval_bytes: int
     ) -> None:
-        """Create the new segment. It gets the base offset of `first`, the first of the segments
-        that it replaces.
+        """Create an empty `.cleaned` segment with the base offset of `first`, the first of the
+        segments being compacted.
         """
         self.segment = Segment.create(
             disk, directory, first.base_offset, first.created_ms, file_suffix=CLEANED_SUFFIX
@@ -368,9 +389,10 @@ class CleanedSegmentWriter:
         self._pending = bytearray()
 
     def add(self, last_offset: int, timestamp: int, batch: bytes) -> Iterator[int]:
-        """Add a batch to the new segment. `timestamp` is the largest timestamp in the batch.
+        """Buffer a record batch for the compacted segment. `timestamp` is the largest timestamp in
+        the batch.
 
-        Whenever data is written to the file, yield the number of bytes written.
+        Whenever the buffer is written to the file, yield the number of bytes written.
         """
         self.segment.batch_appended(last_offset, timestamp, len(batch), self._index_interval_bytes)
         for start in range(0, len(batch), BYTES_PER_STEP):

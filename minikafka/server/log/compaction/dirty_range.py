@@ -30,7 +30,7 @@ class DirtySpan:
 
     @property
     def dirty_ratio(self) -> float:
-        """The ratio of dirty bytes to all bytes that a compaction pass would read, from 0 to 1."""
+        """The fraction of the bytes before `end` that have not been compacted yet, from 0 to 1."""
         total_bytes = self.clean_bytes + self.dirty_bytes
         return self.dirty_bytes / total_bytes if total_bytes else 0.0
 
@@ -38,7 +38,12 @@ class DirtySpan:
 def dirty_span(
     log: PartitionLog, first_dirty: int, *, high_watermark: int, wall_ms: int
 ) -> DirtySpan:
-    """Return the dirty range of a log that has been compacted up to `first_dirty`."""
+    """Return the range of a log that can be compacted now, given that the log has been compacted up
+    to `first_dirty`.
+
+    The range excludes the active segment, and stops at the first segment that extends past the last
+    stable offset or is younger than `min.compaction.lag.ms`.
+    """
     if not log.log_start_offset <= first_dirty <= log.log_end_offset:
         first_dirty = log.log_start_offset
     settings = log.settings

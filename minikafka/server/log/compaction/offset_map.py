@@ -57,7 +57,9 @@ class OffsetMap:
 
     @property
     def has_older_offsets(self) -> bool:
-        """Whether `newest_offsets` may include offsets that have been superseded."""
+        """Whether the map may hold a second, older offset for some keys, which `newest_offsets`
+        would also yield.
+        """
         return bool(self._recent) and any(self._shards)
 
     def latest(self, key: bytes) -> int:
@@ -69,11 +71,11 @@ class OffsetMap:
         return self._shards[hash(key) & _MASK].get(key, NO_OFFSET)
 
     def put_records(self, data: bytes, at: int, offsets: range) -> Iterator[None]:
-        """Add the keys of the records that start at position `at` of the uncompressed `data`.
+        """Add the key and offset of each record in a batch to the map.
 
-        `offsets` gives the offsets of those records. The generator yields after each step, and the
-        caller may stop there. Raises `MalformedRecordError`, `IndexError` or `struct.error` for
-        malformed records.
+        The records start at position `at` of the uncompressed `data`, and `offsets` gives their
+        offsets. This generator yields after every 100 records, and the caller may stop there.
+        Raises `MalformedRecordError`, `IndexError` or `struct.error` for malformed records.
         """
         while offsets:
             count = min(len(offsets), _KEYS_PER_STEP)
@@ -93,10 +95,11 @@ class OffsetMap:
             yield
 
     def _put_each(self, data: bytes, at: int, offsets: range) -> int:
-        """Add the keys of the records to the map, and return the position after the last of these
-        records.
+        """Store the offset of each record under the record's key, and return the position in `data`
+        after the last record.
 
-        For speed, varints of the common widths are decoded inline.
+        The records start at position `at`. For speed, varints of the common widths are decoded
+        inline.
         """
         recent = self._recent
         for offset in offsets:
@@ -139,7 +142,9 @@ class OffsetMap:
             yield part
 
     def clear(self) -> Iterator[None]:
-        """Empty the map in small steps, yielding after each step."""
+        """Remove all keys from the offset map, yielding regularly so that the caller can let other
+        tasks run.
+        """
         self.latest_offset = NO_OFFSET
         self._size_bound = 0
         for entries in (self._recent, *self._shards):
@@ -180,26 +185,34 @@ class LiveOffsets:
         self._marks = bytearray((distance >> self._shift) + 1)
 
     def add(self, offsets: Iterable[int]) -> None:
-        """Mark the given offsets as possibly the newest for their keys."""
+        """Mark the records at the given offsets as possibly the newest for their keys, so that
+        compaction examines them.
+        """
         first, last, marks, shift = self._first, self._last, self._marks, self._shift
         for offset in offsets:
             if first <= offset <= last:
                 marks[(offset - first) >> shift] = 1
 
     def are_superseded(self, low: int, high: int) -> bool:
-        """Return whether all offsets from `low` to `high` are known to be superseded."""
+        """Return whether every record from offset `low` to offset `high` is known to be superseded
+        by a newer record with the same key.
+        """
         if not self._covers(low, high):
             return False
         start, stop = (low - self._first) >> self._shift, (high - self._first) >> self._shift
         return self._marks.find(1, start, stop + 1) < 0
 
     def is_exact(self, offsets: range) -> bool:
-        """Return whether each marked offset in the range is known to be the newest for its key."""
+        """Return whether the offsets in this range that were passed to `add` are certainly the
+        newest for their keys.
+
+        If so, compaction does not have to look up the keys of those records.
+        """
         return self._is_exact and self._covers(offsets[0], offsets[-1])
 
     def candidates(self, offsets: range) -> Iterable[int]:
-        """Return a flag for each offset: 1 if it may be the newest for its key, 0 if it is
-        superseded.
+        """Return a flag for each of the `offsets`: 1 if its record may be the newest for its key,
+        and 0 if the record is known to be superseded.
         """
         low, high = offsets[0], offsets[-1]
         if self._shift or not self._covers(low, high):

@@ -55,7 +55,12 @@ def examine_cut(file: DataFile, position: int, base_offset: int) -> CutBytes:
 
 
 def _written_end(file: DataFile, position: int) -> int:
-    """Return where the written data ends, without reading all of the file's trailing zeros."""
+    """Return the position in a segment file, at or after `position`, from which the file holds only
+    preallocated zeros.
+
+    The file is checked in blocks of 1 MiB, so the result may be up to one block too high. If the
+    last block is not all zeros, return the file size.
+    """
 
     def is_blank(start: int) -> bool:
         chunk = file.pread(_COPY_BYTES, start)
@@ -102,11 +107,15 @@ class CutFiles:
         return path
 
     def flush(self) -> None:
-        """Flush the directory so that the renames are durable."""
+        """Flush the partition directory, so that the renaming of segments to `.cut` files is
+        durable.
+        """
         self._disk.fsync_dir_now(self._directory)
 
     def _prepare_path(self, offset: int) -> str:
-        """Delete the oldest `.cut` files and return the path for a new one."""
+        """Return the path for a new `.cut` file, and delete the `.cut` files of all but the last
+        five recoveries or repairs.
+        """
         times = {}
         for name in self._disk.listdir(self._directory):
             if name.endswith(CUT_SUFFIX):

@@ -52,10 +52,10 @@ class Loss(NamedTuple):
 
 
 class LogRepair:
-    """Finds and skips the damage in one partition's log. The caller must lock the log directory.
+    """Repairs one partition's log by replacing its corrupt ranges with empty batches.
 
-    `log_end_offset` is known only after a clean shutdown. If it is None, damage at the end of the
-    last segment is left for crash recovery to handle.
+    The caller must lock the log directory. `log_end_offset` is known only after a clean shutdown.
+    If it is None, damage at the end of the last segment is left for crash recovery to handle.
     """
 
     def __init__(self, disk: Disk, directory: str, log_end_offset: int | None) -> None:
@@ -117,11 +117,10 @@ class LogRepair:
         offset: int,
         end_offset: int | None,
     ) -> WholeBatch | Damage:
-        """Return the batch if its offset and leader epoch are consistent with the neighboring
-        batches.
+        """Check the base offset and leader epoch of a record batch against the neighboring batches.
 
-        Otherwise, return a `Damage`. The CRC does not cover these two fields, so they need a
-        separate check.
+        Return `batch` if they are consistent, and otherwise a `Damage` that marks the batch's bytes
+        as corrupt. The CRC does not cover these two fields, so they need a separate check.
         """
         header, epoch = batch.header, batch.header.partition_leader_epoch
         is_misplaced = header.base_offset < offset or header.next_offset > (end_offset or 2**63)

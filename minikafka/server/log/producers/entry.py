@@ -19,7 +19,6 @@ class CachedBatch:
 
     @property
     def first_offset(self) -> int:
-        """The offset of the batch's first record."""
         return self.last_offset - self.offset_delta
 
 
@@ -64,8 +63,8 @@ class ProducerState:
         return self.batches[-1].last_offset if self.batches else NO_OFFSET
 
     def enter_epoch(self, epoch: int) -> None:
-        """Switch to `epoch`. A new epoch restarts the sequence numbers and clears the cached
-        batches.
+        """Set the producer's epoch. If the epoch changes, clear the cached batches, because
+        sequence numbers restart in each epoch.
         """
         if epoch != self.epoch:
             self.epoch = epoch

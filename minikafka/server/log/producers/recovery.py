@@ -97,7 +97,9 @@ def earlier_batches(segments: Sequence[Segment], producer: ProducerState) -> lis
 
 
 def _search_position(segment: Segment, end_offset: int) -> int:
-    """Return the position in the segment at which the search for earlier batches starts."""
+    """Return the byte position in a segment that is 64 offset index entries before `end_offset`, or
+    0 if there are fewer entries.
+    """
     index = segment.index
     nearest = bisect_left(index.offsets, end_offset - segment.base_offset)
     return index.positions[nearest - _INDEX_ENTRIES_BACK] if nearest > _INDEX_ENTRIES_BACK else 0

@@ -109,11 +109,12 @@ class ProducerSnapshots:
         self.offsets = sorted(offsets)
 
     def path(self, offset: int) -> str:
-        """Return the path of the snapshot for `offset`."""
         return f"{self._directory}/{offset:020d}{SUFFIX}"
 
     def write(self, offset: int, producers: ProducerStates) -> str:
-        """Write a snapshot for `offset` and return its path. The file is not flushed."""
+        """Write a producer state snapshot file for `offset` and return its path. The file is not
+        flushed.
+        """
         path = self.path(offset)
         self._disk.replace(path, encode_snapshot(producers.entries.values()))
         if offset not in self.offsets:
@@ -122,9 +123,11 @@ class ProducerSnapshots:
         return path
 
     def load(self, producers: ProducerStates, limit: int, wall_ms: int) -> int | None:
-        """Load the newest valid snapshot at or below `limit`. Return its offset, or None.
+        """Load the newest valid producer state snapshot at or below the offset `limit` into
+        `producers`, and return its offset.
 
-        Corrupt snapshots are deleted and skipped.
+        Corrupt snapshots are deleted and skipped. If there is no valid snapshot, clear `producers`
+        and return None.
         """
         for offset in [offset for offset in reversed(self.offsets) if offset <= limit]:
             path = self.path(offset)
@@ -140,18 +143,24 @@ class ProducerSnapshots:
         return None
 
     def delete_above(self, offset: int) -> None:
-        """Delete the snapshots above `offset`, which describe batches that were truncated."""
+        """Delete the producer state snapshots above `offset`, because they describe batches that
+        were truncated.
+        """
         for found in [found for found in self.offsets if found > offset]:
             self._remove(found)
 
     def keep_only(self, segment_bases: Iterable[int]) -> None:
-        """Delete all snapshots except the newest and those at a segment's base offset."""
+        """Delete all producer state snapshots except the newest and those at a segment's base
+        offset.
+        """
         wanted = {*segment_bases, *self.offsets[-1:]}
         for found in [found for found in self.offsets if found not in wanted]:
             self._remove(found)
 
     def delete_below(self, offset: int) -> None:
-        """Delete the snapshots below `offset`, but always keep the newest snapshot."""
+        """Delete the producer state snapshots below `offset`, but always keep the newest
+        snapshot.
+        """
         for found in [found for found in self.offsets[:-1] if found < offset]:
             self._remove(found)
 

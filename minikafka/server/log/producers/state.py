@@ -67,8 +67,11 @@ class ProducerStates:
     def begin_verification(
         self, header: BatchHeader, *, supports_epoch_bump: bool, wall_ms: int
     ) -> VerificationState | None:
-        """Start verifying the transaction of a batch from a client. See `verification_guard` for
-        the result.
+        """Start verifying with the transaction coordinator that a client's batch belongs to an
+        ongoing transaction.
+
+        Return a guard object to pass to `check_transaction` after the coordinator has responded.
+        Return None if the transaction is already open in this partition and needs no verification.
         """
         return self.verification_guard(
             header.producer_id,
@@ -110,9 +113,12 @@ class ProducerStates:
         return entry is not None and entry.epoch == epoch and entry.transaction_first_offset >= 0
 
     def check_guard(self, producer_id: int, epoch: int, guard: VerificationState | None) -> None:
-        """Check that the transaction has not ended since `verification_guard` was called.
+        """Check that a producer's transaction has not ended while the leader was verifying it with
+        the coordinator.
 
-        Raises `INVALID_PRODUCER_EPOCH` or `INVALID_TXN_STATE` if it has ended.
+        `guard` is the object that `verification_guard` returned. The check always passes if the
+        transaction is open in this partition. Otherwise, it raises `INVALID_PRODUCER_EPOCH` for an
+        old epoch, and `INVALID_TXN_STATE` if `guard` is None or out of date.
         """
         if self.is_in_transaction(producer_id, epoch):
             return
@@ -294,7 +300,9 @@ class ProducerStates:
         )
 
     def expire(self, wall_ms: int) -> int:
-        """Remove the expired producers and return how many were removed."""
+        """Remove the state of the producers that have been idle for `expiration_ms` and have no
+        open transaction, and return their number.
+        """
         gone = [
             producer_id
             for producer_id, entry in self.entries.items()
@@ -308,7 +316,9 @@ class ProducerStates:
         return len(gone)
 
     def load(self, entries: Iterable[ProducerState], wall_ms: int) -> None:
-        """Replace the state with the entries of a snapshot, skipping expired producers."""
+        """Replace the partition's producer state with the entries of a snapshot, skipping expired
+        producers.
+        """
         self.clear()
         for entry in entries:
             if not self.is_expired(entry, wall_ms):

@@ -19,7 +19,11 @@ class CompletedTransaction(NamedTuple):
 
 
 class UnstableTransactions:
-    """The unstable transactions of one partition. They must be added in order of first offset."""
+    """The transactions of one partition that are open, or whose marker is not yet below the high
+    watermark.
+
+    Transactions must be added in the order of their first offsets.
+    """
 
     __slots__ = ("ended", "open")
 
@@ -30,16 +34,19 @@ class UnstableTransactions:
         self.ended: dict[int, int] = {}
 
     def begin(self, first_offset: int, producer_id: int) -> None:
-        """Record that a producer has started a transaction at `first_offset`."""
         self.open[first_offset] = producer_id
 
     def end(self, transaction: CompletedTransaction) -> None:
-        """Record that the transaction's marker has been appended."""
+        """Record that a transaction's commit or abort marker has been appended to the log."""
         self.open.pop(transaction.first_offset, None)
         self.ended[transaction.first_offset] = transaction.last_offset
 
     def first_offset(self, high_watermark: int) -> int | None:
-        """Return the first offset of the oldest unstable transaction, or None if there is none."""
+        """Return the first offset of the oldest transaction that is open or whose marker is not yet
+        below `high_watermark`.
+
+        Return None if there is no such transaction.
+        """
         if self.ended:
             self.ended = {
                 first: last for first, last in self.ended.items() if last >= high_watermark

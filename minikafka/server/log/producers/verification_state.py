@@ -22,7 +22,12 @@ class VerificationState:
         self.wall_ms = wall_ms
 
     def update(self, producer_epoch: int, sequence: int, *, supports_epoch_bump: bool) -> None:
-        """Record another batch that awaits verification, and track the lowest sequence number."""
+        """Record that another batch of the producer is waiting for the coordinator to verify its
+        transaction.
+
+        Keep the lowest sequence number of the newest producer epoch. A batch with an older epoch is
+        ignored.
+        """
         if producer_epoch < self.producer_epoch:
             return
         if producer_epoch > self.producer_epoch or sequence < self.lowest_sequence:
@@ -31,7 +36,8 @@ class VerificationState:
         self.supports_epoch_bump = supports_epoch_bump
 
     def outlives(self, producer_epoch: int, *, is_marker: bool) -> bool:
-        """Return whether this verification stays valid after a batch with this epoch is appended.
+        """Return whether a pending transaction verification stays valid after a batch with
+        `producer_epoch` is appended.
 
         That is the case if the batch belongs to an earlier transaction. With transaction version 2,
         a marker carries the epoch of the next transaction, which the producer may start before the

@@ -42,7 +42,9 @@ class FetchSessionHandler:
         self._epoch = INITIAL_EPOCH
 
     def add(self, fetch_state: PartitionFetchState) -> None:
-        """Add or update a partition, so that the next request fetches from its log end offset."""
+        """Add a partition to the follower's fetch session or mark it as changed, so that the next
+        Fetch request includes its log end offset.
+        """
         self.partitions[fetch_state.key] = self._changed[fetch_state.key] = fetch_state
 
     def remove(self, key: PartitionKey) -> None:
@@ -59,8 +61,10 @@ class FetchSessionHandler:
         self._epoch = INITIAL_EPOCH
 
     def fill(self, request: FetchRequest, max_bytes: int) -> None:
-        """Add the session's changes to `request`. The caller must then send that request.
+        """Fill in a Fetch request with the session id, the session epoch, and the partitions that
+        were added, changed or removed.
 
+        The first request of a session lists all partitions. The caller must send the request.
         `max_bytes` is the size limit per partition, unless a partition's `wanted_bytes` is larger.
         """
         request.session_id = self._session_id
@@ -92,7 +96,9 @@ class FetchSessionHandler:
             request.forgotten_topics_data = _by_topic(forgotten)
 
     def handle_response(self, response: FetchResponse) -> None:
-        """Update the session id and epoch from the leader's response."""
+        """Update the fetch session's id and epoch from the leader's response. If the response has
+        an error or no session, discard the session.
+        """
         if response.error_code or response.session_id == NO_SESSION:
             # Without a session, for example if the leader's cache is full, send a full request
             # next.
