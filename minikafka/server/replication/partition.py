@@ -130,7 +130,7 @@ class Partition:
         return f"<Partition {self.name} leader {self.leader}>"
 
     def configure(self, settings: TopicSettings) -> None:
-        """Apply new topic settings, starting with the next append."""
+        """Apply new topic settings to this replica and its log, starting with the next append."""
         self.log.settings = settings
         self.rules = _produce_rules(settings)
         self.effective_min_isr = min(settings.min_insync_replicas, len(self.replicas)) or 1
@@ -146,8 +146,8 @@ class Partition:
     def apply(self, image: PartitionImage, now_ms: int = 0) -> None:
         """Become leader or follower, and adopt the replicas and ISR from the partition's metadata.
 
-        The metadata may repeat or predate an ISR change that `decided` has already applied. An
-        older partition epoch is ignored.
+        Metadata with an older partition epoch is ignored. It can occur because the leader applies
+        an ISR change as soon as the controller responds, before the change arrives in the metadata.
         """
         if image.partition_epoch < self.partition_epoch:
             return
@@ -291,11 +291,12 @@ class Partition:
         wall_ms: int,
         is_from_client: bool = True,
     ) -> Appended:
-        """Write a validated batch to the log as the leader, unless the batch is a duplicate.
+        """Write a validated batch to the log as the leader, and return its offsets.
 
-        Sequence numbers are checked only for batches from clients. Raises `NOT_ENOUGH_REPLICAS` if
-        acks=all and the ISR is below its minimum size, the errors of `ProducerStates.check`, and
-        `OSError` if the write fails.
+        For a duplicate batch, nothing is written and the offsets of the original are returned.
+        Raises `NOT_ENOUGH_REPLICAS` if acks=all and the ISR is below its minimum size, and
+        `OSError` if the write fails. A batch from a client can also raise `INVALID_PRODUCER_EPOCH`,
+        `OUT_OF_ORDER_SEQUENCE_NUMBER` or `INVALID_TXN_STATE`.
         """
         if acks == -1 and len(self.isr) < self.effective_min_isr:
             raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS)
@@ -324,20 +325,22 @@ class Partition:
             self.flush_soon(self)
 
     def is_acknowledged(self, end_offset: int, acks: int) -> bool:
-        """Return whether the records below `end_offset` are replicated and flushed as required."""
+        """Return whether the leader may acknowledge the produced records below `end_offset`.
+
+        With acks=all, the high watermark must have reached `end_offset`. If `flush.messages`
+        requires a flush of these records, that flush must have finished.
+        """
         if acks == -1 and self.high_watermark < end_offset:
             return False
         return end_offset > self.flush_to or end_offset <= self.log.recovery_point
 
     def advance_high_watermark(self) -> bool:
-        """Raise the leader's high watermark to the lowest log end offset of the replicas that it
-        waits for.
+        """Raise the leader's high watermark to the lowest log end offset of the in-sync replicas,
+        and return whether it advanced.
 
-        `count_followers` determines those replicas.
-
-        Return whether the high watermark advanced. With `flush.messages=1`, only the leader's
-        flushed records count. Nothing is committed while the ISR is below its minimum size, because
-        the next leader might lack those records (KIP-966).
+        Followers that are about to join the ISR also count. With `flush.messages=1`, only the
+        leader's flushed records count. Nothing is committed while the ISR is below its minimum
+        size, because the next leader might lack those records (KIP-966).
         """
         if not self.is_leader or len(self.isr) < self.effective_min_isr:
             return False
@@ -352,8 +355,8 @@ class Partition:
         return True
 
     def follow_high_watermark(self, leader_high_watermark: int) -> bool:
-        """Set this follower's high watermark to the leader's, but not beyond the follower's log end
-        offset.
+        """Raise this follower's high watermark to the leader's, but not beyond the follower's log
+        end offset.
 
         Return whether the high watermark advanced.
         """

@@ -37,21 +37,23 @@ class Purgatory:
         return len(self._timers)
 
     def park(self, operation: DelayedOperation, wait_ms: int) -> None:
-        """Hold `operation` until `release` is called for it. If it still waits after `wait_ms`,
-        call its `expire`.
+        """Add a delayed operation to the purgatory, and call its `expire` method if it is still
+        there after `wait_ms`.
         """
         # uvloop has millisecond resolution and runs a shorter timer immediately.
         seconds = max(wait_ms, 1) / 1000
         self._timers[operation] = self._loop.call_later(seconds, self._expire, operation)
 
     def release(self, operation: DelayedOperation) -> None:
-        """Remove an operation that has completed or whose connection has closed."""
+        """Remove a delayed operation from the purgatory and cancel its timeout."""
         timer = self._timers.pop(operation, None)
         if timer is not None:
             timer.cancel()
 
     def expire_now(self, operation: DelayedOperation) -> None:
-        """Make a waiting operation expire as soon as possible."""
+        """Shorten the timeout of a delayed operation to 1 ms. Do nothing if the operation is not in
+        the purgatory.
+        """
         timer = self._timers.get(operation)
         if timer is not None:
             timer.cancel()
@@ -96,7 +98,9 @@ class Purgatory:
             self._try_soon(operation)
 
     def wake(self, watchers: Mapping[WatcherT, object]) -> None:
-        """Notify each watcher that its partition has changed, and retry its waiting fetch."""
+        """Notify the fetches and fetch sessions that watch a partition that it has changed, and
+        schedule a retry of those that are waiting for data.
+        """
         for watcher, entry in watchers.items():
             watcher.changed(entry)
             if watcher.waiting is not None:

@@ -31,9 +31,9 @@ if TYPE_CHECKING:
 
 _VERSION_OF_FOLLOWER_FETCH: Final = 11
 _IN_MEMORY_MAX_BYTES: Final = 128 << 10
-"""The maximum number of bytes per response that are read into memory.
+"""The maximum number of bytes of records that a Fetch response holds in memory.
 
-Further records are sent as file regions.
+Further records are read from the log files while the response is being sent.
 """
 
 
@@ -58,12 +58,12 @@ class FetchParams:
 
 @dataclass(slots=True)
 class PartitionRead:
-    """The result of reading one partition. The caller must release its file region, if any.
+    """The result of reading one partition for a Fetch request.
 
-    If `is_redirect` is true, there are no records and the client must change its fetch. Either its
-    log diverges at the (epoch, end offset) in `diverging`, or it should fetch from
-    `preferred_replica`. `aborted` lists the aborted transactions for a `read_committed` fetch, and
-    is None otherwise.
+    `records` is either bytes or a range of a log file, which the caller must send or release. If
+    `is_redirect` is true, there are no records and the client must change its fetch. Either its log
+    diverges at the (epoch, end offset) in `diverging`, or it should fetch from `preferred_replica`.
+    `aborted` lists the aborted transactions for a `read_committed` fetch, and is None otherwise.
     """
 
     records: bytes | FileRegion
@@ -77,7 +77,9 @@ class PartitionRead:
     preferred_replica: int = NO_PREFERENCE
 
     def release(self) -> None:
-        """Release the file region of a read that will not be sent."""
+        """Release the log file that holds the fetched records, because they will not be sent to the
+        client.
+        """
         if isinstance(self.records, FileRegion):
             self.records.release()
 
@@ -166,7 +168,12 @@ class PartitionReader:
         answer_bytes: int,
         is_first_try: bool,
     ) -> PartitionRead | None:
-        """Record a follower's progress, and read up to the leader's log end offset."""
+        """Serve a follower's fetch of one partition: record the follower's progress, and read up to
+        the leader's log end offset.
+
+        If the follower's log has diverged, return the point of divergence instead. Return None if
+        there are no new records or the follower is throttled.
+        """
         fetches, log = self.replicas.follower_fetches, partition.log
         offset, replica_id = fetch.fetch_offset, params.replica_id
         fetches.check_replica(
@@ -196,7 +203,12 @@ class PartitionReader:
     def _preferred_replica_redirect(
         self, partition: Partition, fetch: PartitionFetch, rack: str
     ) -> PartitionRead | None:
-        """Return a redirect to a follower in the consumer's `rack`, or None (KIP-392)."""
+        """Return a fetch result that redirects a consumer to an in-sync follower in the consumer's
+        `rack` (KIP-392).
+
+        Return None if there is no suitable follower, `replica.selector.class` is not set, or this
+        broker is not the leader or is in that rack itself.
+        """
         if not rack or not self._selects_replicas or not partition.is_leader:
             return None
         rack_of = self.replicas.follower_fetches.rack_of
@@ -213,9 +225,11 @@ class PartitionReader:
         bound: int,
         answer_bytes: int,
     ) -> PartitionRead | None:
-        """Read the records below `bound` within the size limits.
+        """Read a partition's records from the fetch offset up to the offset `bound`, within the
+        size limits of the Fetch request.
 
-        The first batch of a response is returned even if it exceeds the limits.
+        Return None if there are no records to send. The first batch of a response is returned even
+        if it exceeds the limits.
         """
         log, offset = partition.log, fetch.fetch_offset
         if offset == bound:
@@ -250,11 +264,13 @@ class PartitionReader:
 
 
 def diverging_epoch(partition: Partition, offset: int, last_epoch: int) -> tuple[int, int] | None:
-    """Return the (epoch, end offset) at which a client's log diverges from this log (KIP-595).
+    """Return the (epoch, end offset) at which a client's log diverges from this replica's log
+    (KIP-595).
 
     `offset` is the client's fetch offset, and `last_epoch` is the leader epoch of its last record.
     Return None if the logs do not diverge, or if `last_epoch` is negative. Otherwise, the result is
-    that of `PartitionLog.end_offset_for_epoch`.
+    normally the largest epoch in this log that does not exceed `last_epoch`, and the offset at
+    which that epoch ends.
 
     Raises `OFFSET_OUT_OF_RANGE` if `last_epoch` is newer than all epochs in this log, or if
     `offset` is before the log start offset.

@@ -46,8 +46,9 @@ OfflineReport = Callable[[LogDirectory, OSError], None]
 class ReplicaManager:
     """Holds all replicas on this broker, and the components that replicate and store them.
 
-    The `on_started` callbacks run for each replica that the broker starts serving. `on_misplaced`
-    runs for a replica that may not be in the directory that the controller has recorded.
+    The `on_started` callbacks run for each replica that the broker starts serving. The
+    `on_misplaced` callback runs for a replica whose log may not be in the log directory that the
+    cluster metadata assigns to it.
     """
 
     def __init__(
@@ -61,8 +62,8 @@ class ReplicaManager:
         random: Random,
         on_offline: OfflineReport,
     ) -> None:
-        """Create the manager. A directory in `log.dirs` that is not in `directories` counts as
-        offline.
+        """Create the replica manager. An entry of the `log.dirs` setting that is missing from
+        `directories` counts as offline.
         """
         self._node_id = settings.node_id
         self._image = image
@@ -116,7 +117,8 @@ class ReplicaManager:
     def partition(self, topic: str, index: int) -> Partition:
         """Return this broker's replica of a partition.
 
-        If there is no such replica, raise the error that the method `absence` returns.
+        Raises `UNKNOWN_TOPIC_OR_PARTITION` if the partition does not exist, `KAFKA_STORAGE_ERROR`
+        if its log is unavailable, and `NOT_LEADER_OR_FOLLOWER` if this broker does not serve it.
         """
         found = self._by_name.get((topic, index))
         if found is None:
@@ -124,9 +126,12 @@ class ReplicaManager:
         return found
 
     def leader(self, topic: str, index: int, current_leader_epoch: int = -1) -> Partition:
-        """Return the local replica of a partition, which must be the leader in the client's epoch.
+        """Return this broker's replica of a partition, after checking that it is the leader and
+        that the client's leader epoch is current.
 
-        Raises the errors of `absence` and `Partition.check_leader`.
+        An epoch of -1 matches any leader epoch. Raises `UNKNOWN_TOPIC_OR_PARTITION`,
+        `KAFKA_STORAGE_ERROR`, `NOT_LEADER_OR_FOLLOWER`, `FENCED_LEADER_EPOCH` or
+        `UNKNOWN_LEADER_EPOCH`.
         """
         found = self.partition(topic, index)
         found.check_leader(current_leader_epoch)
@@ -145,7 +150,6 @@ class ReplicaManager:
         return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def in_directory(self, directory: LogDirectory) -> Iterator[Partition]:
-        """Iterate over the replicas whose logs are in `directory`."""
         return (partition for key, partition in self._by_name.items() if key in directory.logs)
 
     def compacted(self) -> list[Partition]:
@@ -176,8 +180,8 @@ class ReplicaManager:
         requests.
 
         Directories of partitions that are not assigned to this broker are marked as stray. Raises
-        `LogDirectoryError` for an unexpected subdirectory, and `OSError` or `CorruptLogError` if a
-        log cannot be loaded.
+        `LogDirectoryError` for an unexpected subdirectory, `OSError` if a log directory cannot be
+        scanned, and `CorruptLogError` for a corrupt log.
         """
         self.log_manager.scan(self._image)
         for topic, index, partition in self._image.partitions():
@@ -210,7 +214,11 @@ class ReplicaManager:
         self._new.run()
 
     def _start_replica(self, name: str, index: int) -> None:
-        """Open or create a replica's log, and start serving the replica in its current role."""
+        """Open or create a replica's log, and start serving the replica as leader or follower.
+
+        The replica is not served if no suitable log directory is online or if opening the log fails
+        with an I/O error.
+        """
         key, topic = (name, index), self._image.topics[name]
         image = topic.partitions[index]
         self._deleted.finish(key)
@@ -308,7 +316,10 @@ class ReplicaManager:
     # -- failures and shutdown ----------------------------------------------------------------
 
     def storage_failed(self, partition: Partition, error: OSError) -> None:
-        """Handle a failed read or write of a partition's log. See `directory_failed`."""
+        """Take a partition's log directory offline after an I/O error in the partition's log.
+
+        The directory stays online if `error` is only a lack of disk space or file descriptors.
+        """
         directory = self.log_manager.directory_of(partition.topic, partition.index)
         if directory is not None:
             self.directory_failed(directory, error)

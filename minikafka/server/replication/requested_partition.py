@@ -11,9 +11,9 @@ if TYPE_CHECKING:
 
 
 class RequestedPartition:
-    """A partition named in a request, with the cached local replica in `partition`.
+    """A partition named in a request. `partition` caches this broker's replica of it, or is None.
 
-    If the cached replica has been retired, it must be looked up again.
+    If the cached replica has since been removed from the broker, it must be looked up again.
     """
 
     __slots__ = ("index", "partition", "topic", "topic_id")

@@ -51,7 +51,7 @@ class ReplicationQuota:
         self._total += size
 
     def is_exceeded(self, now_ms: int) -> bool:
-        """Return whether the measured rate is above the limit."""
+        """Return whether the measured rate of throttled replication traffic is above the quota."""
         if not self._samples:
             return False
         self._forget(now_ms)

@@ -46,11 +46,18 @@ class TopicTraffic:
             self.replication_bytes_out += size_bytes
 
     def produce_refused(self, code: ErrorCode) -> None:
-        """Count a produced batch that was rejected with the error `code`."""
+        """Count a produce request for this topic that was rejected with the error `code`.
+
+        As in Kafka, routine errors such as `NOT_LEADER_OR_FOLLOWER` do not count as failed
+        requests.
+        """
         self.produce_requests += 1
         self.failed_produce_requests += code not in _EXPECTED_OF_PRODUCE
 
     def fetch_refused(self, code: ErrorCode) -> None:
-        """Count a partition fetch that failed with the error `code`."""
+        """Count a fetch of one partition of this topic that returned the error `code`.
+
+        Only `CORRUPT_MESSAGE` and `UNKNOWN_SERVER_ERROR` count as failed requests.
+        """
         self.fetch_requests += 1
         self.failed_fetch_requests += code in _UNEXPECTED_OF_FETCH

@@ -57,11 +57,12 @@ class TransactionVerification:
         batches: Mapping[RequestedPartition, memoryview | None],
         api_version: int,
     ) -> Future[Verified]:
-        """Ask the coordinator to confirm the transaction for each partition where it is not open
-        yet.
+        """Ask the transaction coordinator to confirm a producer's transaction for each partition of
+        a Produce request where it is not open yet.
 
-        The returned future may already be done. Raises `INVALID_PRODUCER_ID_MAPPING` if the batches
-        come from more than one producer.
+        Return a future, possibly already done, that maps each of these partitions to its
+        verification state or error. Raises `INVALID_PRODUCER_ID_MAPPING` if the batches come from
+        more than one producer.
         """
         transactional = {
             requested: read_header(records)

@@ -52,8 +52,10 @@ class TransactionVerifier(Protocol):
         operation: TransactionSupportedOperation,
         on_verified: OnVerified,
     ) -> None:
-        """Add `partitions` to the transaction, or verify that they are already part of it.
+        """Ask the transaction coordinator to add `partitions` to a producer's transaction, or to
+        verify that they are already part of it.
 
-        `on_verified` is called exactly once, possibly before this method returns.
+        `operation` selects which. `on_verified` is called exactly once with the errors of the
+        rejected partitions, possibly before this method returns.
         """
         ...

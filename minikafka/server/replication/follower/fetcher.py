@@ -86,7 +86,6 @@ class ReplicaFetcher:
             self._context.scope.spawn(self._run(), f"fetch from broker {self._leader_id}")
 
     def remove_partition(self, partition: Partition) -> None:
-        """Stop fetching a partition."""
         key = (partition.topic_id.int, partition.index)
         fetch_state = self._partitions.pop(key, None)
         if fetch_state is not None:
@@ -97,8 +96,8 @@ class ReplicaFetcher:
             self._wake.set()
 
     def leader_broker_changed(self) -> None:
-        """Retry fetching immediately, because the leader may have restarted or changed its
-        address.
+        """Wake the replica fetcher because the leader's broker registration has changed, and
+        reconnect if that broker has restarted.
         """
         self._leader.disconnect_if_restarted()
         self._wake.set()
@@ -124,7 +123,12 @@ class ReplicaFetcher:
             self._leader.disconnect()
 
     async def _fetch_once(self) -> None:
-        """Send one Fetch request and process its response. Raises `ChannelError` on failure."""
+        """Run one round of replication: send a Fetch request to the leader and process the
+        response.
+
+        If no partition can be fetched now or the leader's address is unknown, wait instead. Raises
+        `ChannelError` on network errors.
+        """
         await self._prepare()
         self._resume()
         self._throttle()
@@ -156,7 +160,9 @@ class ReplicaFetcher:
                     await self._process(fetch_state, data)
 
     async def _sleep(self, seconds: float | None) -> None:
-        """Sleep until the fetcher is woken, for at most `seconds`. None means no timeout."""
+        """Sleep for `seconds`, or until the fetcher's partitions or the leader's registration
+        change. None means no timeout.
+        """
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._wake.wait()
@@ -165,7 +171,12 @@ class ReplicaFetcher:
     # -- before a fetch -----------------------------------------------------------------------
 
     async def _prepare(self) -> None:
-        """Truncate and flush logs as needed, before the next fetch acknowledges their contents."""
+        """Truncate and flush the follower's logs where necessary, and then add their partitions to
+        the fetch session.
+
+        This must happen before the next Fetch request, because its fetch offsets acknowledge all
+        earlier records to the leader.
+        """
         for key, fetch_state in list(self._unprepared.items()):
             if not fetch_state.is_current:
                 continue
@@ -193,7 +204,9 @@ class ReplicaFetcher:
                 self._session.add(fetch_state)
 
     def _resume(self) -> None:
-        """Add the paused partitions back to the fetch session if their pause has ended."""
+        """Add partitions back to the fetch session once their error backoff or throttle delay has
+        ended.
+        """
         now_ms = loop_time_ms()
         for key, fetch_state in list(self._paused.items()):
             if fetch_state.resume_ms <= now_ms:
@@ -215,7 +228,9 @@ class ReplicaFetcher:
                 self._paused[key] = fetch_state
 
     def _until_resumed_s(self) -> float | None:
-        """Return the seconds until the next paused partition resumes, or None if none is paused."""
+        """Return the seconds until the first partition that is paused by an error or a throttle may
+        be fetched again, or None if none is paused.
+        """
         if not self._paused:
             return None
         first_ms = min(fetch_state.resume_ms for fetch_state in self._paused.values())
@@ -224,7 +239,11 @@ class ReplicaFetcher:
     # -- after a fetch ------------------------------------------------------------------------
 
     async def _process(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
-        """Handle the leader's response for one partition. Raises `ChannelError` on failure."""
+        """Handle one partition of the leader's Fetch response: append the records, truncate the
+        follower's log, or back off after an error.
+
+        Raises `ChannelError` if a follow-up request to the leader fails.
+        """
         context, diverging = self._context, data.diverging_epoch
         try:
             if data.error_code == _OUT_OF_RANGE:
@@ -246,11 +265,11 @@ class ReplicaFetcher:
             self._pause(fetch_state)
 
     async def _append(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
-        """Append the records that were fetched from the leader.
+        """Append the records that were fetched from the leader to the follower's log.
 
-        If the records skip offsets, first allow gaps in the log. If the log is empty and the first
-        batch begins before the log start offset, first restart the log at that batch. Raises
-        `OSError` if the disk fails.
+        If the records skip offsets because the leader's log is compacted, first record durably that
+        the log may have gaps. If the log is empty and the first batch begins before the log start
+        offset, first restart the log at that batch. Raises `OSError` if the disk fails.
         """
         while fetch_state.is_current:
             try:
@@ -262,11 +281,14 @@ class ReplicaFetcher:
                 await truncate_fully_and_start_at(self._context, fetch_state, found.base_offset)
 
     def _append_now(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
-        """Append the fetched records, and adopt the leader's high watermark and log start offset.
+        """Append fetched records to the follower's log, and adopt the leader's high watermark and
+        log start offset.
 
-        Raises `OSError` if the disk fails. Two other exceptions are raised before anything is
-        written: `OffsetGapError` at the log's first offset gap, and `BatchAroundStartError` if the
-        log is empty and the first batch begins before the log start offset.
+        If the records are corrupt, log an error and pause the partition instead. Raises `OSError`
+        if the disk fails. Two other exceptions are raised before anything is written:
+        `OffsetGapError` if offsets are skipped and the log does not allow gaps yet, and
+        `BatchAroundStartError` if the log is empty and the first batch begins before the log start
+        offset.
         """
         context, partition = self._context, fetch_state.partition
         log = partition.log
@@ -304,7 +326,11 @@ class ReplicaFetcher:
             self._fetch_next(fetch_state)
 
     def _fetch_next(self, fetch_state: PartitionFetchState) -> None:
-        """Schedule a fetch from the new log end offset, after a flush if one is required."""
+        """Include a partition in the next Fetch request with its new log end offset.
+
+        If the topic sets `flush.messages` or the log start offset has advanced, the necessary data
+        is flushed first.
+        """
         if fetch_state.is_removed:
             return
         if fetch_state.partition.flushes or fetch_state.has_new_start:
@@ -330,7 +356,9 @@ class ReplicaFetcher:
             logger.log(level, "%r: leader %d returned %s", partition, leader_id, code.name)
 
     def _storage_failed(self, fetch_state: PartitionFetchState, error: OSError) -> None:
-        """Report a failed write to the replica manager and pause the partition."""
+        """Report a failed write of the follower's log to the replica manager, and pause fetching
+        the partition.
+        """
         self._context.storage_failed(fetch_state.partition, error)
         if not fetch_state.is_removed:
             self._unprepared.pop(fetch_state.key, None)

@@ -43,7 +43,9 @@ class ReplicaFetcherManager:
         self._followed_before_start.clear()
 
     def stop(self) -> None:
-        """Stop fetching all partitions. The fetchers' tasks are cancelled with their scope."""
+        """Stop replicating all partitions from their leaders. This does not cancel the fetchers'
+        background tasks.
+        """
         for partition in list(self._assigned):
             self._remove(partition)
         self._context = None
@@ -57,7 +59,8 @@ class ReplicaFetcherManager:
                 self.role_changed(partition)
 
     def role_changed(self, partition: Partition) -> None:
-        """Start, stop or reassign the fetching of a partition.
+        """Start, stop or reassign the replication of a partition, so that it is fetched from its
+        current leader if this broker is a follower.
 
         Call this after the partition's leader or this broker's role has changed, or after the
         partition was removed.

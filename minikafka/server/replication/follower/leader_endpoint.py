@@ -43,9 +43,10 @@ class LeaderEndpoint:
         self._is_unreachable = False
 
     async def connect(self) -> bool:
-        """Connect to the leader if necessary. Return False if the metadata has no address for it.
+        """Connect to the leader unless already connected, and return True.
 
-        Raises `ConnectFailed` if the leader is unreachable.
+        Return False if the cluster metadata has no address for the leader. Raises `ConnectFailed`
+        if the leader is unreachable.
         """
         if self._channel is not None:
             return True
@@ -75,7 +76,7 @@ class LeaderEndpoint:
         return True
 
     def disconnect(self) -> None:
-        """Close the connection. The next request starts a new fetch session."""
+        """Close the connection to the leader, and discard the fetch session on it."""
         channel, self._channel = self._channel, None
         if channel is not None:
             channel.close()
@@ -93,7 +94,9 @@ class LeaderEndpoint:
                 self._channel.close(_RESTARTED)
 
     async def fetch(self, max_wait_ms: int) -> FetchResponse:
-        """Fetch the partitions in the session. Raises `ChannelError` on network errors."""
+        """Send the fetch session's next Fetch request to the leader and return the response. Raises
+        `ChannelError` on network errors.
+        """
         channel, settings = self._channel, self._context.settings
         assert channel is not None
         request = FetchRequest(
@@ -112,9 +115,10 @@ class LeaderEndpoint:
         return response
 
     async def list_offset(self, fetch_state: PartitionFetchState, timestamp: int) -> int | None:
-        """Ask the leader for the offset at `timestamp`. Return None if it responds with an error.
+        """Send a ListOffsets request to the leader, and return a partition's offset for
+        `timestamp`.
 
-        Raises `ChannelError` on network errors.
+        Return None if the leader responds with an error. Raises `ChannelError` on network errors.
         """
         assert self._channel is not None
         partition = fetch_state.partition

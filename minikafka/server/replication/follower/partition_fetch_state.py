@@ -57,7 +57,9 @@ class PartitionFetchState:
 
     @property
     def is_current(self) -> bool:
-        """Whether this broker still follows the partition, in the same leader epoch."""
+        """Whether this broker still follows the partition in the leader epoch for which this fetch
+        state was created.
+        """
         partition = self.partition
         return (
             not self.is_removed
@@ -67,8 +69,8 @@ class PartitionFetchState:
         )
 
     def expect_batches_of(self, size_bytes: int) -> None:
-        """Set the partition's fetch size so that several batches of `size_bytes` fit into a
-        response (ADR 25).
+        """Raise the partition's fetch size limit so that four batches of `size_bytes` fit into a
+        response, up to 4 MiB (ADR 25).
 
         If replication of the partition is throttled, the configured fetch size applies instead.
         """
@@ -78,7 +80,11 @@ class PartitionFetchState:
         self.wanted_bytes = 0 if is_throttled else min(_BATCHES * size_bytes, _MAX_WANTED_BYTES)
 
     def pause(self, now_ms: int, first_ms: int, longest_ms: int) -> None:
-        """Pause fetching, with a backoff that doubles after each consecutive failure."""
+        """Set the time at which the follower fetches this partition again after an error.
+
+        The delay starts at `first_ms` and doubles with each consecutive failure, up to
+        `longest_ms`.
+        """
         self.resume_ms = now_ms + min(longest_ms, first_ms << min(self.failures, 20))
         self.failures += 1
 

@@ -39,9 +39,11 @@ async def truncate_to_divergence(
 
 
 async def truncate(context: FetcherContext, fetch_state: PartitionFetchState, offset: int) -> None:
-    """Truncate the log to `offset`, and lower the high watermark to match.
+    """Truncate a follower's log to `offset`, and lower its high watermark to at most the new log
+    end offset.
 
-    Raises `OSError` if the disk fails.
+    The log is left unchanged if the partition's leader epoch or this broker's role changes in the
+    meantime. Raises `OSError` if the disk fails.
     """
     partition = fetch_state.partition
     before = partition.log.log_end_offset
@@ -57,8 +59,10 @@ async def truncate(context: FetcherContext, fetch_state: PartitionFetchState, of
 async def truncate_fully_and_start_at(
     context: FetcherContext, fetch_state: PartitionFetchState, offset: int
 ) -> None:
-    """Delete all data in the log and restart the log at `offset`. Raises `OSError` if the disk
-    fails.
+    """Delete all data in a follower's log, and restart the log and its high watermark at `offset`.
+
+    The log is left unchanged if the partition's leader epoch or this broker's role changes in the
+    meantime. Raises `OSError` if the disk fails.
     """
     partition = fetch_state.partition
     await _directory_of(context, partition).truncate_log_fully(
@@ -83,10 +87,12 @@ async def allow_gaps(context: FetcherContext, partition: Partition) -> None:
 async def handle_offset_out_of_range(
     context: FetcherContext, fetch_state: PartitionFetchState, leader: LeaderEndpoint
 ) -> bool:
-    """Bring the follower's log end offset back into the range of the leader's log.
+    """Handle `OFFSET_OUT_OF_RANGE` by moving the follower's log end offset into the range of the
+    leader's log.
 
     If the follower is ahead, truncate to the leader's end offset. If it is behind the leader's
-    start offset, restart the log there. Return False if neither applies. Raises `ChannelError` or
+    start offset, restart the log there. Return True in these two cases. Return False if neither
+    applies, the leader returns an error, or the leader has changed. Raises `ChannelError` or
     `OSError`.
     """
     end_offset = fetch_state.partition.log.log_end_offset
@@ -111,5 +117,4 @@ def _directory_of(context: FetcherContext, partition: Partition) -> LogDirectory
 
 
 def _end_of(log: PartitionLog) -> tuple[int, int, int]:
-    """Return the end offset, latest epoch and start offset that a fetch reports for this log."""
     return log.log_end_offset, log.leader_epochs.latest, log.log_start_offset

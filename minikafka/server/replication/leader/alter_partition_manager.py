@@ -41,14 +41,17 @@ class Controller(Protocol):
     """The interface for sending requests to the active controller."""
 
     async def handle(self, request: Message, version: int, client_id: str | None) -> Message:
-        """Send a request and return the response. Raises `KafkaError` if the request fails."""
+        """Send a request to the active controller and return the response. Raises `KafkaError` if
+        the request fails.
+        """
         ...
 
 
 class AlterPartitionManager:
     """Queues the ISR changes of one broker and sends them to the controller.
 
-    `on_answer` receives the controller's response to each change and returns its `Outcome`.
+    `on_answer` is called with each change and the controller's response to it. Its result
+    determines whether the change is sent again.
     """
 
     def __init__(
@@ -65,19 +68,19 @@ class AlterPartitionManager:
     def start(
         self, controller: Controller, broker_epoch: Callable[[], int], scope: Scope, random: Random
     ) -> None:
-        """Start accepting ISR changes. `broker_epoch` returns this broker's current epoch."""
+        """Enable sending ISR changes to `controller`. `broker_epoch` is a function that returns
+        this broker's current epoch.
+        """
         self._controller = controller
         self._broker_epoch = broker_epoch
         self._scope = scope
         self._backoff = Backoff(random, _RETRY_MS, _RETRY_MAX_MS)
 
     def stop(self) -> None:
-        """Stop sending ISR changes to the controller."""
         self._controller = None
 
     @property
     def is_running(self) -> bool:
-        """Whether the manager has been started and accepts ISR changes."""
         return self._controller is not None
 
     def submit(self, change: IsrChange) -> None:
@@ -88,7 +91,9 @@ class AlterPartitionManager:
             self._scope.spawn(self._send_all(), "alter partitions")
 
     async def _send_all(self) -> None:
-        """Send AlterPartition requests until every queued change is decided or outdated."""
+        """Send the queued ISR changes in AlterPartition requests, and retry each one until the
+        controller accepts or rejects it or it becomes outdated.
+        """
         try:
             while self._controller is not None:
                 changes = [change for change in self._unsent.values() if change.is_pending]
@@ -112,7 +117,11 @@ class AlterPartitionManager:
             self._is_sending = False
 
     async def _send(self, controller: Controller, changes: list[IsrChange]) -> list[IsrChange]:
-        """Send one request and return the changes to retry. Raises `KafkaError` if it fails."""
+        """Send ISR changes to the controller in one AlterPartition request, and return the changes
+        that must be retried.
+
+        Raises `KafkaError` if the whole request fails.
+        """
         broker_epoch = self._broker_epoch()
         topics: dict[UUID, AlterPartitionRequestTopicData] = {}
         for change in changes:

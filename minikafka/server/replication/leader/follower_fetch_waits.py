@@ -31,7 +31,12 @@ add.
 
 
 class FollowerFetchWaits:
-    """Tracks the waiting fetches of followers, and the followers that have not fetched yet."""
+    """Keeps a follower's long-polling fetches short while the follower has yet to start fetching a
+    partition that this broker leads.
+
+    The follower can add the partition only to its next Fetch request, so a long wait would delay
+    replication.
+    """
 
     def __init__(self, purgatory: Purgatory) -> None:
         self._purgatory = purgatory
@@ -41,12 +46,12 @@ class FollowerFetchWaits:
         self._waiting: dict[int, dict[DelayedOperation, None]] = {}
 
     def role_changed(self, partition: Partition) -> None:
-        """Update which followers are expected to start fetching a partition, after a leadership
-        change.
+        """After a leadership change, record which followers still have to start fetching a
+        partition from this broker.
 
-        If this broker leads the partition, it expects each follower that has not fetched the
-        partition yet, and completes that follower's waiting fetches. Otherwise, it no longer
-        expects any follower for the partition.
+        If this broker leads the partition, the waiting fetches of those followers are completed
+        immediately, so that they can add the partition to their next request. Otherwise, the
+        partition is no longer tracked.
         """
         if not partition.is_leader:
             for partitions in self._expected.values():
@@ -65,7 +70,11 @@ class FollowerFetchWaits:
             expected.pop(partition, None)
 
     def add(self, replica_id: int, fetch: DelayedOperation, wait_ms: int) -> int:
-        """Register a waiting follower fetch, and return how long it may wait, at most `wait_ms`."""
+        """Register a follower's Fetch request that is about to wait for data, and return how many
+        ms it may wait.
+
+        The result is `wait_ms`, or less if the follower has yet to start fetching a new partition.
+        """
         waiting = self._waiting.get(replica_id)
         if waiting is None:
             waiting = self._waiting[replica_id] = {}
@@ -92,7 +101,6 @@ class FollowerFetchWaits:
         return wanted_ms
 
     def remove(self, replica_id: int, fetch: DelayedOperation) -> None:
-        """Unregister a follower fetch that has stopped waiting."""
         self._waiting.get(replica_id, {}).pop(fetch, None)
 
     def expire_now(self, partition: Partition) -> None:

@@ -92,7 +92,12 @@ class FollowerFetches:
             self._isr_manager.maybe_expand_isr(partition)
 
     def should_throttle(self, partition: Partition, replica_id: int) -> bool:
-        """Return whether to withhold records from a follower. ISR members are never throttled."""
+        """Return whether the leader must withhold a partition's records from a follower to respect
+        the replication quota.
+
+        That is the case if the partition is throttled, the follower is not in the ISR, and
+        `leader.replication.throttled.rate` is exceeded.
+        """
         return (
             partition.throttled_as_leader
             and replica_id not in partition.isr
@@ -107,6 +112,8 @@ class FollowerFetches:
             self._quota.record(size, loop_time_ms())
 
     def rack_of(self, broker_id: int) -> str | None:
-        """Return a broker's rack, or None if the broker is fenced or not registered."""
+        """Return a broker's rack, or None if the broker has no rack, is fenced or is not
+        registered.
+        """
         broker = self._image.brokers.get(broker_id)
         return None if broker is None or broker.fenced else broker.rack

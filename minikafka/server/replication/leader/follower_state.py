@@ -43,7 +43,9 @@ class Follower:
         return f"<Follower {self.replica_id} at {self.log_end_offset}>"
 
     def update_fetch_state(self, fetch_offset: int, leader_end_offset: int, now_ms: int) -> None:
-        """Record a fetch from `fetch_offset` while the leader's log ends at `leader_end_offset`."""
+        """Record that the follower has fetched from `fetch_offset`, and update the time at which it
+        was last caught up with the leader.
+        """
         if fetch_offset >= leader_end_offset:
             self.last_caught_up_ms = max(self.last_caught_up_ms, now_ms)
         elif 0 <= self.last_fetch_leader_end_offset <= fetch_offset:

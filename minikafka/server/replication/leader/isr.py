@@ -28,7 +28,9 @@ RECOVERED = 0
 
 
 class IsrChange(NamedTuple):
-    """A proposed ISR, and the epochs that it is based on."""
+    """An ISR that a leader proposes to the controller, with the leader epoch and partition epoch
+    that the proposal is based on.
+    """
 
     partition: Partition
     isr: frozenset[int]
@@ -37,7 +39,9 @@ class IsrChange(NamedTuple):
 
     @property
     def is_pending(self) -> bool:
-        """Whether the partition is still waiting for the controller to decide this change."""
+        """Whether this ISR change is still the leader's pending proposal, and the leader epoch and
+        partition epoch have not changed.
+        """
         partition = self.partition
         return (
             partition.is_leader
@@ -79,11 +83,12 @@ def out_of_sync_replicas(partition: Partition, now_ms: int, lag_max_ms: int) -> 
 
 
 def caught_up_replicas(partition: Partition, now_ms: int, lag_max_ms: int) -> frozenset[int]:
-    """Return the followers outside the ISR that qualify for being added to it.
+    """Return the followers outside the ISR that may be added to it.
 
-    A follower that lacks records and has not fetched for `lag_max_ms` is excluded, because it was
-    removed for that reason. It may still be at the high watermark if another follower is holding
-    the high watermark back.
+    A follower must have reached both the high watermark and the start of the current leader epoch,
+    and its broker must be active with the current broker epoch. A follower that lacks records and
+    has not fetched for `lag_max_ms` is excluded, because it was removed for that reason. It may
+    still be at the high watermark if another follower is holding the high watermark back.
     """
     end_offset = partition.log.log_end_offset
     least = max(partition.high_watermark, partition.epoch_start_offset)
@@ -119,9 +124,10 @@ def update_joining(partition: Partition, now_ms: int, lag_max_ms: int) -> bool:
 
 
 def prepare_isr_expand(partition: Partition, now_ms: int, lag_max_ms: int) -> IsrChange | None:
-    """Return an ISR change that adds the followers that have caught up.
+    """Record and return a proposal to add the followers that have caught up to a partition's ISR.
 
-    Return None if there are no such followers or another change is pending.
+    Return None if there are no such followers, another ISR change is pending, or this broker is not
+    the leader.
     """
     if not partition.is_leader or partition.pending_isr is not None:
         return None
@@ -130,9 +136,10 @@ def prepare_isr_expand(partition: Partition, now_ms: int, lag_max_ms: int) -> Is
 
 
 def prepare_isr_shrink(partition: Partition, now_ms: int, lag_max_ms: int) -> IsrChange | None:
-    """Return an ISR change that removes the lagging followers.
+    """Record and return a proposal to remove the lagging followers from a partition's ISR.
 
-    Return None if there are no such followers or another change is pending.
+    Return None if there are no such followers, another ISR change is pending, or this broker is not
+    the leader.
     """
     if not partition.is_leader or partition.pending_isr is not None or len(partition.isr) < 2:
         return None
@@ -166,7 +173,9 @@ def to_request(change: IsrChange, own_broker_epoch: int) -> AlterPartitionReques
 
 
 def outcome_of(code: ErrorCode) -> Outcome:
-    """Return the outcome of an ISR change, given the error code that the controller returned."""
+    """Classify the error code in an AlterPartition response: the ISR change was accepted, rejected
+    or outdated, or must be retried.
+    """
     if code == ErrorCode.NONE:
         return Outcome.DECIDED
     if code in _REFUSED:
@@ -175,9 +184,11 @@ def outcome_of(code: ErrorCode) -> Outcome:
 
 
 def apply_answer(change: IsrChange, answer: AlterPartitionResponsePartitionData) -> bool:
-    """Apply the ISR that the controller has accepted. Return whether the high watermark advanced.
+    """Apply the ISR from the controller's AlterPartition response, and return whether the high
+    watermark advanced.
 
-    The response is ignored if the metadata has already delivered a newer state.
+    The response is ignored if this broker is no longer the leader in that epoch, or if the metadata
+    has already delivered a newer partition epoch.
     """
     partition = change.partition
     if (

@@ -62,7 +62,6 @@ class IsrManager:
         self._check_all()
 
     def stop(self) -> None:
-        """Stop checking ISRs and proposing changes."""
         self._alter_partition.stop()
         if self._timer is not None:
             self._timer.cancel()
@@ -78,7 +77,11 @@ class IsrManager:
             self._leading.pop(partition, None)
 
     def publish(self, delta: MetadataDelta) -> None:
-        """Recheck the partitions whose followers were registered, removed, fenced or unfenced."""
+        """After a metadata change, check whether followers whose broker registration has changed
+        can now join an ISR.
+
+        Also retry the DeleteRecords requests that wait for those followers.
+        """
         if not delta.changed_brokers:
             return
         for partition in self._leading:
@@ -90,8 +93,8 @@ class IsrManager:
     def is_eligible(self, broker_id: int, broker_epoch: int) -> bool:
         """Return whether a broker may join an ISR.
 
-        The broker must be active and have the given broker epoch. An epoch of -1 matches any broker
-        epoch.
+        The broker must be registered with the given broker epoch, and must be neither fenced nor
+        shutting down. An epoch of -1 matches any broker epoch.
         """
         broker = self._image.brokers.get(broker_id)
         return broker is not None and broker.is_active and broker_epoch in (NO_EPOCH, broker.epoch)

@@ -38,7 +38,8 @@ class AcknowledgementBatch(Protocol):
 
 
 def validate(batches: Sequence[AcknowledgementBatch], *, may_renew: bool) -> None:
-    """Raise `INVALID_REQUEST` unless the batches are in ascending order and have valid types.
+    """Raise `INVALID_REQUEST` unless a share consumer's acknowledgement batches are in ascending
+    order without overlap and have valid types.
 
     `may_renew` is the request's flag that allows `RENEW` acknowledgements.
     """

@@ -30,7 +30,7 @@ FINISHED: Final = (RecordState.ACKNOWLEDGED, RecordState.ARCHIVED)
 
 
 class Delivery(NamedTuple):
-    """The delivery status of a record.
+    """The delivery state and delivery count of a record in a share group.
 
     `member_id` and `lock_ends_ms` are meaningful only while a member has acquired the record.
     """
@@ -48,7 +48,9 @@ class Delivery(NamedTuple):
 
 
 class RecordRange(NamedTuple):
-    """An inclusive range of consecutive offsets that have the same delivery status."""
+    """An inclusive range of offsets in a share partition whose records have the same delivery
+    state, delivery count and owner.
+    """
 
     first_offset: int
     last_offset: int
@@ -56,7 +58,6 @@ class RecordRange(NamedTuple):
 
     @property
     def size(self) -> int:
-        """The number of offsets in the range."""
         return self.last_offset - self.first_offset + 1
 
 
@@ -64,10 +65,11 @@ _first_offset = attrgetter("first_offset")
 
 
 class InFlightRecords:
-    """The delivery status of the offsets from `start_offset` up to but excluding `end_offset`.
+    """The delivery state of a share partition's records, from `start_offset` up to but excluding
+    `end_offset`.
 
-    `ranges` covers these offsets in order and without gaps. All offsets below `start_offset` are
-    finished, and no offset from `end_offset` on has been delivered.
+    `ranges` covers these offsets in order and without gaps. No record below `start_offset` will be
+    delivered again, and no record from `end_offset` on has been delivered.
     """
 
     __slots__ = ("end_offset", "ranges", "start_offset")
@@ -77,19 +79,29 @@ class InFlightRecords:
         self.ranges: list[RecordRange] = []
 
     def extend(self, last_offset: int, delivery: Delivery) -> None:
-        """Extend the tracked offsets up to `last_offset`, with the initial status `delivery`."""
+        """Add the offsets from `end_offset` to `last_offset` to the share partition's in-flight
+        records, with the initial state `delivery`.
+        """
         if last_offset >= self.end_offset:
             self.ranges.append(RecordRange(self.end_offset, last_offset, delivery))
             self.end_offset = last_offset + 1
 
     def between(self, first_offset: int, last_offset: int) -> list[RecordRange]:
-        """Return the ranges that overlap the given offsets, which must be in flight."""
+        """Return the ranges of a share partition's in-flight records that overlap the offsets from
+        `first_offset` to `last_offset`.
+
+        All of these offsets must be in flight.
+        """
         return self.ranges[slice(*self._indexes(first_offset, last_offset))]
 
     def change(
         self, first_offset: int, last_offset: int, changed: Callable[[RecordRange], Delivery]
     ) -> None:
-        """Update the given offsets, replacing the status of each range with `changed(range)`."""
+        """Change the delivery state of the in-flight records from `first_offset` to `last_offset`.
+
+        The function `changed` receives each range of records with the same state, and returns the
+        new state for that range.
+        """
         ranges = self.ranges
         begin, end = self._indexes(first_offset, last_offset)
         # Include the neighboring ranges, so that equal ranges merge.
@@ -106,10 +118,8 @@ class InFlightRecords:
         ranges[begin:end] = made
 
     def advance(self, at_least: int = 0) -> None:
-        """Advance the start offset to `at_least`, and then to the first record that is not
-        finished.
-
-        A record is finished once it has been acknowledged or archived.
+        """Advance the share partition's start offset to at least `at_least`, and then past the
+        records that are acknowledged or archived.
         """
         ranges, start, passed = self.ranges, max(self.start_offset, at_least), 0
         for _, last, delivery in ranges:

@@ -1,4 +1,6 @@
-"""Lazily reads the batch headers of a log region for a share fetch, without decoding records."""
+"""Lazily reads the batch headers in a byte range of a log file for a share fetch, without decoding
+records.
+"""
 
 from __future__ import annotations
 
@@ -23,10 +25,13 @@ One read covers many small batches, but does not read much unneeded data from a 
 
 
 class LogBatches:
-    """Implements `Batches` for a file region that starts with a complete batch.
+    """The record batches that a share fetch has read from the log. Their headers are decoded on
+    demand.
 
-    The caller must release the region. If `log` is given, the batches of aborted transactions are
-    withheld. The methods raise `OSError` if a read fails, and `CORRUPT_MESSAGE` for invalid data.
+    `region` is a byte range of a log file that starts with a complete batch, and the caller must
+    release it. If `log` is given, its transaction index is used to identify the batches of aborted
+    transactions. The methods raise `OSError` if a read fails, and `CORRUPT_MESSAGE` for invalid
+    data.
     """
 
     __slots__ = (
@@ -71,10 +76,10 @@ class LogBatches:
         return [each.base_offset for each in headers if each.base_offset > first_offset]
 
     def aborted(self, first_offset: int, last_offset: int) -> Iterator[tuple[int, int]]:
-        """Yield the ranges between `first_offset` and `last_offset` that hold records of aborted
-        transactions.
+        """Yield (first offset, last offset) for each batch between `first_offset` and `last_offset`
+        that belongs to an aborted transaction.
 
-        The ranges do not include the abort markers.
+        Abort markers are not included. Nothing is yielded if this object was created without a log.
         """
         if self._log is None:
             return
@@ -92,7 +97,9 @@ class LogBatches:
                 yield max(header.base_offset, first_offset), min(header.last_offset, last_offset)
 
     def narrow_region(self, first_offset: int, last_offset: int) -> None:
-        """Shrink the region to the batches that cover `first_offset` to `last_offset`."""
+        """Shrink the log file range that a share fetch will send, so that it holds only the batches
+        from `first_offset` to `last_offset`.
+        """
         begin = self._positions[bisect_left(self._last_offsets, first_offset)]
         end = self._positions[bisect_left(self._last_offsets, last_offset) + 1]
         self._region.position += begin
@@ -104,7 +111,9 @@ class LogBatches:
         return [each for each in self._headers[begin:end] if each.base_offset <= last_offset]
 
     def _read_header(self) -> bool:
-        """Read the next batch header. Return False if the region has no further complete batch."""
+        """Decode the next batch header in the fetched part of the log file. Return False if no
+        further complete batch follows.
+        """
         position, region = self._positions[-1], self._region
         if position + HEADER_BYTES > region.size:
             return False

@@ -24,7 +24,7 @@ class WaitingShareFetch(DelayedOperation, Protocol):
     """A ShareFetch request that is waiting in the purgatory."""
 
     def give_up(self) -> None:
-        """Stop waiting and respond without acquiring any more records."""
+        """Complete the waiting ShareFetch request now, without acquiring any more records."""
         ...
 
 
@@ -32,9 +32,10 @@ class ShareSession:
     """The state of one share group member's session on this broker.
 
     `partitions` maps each partition in the session to its share partition, or to None if that has
-    not been looked up. `candidates` lists the partitions that may have something to return, in the
-    order in which they are checked. `unanswered` lists the partitions that have not appeared in a
-    response yet. `waiting` is the session's fetch in the purgatory, if any.
+    not been looked up. `candidates` lists the partitions that may have records or an error to
+    return, in the order in which they are checked. `unanswered` lists the partitions that have not
+    appeared in a response yet. `waiting` is the session's ShareFetch request in the purgatory, if
+    any.
     """
 
     __slots__ = (
@@ -63,7 +64,6 @@ class ShareSession:
         self._last_recheck_ms = 0
 
     def add(self, partition: TopicIdPartition) -> None:
-        """Add a partition to the session."""
         if partition not in self.partitions:
             self.partitions[partition] = self.candidates[partition] = self.unanswered[partition] = (
                 None
@@ -89,9 +89,10 @@ class ShareSession:
         self.candidates[partition] = self.candidates.pop(partition, None)
 
     def recheck_all_if_due(self, now_ms: int) -> None:
-        """Mark all partitions to be checked by the next fetch, if the periodic recheck is due.
+        """Make the next ShareFetch request check all partitions of the share session, if that was
+        last done at least a second ago.
 
-        The recheck is needed because ACLs or the group's offsets may have changed.
+        This periodic check is needed because ACLs or the group's offsets may have changed.
         """
         if now_ms - self._last_recheck_ms >= _RECHECK_INTERVAL_MS:
             self._last_recheck_ms = now_ms
@@ -108,9 +109,10 @@ class ShareSessionCache:
         self.sessions: dict[tuple[str, str], ShareSession] = {}
 
     def add(self, session: ShareSession) -> ShareSession | None:
-        """Add a session, and return the member's previous session that it replaces, if any.
+        """Add a share session, and return the member's previous session that it replaces, if any.
 
-        Raises `SHARE_SESSION_LIMIT_REACHED` if the cache is full.
+        Raises `SHARE_SESSION_LIMIT_REACHED` if the member has no previous session and the cache is
+        full.
         """
         key = session.group_id, session.member_id
         replaced = self.sessions.get(key)
@@ -120,7 +122,8 @@ class ShareSessionCache:
         return replaced
 
     def advance(self, group_id: str, member_id: str, epoch: int) -> ShareSession:
-        """Check a request's session epoch, advance the epoch, and return the session.
+        """Check the session epoch in a member's request, advance the epoch, and return the member's
+        share session.
 
         Raises `SHARE_SESSION_NOT_FOUND` or `INVALID_SHARE_SESSION_EPOCH`.
         """

@@ -42,7 +42,9 @@ _MAX_INT32: Final = 2**31 - 1
 
 
 class Batches(Protocol):
-    """The record batches available to a share fetch, starting at `next_fetch_offset`."""
+    """The record batches that a share fetch has read from the log, from which a member can acquire
+    records.
+    """
 
     first_offset: int
 
@@ -80,7 +82,10 @@ class AcquireRequest(NamedTuple):
 
 
 class StateUpdate(NamedTuple):
-    """An update to write to the share coordinator. It covers `change_count` queued changes."""
+    """A change of a share partition's state that is to be written to the share coordinator.
+
+    `change_count` is the number of queued record state changes that the update includes.
+    """
 
     start_offset: int
     delivery_complete_count: int
@@ -91,9 +96,9 @@ class StateUpdate(NamedTuple):
 class SharePartition:
     """The delivery state of one partition for one share group.
 
-    `in_flight` tracks the records, and `written_start_offset` is the last stored start offset.
-    `given_up` collects the ranges that were archived at the delivery limit, until the caller
-    removes them.
+    `in_flight` tracks the state of each record, and `written_start_offset` is the start offset that
+    the share coordinator last stored. `given_up` collects the offset ranges that were archived
+    because they reached the delivery count limit, until the caller removes them.
     """
 
     __slots__ = ("_changes", "given_up", "in_flight", "written_start_offset")
@@ -120,7 +125,7 @@ class SharePartition:
     # -- acquiring --------------------------------------------------------------------------------
 
     def next_fetch_offset(self, config: DeliveryConfig) -> int | None:
-        """Return the lowest offset that can be acquired.
+        """Return the lowest offset that a share group member can acquire next.
 
         Return None if no in-flight record is available and the limit on in-flight records has been
         reached.
@@ -176,10 +181,10 @@ class SharePartition:
         return config.partition_max_record_locks - (in_flight.end_offset - in_flight.start_offset)
 
     def _admit(self, wanted: int, demand: AcquireRequest, batches: Batches) -> int:
-        """Start tracking enough whole batches to provide `wanted` new records, as far as they are
-        available.
+        """Add enough whole batches to the share partition's in-flight records to provide `wanted`
+        new records, or as many as were read.
 
-        Return the last offset that the member should acquire.
+        Return the last offset that the requesting member should acquire.
         """
         in_flight = self.in_flight
         first = in_flight.end_offset
@@ -212,7 +217,9 @@ class SharePartition:
             self.in_flight.advance()
 
     def follow_log_start(self, log_start_offset: int) -> None:
-        """Treat the records below the log start offset as finished, even if they are acquired."""
+        """Advance the share partition's start offset to the log start offset. Deleted records are
+        dropped even if a member has acquired them.
+        """
         if log_start_offset > self.in_flight.start_offset:
             self.in_flight.advance(log_start_offset)
 
@@ -274,17 +281,26 @@ class SharePartition:
     # -- locks ------------------------------------------------------------------------------------
 
     def held(self) -> list[RecordRange]:
-        """Return the ranges of records that are currently acquired."""
+        """Return the offset ranges that members of the share group have currently acquired."""
         return [each for each in self.in_flight.ranges if each.delivery.state is _ACQUIRED]
 
     def expire_locks(self, config: DeliveryConfig, now_ms: int) -> list[RecordRange]:
-        """Release and return the records whose acquisition lock has expired."""
+        """Release the records whose acquisition lock has expired, and return their offset ranges.
+
+        Records that have reached the delivery count limit are archived instead of becoming
+        available again.
+        """
         ended = [each for each in self.held() if each.delivery.lock_ends_ms <= now_ms]
         self._release(ended, config)
         return ended
 
     def release_member(self, member_id: str, config: DeliveryConfig) -> None:
-        """Release all records that a member holds, after its session has ended."""
+        """Release all records that a share group member has acquired, because its share session has
+        ended.
+
+        Records that have reached the delivery count limit are archived instead of becoming
+        available again.
+        """
         self._release([r for r in self.held() if r.delivery.member_id == member_id], config)
 
     def _release(self, held: list[RecordRange], config: DeliveryConfig) -> None:
@@ -309,11 +325,15 @@ class SharePartition:
 
     @property
     def is_written(self) -> bool:
-        """Whether the share coordinator has stored all changes."""
+        """Whether the share coordinator has stored this share partition's current start offset and
+        all of its queued record state changes.
+        """
         return not self._changes and self.written_start_offset == self.in_flight.start_offset
 
     def unwritten(self) -> StateUpdate:
-        """Return the current start offset and the changes that have not been stored yet."""
+        """Return the update to send to the share coordinator: the current start offset and the
+        record state changes that it has not stored yet.
+        """
         start, ranges = self.in_flight.start_offset, self.in_flight.ranges
         complete = sum(each.size for each in ranges if each.delivery.state in FINISHED)
         batches = [
@@ -324,7 +344,9 @@ class SharePartition:
         return StateUpdate(start, min(complete, _MAX_INT32), batches, len(self._changes))
 
     def written(self, update: StateUpdate) -> None:
-        """Record that the share coordinator has stored `update`, the last result of `unwritten`."""
+        """Record that the share coordinator has stored `update`, and remove the changes in it from
+        the queue of unsaved changes.
+        """
         self.written_start_offset = update.start_offset
         del self._changes[: update.change_count]
 
@@ -359,9 +381,12 @@ def _late_attempt_size(delivery: Delivery, limit: int) -> int:
 def _last_to_acquire(
     available: RecordRange, wanted: int, late_size: int, demand: AcquireRequest, batches: Batches
 ) -> int:
-    """Return the last offset to acquire from an available range.
+    """Return the last offset that a share group member should acquire from the range of records
+    `available`.
 
-    The result is below the range's first offset if the batches end before the range.
+    A nonzero `late_size` limits the number of records, after repeated failed deliveries. The result
+    is below the range's first offset if the batches that were read from the log end before the
+    range.
     """
     first, last, delivery = available
     if late_size:

@@ -101,7 +101,13 @@ class AbsentLogs:
             )
 
     def may_create(self, key: TopicPartition, partition: PartitionImage) -> bool:
-        """Return whether an empty log may replace a missing log. If so, stop tracking that log."""
+        """Return whether the broker may create an empty log in place of a missing log. If so, no
+        longer track the log as missing.
+
+        That is allowed if an operator has accepted the data loss with an unclean election. It is
+        also allowed if all log directories are online, another broker leads the partition, and this
+        replica is neither in the ISR nor an eligible leader replica.
+        """
         assigned = partition.directory_of(self._node_id)
         is_given_up = assigned == UNASSIGNED != self._missing[key]
         if is_given_up:
@@ -112,10 +118,12 @@ class AbsentLogs:
         return True
 
     def is_lost(self, key: TopicPartition, partition: PartitionImage) -> bool:
-        """Return whether to report a missing log to the controller as lost.
+        """Return whether to report a replica's missing log to the controller as lost.
 
-        The report lets the controller elect other replicas, and lets this broker replicate the log
-        again.
+        That is the case if the assigned log directory is online but lacks the log. It is also the
+        case if that directory no longer exists, no directory is offline, another broker leads the
+        partition, and this replica could still be elected. The report lets the controller elect
+        other replicas, and lets this broker replicate the log again.
         """
         if key not in self._missing:
             return False
@@ -135,7 +143,6 @@ class AbsentLogs:
         self._missing[key] = None if partition is None else partition.directory_of(self._node_id)
 
     def forget(self, key: TopicPartition) -> None:
-        """Stop tracking a replica that is no longer assigned to this broker."""
         self._missing.pop(key, None)
 
     def _may_be_copied(self, image: MetadataImage, key: TopicPartition) -> bool:

@@ -68,10 +68,10 @@ class Replicas(Protocol):
 
 
 class FutureReplica:
-    """A replica that is being moved to `directory`.
+    """A replica that is being moved to another log directory of the same broker.
 
-    `is_reported` is true once the copy is almost complete and the new directory is being reported
-    to the controller.
+    `directory` is the target directory, and `log` is the copy there. `is_reported` is true once the
+    copy is almost complete and the new directory is being reported to the controller.
     """
 
     def __init__(self, partition: Partition, directory: LogDirectory, log: PartitionLog) -> None:
@@ -85,7 +85,6 @@ class FutureReplica:
 
     @property
     def directory_id(self) -> UUID | None:
-        """The id of the target directory, as used in the cluster metadata."""
         return self.directory.meta.directory_id
 
 
@@ -147,10 +146,11 @@ class ReplicaAlterLogDirsManager:
         return iter(list(self._futures.values()))
 
     def move(self, partition: Partition, directory: LogDirectory) -> None:
-        """Start moving a replica to `directory`.
+        """Start moving a replica to the log directory `directory`, unless it is already there or
+        being moved there.
 
-        If the replica is already being moved to a different directory, that move is cancelled.
-        Raises `OSError` if the copy of the log cannot be created.
+        If the replica is being moved to a different directory, that move is cancelled. Raises
+        `OSError` if the copy of the log cannot be created.
         """
         key = partition.topic, partition.index
         present = self._futures.get(key)
@@ -239,10 +239,11 @@ class ReplicaAlterLogDirsManager:
             self._discard(future)
 
     async def _copy(self, future: FutureReplica) -> None:
-        """Copy and flush the log in rounds, until a round has little data left to copy.
+        """Copy a replica's log to its new log directory in rounds, flushing after each, until one
+        round copies only a little data.
 
-        The threshold doubles after each round, so that a log with a high write rate is also moved
-        eventually.
+        That amount starts at 1 MiB and doubles after each round, so that a log with a high write
+        rate is also moved eventually.
         """
         threshold_bytes = _FINAL_COPY_BYTES
         while True:
@@ -255,8 +256,10 @@ class ReplicaAlterLogDirsManager:
             threshold_bytes *= 2
 
     async def _copy_to_the_end(self, future: FutureReplica) -> int:
-        """Copy batches until the copy of the log has nearly caught up. Return the number of bytes
-        copied.
+        """Copy batches of a replica's log to its new log directory, at the configured rate, until
+        the copy has nearly caught up.
+
+        Return the number of bytes copied.
         """
         copied_bytes = 0
         while step_bytes := self._copy_step(future):
@@ -277,7 +280,11 @@ class ReplicaAlterLogDirsManager:
         return copy_next_batches(source, future.log, self._wall_clock.now_ms())
 
     def _replace(self, future: FutureReplica) -> None:
-        """Copy the remaining data and switch to the new log, with no appends in between."""
+        """Finish moving a replica to another log directory: copy the remaining batches and switch
+        the replica to the copy.
+
+        This does not yield to the event loop, so no append can happen in between.
+        """
         while self._copy_step(future):
             pass
         partition, wall_ms = future.partition, self._wall_clock.now_ms()

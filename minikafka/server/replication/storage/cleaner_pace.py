@@ -26,14 +26,17 @@ QUIET_SLICE_NS = 500_000
 With this longer slice, the idle event loop iterations between slices take only a tenth of the time.
 """
 STEPS_PER_SLICE = 500
-"""The maximum number of steps per slice.
+"""The maximum number of compaction steps that the log cleaner runs before it yields to the event
+loop.
 
 The simulation needs this limit, because its clock does not advance during an event loop iteration.
 """
 
 
 class CleanerPace:
-    """Splits the cleaner's work into short time slices, and limits its I/O to `bytes_per_s`."""
+    """Makes the log cleaner yield to the event loop frequently, and limits its disk I/O to
+    `bytes_per_s`.
+    """
 
     def __init__(self, bytes_per_s: float = math.inf) -> None:
         self._bytes_per_s = bytes_per_s
@@ -44,15 +47,17 @@ class CleanerPace:
         self._steps = 0
 
     def is_over(self, moved_bytes: int) -> bool:
-        """Record that a compaction step read or wrote `moved_bytes`. Return whether the time slice
-        is over.
+        """Record that a compaction step read or wrote `moved_bytes`. Return whether the log cleaner
+        should now yield to the event loop.
         """
         self._moved_bytes += moved_bytes
         self._steps += 1
         return self._steps >= STEPS_PER_SLICE or self._time_ns() >= self._slice_end
 
     async def rest(self) -> None:
-        """Yield to the event loop, sleep if the I/O rate is too high, and start the next slice."""
+        """Pause the log cleaner to let other tasks run, sleeping if its I/O rate is too high, and
+        decide how long it may run next.
+        """
         began = self._time_ns()
         await let_loop_poll()
         if (now := self._time_ns()) - began > IDLE_TURN_NS:

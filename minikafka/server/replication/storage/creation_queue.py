@@ -20,7 +20,11 @@ MAX_TURN_MS = 10
 
 
 class LogCreationQueue:
-    """Calls `create` for each replica in `waiting`, in order. The caller fills `waiting`."""
+    """Creates the logs of new replicas a few at a time, so that the event loop is not blocked.
+
+    The caller adds (topic, partition index) pairs to `waiting`, and `create` is called for each of
+    them in order.
+    """
 
     def __init__(self, wall_clock: WallClock, create: Callable[[str, int], None]) -> None:
         self.waiting: OrderedDict[TopicPartition, None] = OrderedDict()

@@ -18,9 +18,9 @@ IMMEDIATE_LOG_COUNT = 64
 
 
 class LogDeletionQueue:
-    """Deletes the logs in the queue `waiting`.
+    """Deletes the logs of removed replicas a few at a time, so that the event loop is not blocked.
 
-    The caller adds each log to the queue, together with the last known settings of its topic.
+    The caller adds each partition to `waiting`, together with the last known settings of its topic.
     """
 
     def __init__(
@@ -32,7 +32,9 @@ class LogDeletionQueue:
         self._is_running = False
 
     def run(self) -> None:
-        """Delete the first few queued logs now, and the rest in the background."""
+        """Delete up to 64 of the partition logs that are queued for deletion now, and the rest in
+        the background.
+        """
         for key in list(islice(reversed(self.waiting), IMMEDIATE_LOG_COUNT)):
             self.finish(key)
         if self.waiting and not self._is_running:
@@ -48,7 +50,9 @@ class LogDeletionQueue:
             self._delete(key, settings)
 
     def finish_all(self) -> None:
-        """Delete all queued logs now. Otherwise, the next startup would treat them as stray."""
+        """Delete all partition logs that are queued for deletion now. Otherwise, the next startup
+        would treat them as stray.
+        """
         for key in list(self.waiting):
             self.finish(key)
 

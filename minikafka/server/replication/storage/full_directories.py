@@ -39,7 +39,11 @@ class FullDirectories:
         self._timer: asyncio.TimerHandle | None = None
 
     def add(self, directory: LogDirectory, error: OSError) -> None:
-        """Mark a directory as full, and log an error if it was not already marked."""
+        """Record that a log directory has run out of disk space or file descriptors, and check once
+        per second whether it has recovered.
+
+        An error is logged only when the shortage begins.
+        """
         if directory not in self._full:
             lack = "file descriptors" if lacks_descriptors(error) else "disk space"
             logger.error(
@@ -72,7 +76,6 @@ class FullDirectories:
         self._check_later()
 
     def close(self) -> None:
-        """Stop checking the directories."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

@@ -34,7 +34,9 @@ PARTITIONS_PER_STEP = 100
 
 
 class LogToClean(NamedTuple):
-    """A log that is due for compaction, with its directory and its dirty range."""
+    """A log that is due for compaction, with its log directory and the range of offsets that has
+    not been compacted yet.
+    """
 
     log: PartitionLog
     directory: LogDirectory
@@ -66,7 +68,9 @@ class LogCleaner:
         self._uncleanable: set[PartitionLog] = set()
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Apply new cleaner settings. If the backoff has changed, restart the backoff timer."""
+        """Apply new log cleaner settings. If `log.cleaner.backoff.ms` has changed, restart the
+        timer for the next check.
+        """
         has_changed = settings.log_cleaner_backoff_ms != self.settings.log_cleaner_backoff_ms
         self.settings = settings
         if has_changed and self._backoff is not None and not self._backoff.cancelled:
@@ -74,15 +78,17 @@ class LogCleaner:
             self._run_later()
 
     def start(self) -> None:
-        """Start the cleaner, unless `log.cleaner.enable` is false.
+        """Start compacting logs periodically, unless `log.cleaner.enable` is false.
 
-        It runs until `stop` is called or the `AgeClock` is closed.
+        The log cleaner runs until `stop` is called or the clock that schedules it is closed.
         """
         if self.settings.log_cleaner_enable:
             self._run_later()
 
     async def stop(self) -> None:
-        """Stop the cleaner and cancel any running pass. Call this before closing the logs."""
+        """Stop the log cleaner and cancel any compaction in progress. Call this before closing the
+        logs.
+        """
         if self._backoff is not None:
             self._backoff.cancel()
         task, self._task = self._task, None
@@ -97,7 +103,9 @@ class LogCleaner:
         self._task = self._scope.spawn(self._clean_all(), "log cleaner")
 
     async def _clean_all(self) -> None:
-        """Compact logs until none is due, and then schedule the next check."""
+        """Compact logs until none is due or an I/O error occurs, and check again after
+        `log.cleaner.backoff.ms`.
+        """
         try:
             while await self._clean_filthiest_log():
                 pass
@@ -107,7 +115,9 @@ class LogCleaner:
         self._run_later()
 
     async def _clean_filthiest_log(self) -> bool:
-        """Compact the dirtiest log. Return whether to look for another log immediately."""
+        """Compact the log with the highest dirty ratio among those that are due. Return False if no
+        log is due or an I/O error occurred.
+        """
         pace = CleanerPace(self.settings.log_cleaner_io_max_bytes_per_second)
         filthiest = await self._find_filthiest_log(pace)
         return filthiest is not None and await self._clean(filthiest, pace)
@@ -141,7 +151,8 @@ class LogCleaner:
     ) -> DirtySpan | None:
         """Return the range of a log that needs compaction, or None if compaction is not due.
 
-        Raises `OSError` if the log cannot be read.
+        For a corrupt log, disable its compaction and return None. Raises `OSError` if the log
+        cannot be read.
         """
         try:
             span = dirty_span(

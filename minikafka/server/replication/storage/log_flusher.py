@@ -25,7 +25,7 @@ logger = logging.getLogger("minikafka.replicas")
 
 
 class LogFlusher:
-    """Flushes the partitions that are due, one at a time, in a background task.
+    """Flushes partition logs to disk when they are due, one at a time, in a background task.
 
     Parallel flushes would not help, because the disk's worker thread runs one fsync at a time.
     """
@@ -53,7 +53,8 @@ class LogFlusher:
         """Start flushing the logs of this broker's replicas, including replicas that are added
         later.
 
-        This also schedules the periodic checks of `flush.ms`.
+        If `log.flush.scheduler.interval.ms` is set, also schedule the periodic checks of
+        `flush.ms`.
         """
         for partition in self._replicas:
             self._add(partition)

@@ -39,8 +39,8 @@ class LogManager:
         wall_clock: WallClock,
         random: Random,
     ) -> None:
-        """Create the manager. A directory in `log.dirs` that is not in `directories` counts as
-        offline.
+        """Create the log manager. An entry of the `log.dirs` setting that is missing from
+        `directories` counts as offline.
         """
         self._node_id = settings.node_id
         self.producer_expiration_ms = settings.producer_id_expiration_ms
@@ -56,7 +56,8 @@ class LogManager:
         self.absent = AbsentLogs(settings.node_id, self._online, len(settings.log_dirs))
 
     def scan(self, image: MetadataImage) -> None:
-        """Find the logs from earlier runs, and mark the logs that do not belong here as stray.
+        """Find the partition logs in all online log directories at startup, and mark those that do
+        not belong on this broker as stray.
 
         A log is stray if its topic, partition and topic id are not assigned to this broker, or if
         the replica's assigned directory holds another copy. Raises `LogDirectoryError` or
@@ -111,7 +112,11 @@ class LogManager:
     def _superseded(
         self, image: MetadataImage, key: tuple[str, int], second: LogDirectory
     ) -> LogDirectory:
-        """Of two directories that both hold a replica's log, return the outdated one."""
+        """Of two log directories that both hold a replica's log, return the one that the cluster
+        metadata does not assign to the replica.
+
+        Raises `LogDirectoryError` if the metadata assigns neither of them.
+        """
         first = self._directories[key]
         assigned = image.topics[key[0]].partitions[key[1]].directory_of(self._node_id)
         if assigned == first.meta.directory_id:
@@ -143,12 +148,12 @@ class LogManager:
     ) -> LogDirectory | None:
         """Choose the log directory for a new log.
 
-        The first choice is the directory that was requested with `want`, and the second is the
-        directory that the metadata assigns. Otherwise, choose the directory with the fewest logs,
-        preferring directories that are not cordoned.
+        The first choice is a directory that was requested in advance with AlterReplicaLogDirs, and
+        the second is the directory that the metadata assigns. Otherwise, choose the directory with
+        the fewest logs, preferring directories that are not in `cordoned.log.dirs`.
 
-        Return None if no directory is online. Also return None if the log may exist in an
-        unavailable directory, because an empty log must not replace it.
+        Return None if no directory is online. Also return None if the replica's log is missing or
+        may exist in an unavailable directory, and an empty log must not replace it.
         """
         key = topic, index
         if key in self.absent and not self.absent.may_create(key, partition):
@@ -186,7 +191,7 @@ class LogManager:
         former.schedule_delete(topic, index, unique, wall_ms=wall_ms, delay_ms=delay_ms)
 
     def directory_failed(self, directory: LogDirectory, image: MetadataImage) -> None:
-        """Take a directory offline and mark its logs as missing."""
+        """Take a failed log directory offline, and record the logs in it as missing."""
         self.online_directories.remove(directory)
         for key in [key for key, found in self._directories.items() if found is directory]:
             del self._directories[key]

@@ -29,7 +29,9 @@ SEGMENTS_PER_STEP = 50
 
 
 class Maintenance:
-    """Schedules and runs the periodic tasks for one broker's logs."""
+    """Runs a broker's periodic log tasks: retention, checkpoints, producer expiry and the removal
+    of deleted files.
+    """
 
     def __init__(
         self,
@@ -50,7 +52,10 @@ class Maintenance:
         self._is_stopped = False
 
     def start(self) -> None:
-        """Start the periodic tasks. They run until the `AgeClock` or the scope is closed."""
+        """Schedule retention, checkpoints, producer expiry and the removal of deleted files.
+
+        These tasks repeat until the clock that schedules them or their task scope is closed.
+        """
         settings = self._settings
         first_ms = settings.log_initial_task_delay_ms
         self._every(
@@ -84,7 +89,9 @@ class Maintenance:
         self._every_async(PURGE_CHECK_MS, self._purge, "remove deleted files")
 
     def stop(self) -> None:
-        """Abandon the work in progress, because the logs are about to be closed."""
+        """Interrupt any retention or producer expiry task that is in progress, because the logs are
+        about to be closed.
+        """
         self._is_stopped = True
 
     def delete_old_segments(self) -> Steps[None]:
@@ -128,7 +135,9 @@ class Maintenance:
                 )
 
     def expire_producers(self) -> Steps[None]:
-        """Remove the state of producers that have not written for `producer.id.expiration.ms`."""
+        """Remove the state of producers that have no open transaction and have not written for
+        `producer.id.expiration.ms`.
+        """
         wall_ms = self._wall_clock.now_ms()
         for partition in list(self._replicas):
             partition.log.producers.expire(wall_ms)
@@ -153,7 +162,12 @@ class Maintenance:
         *,
         first_ms: int | None = None,
     ) -> None:
-        """Run `work` every `interval_ms`. `first_ms` overrides the delay before the first run."""
+        """Run the generator function `work` repeatedly in the background, waiting `interval_ms`
+        after each run.
+
+        `first_ms` overrides the delay before the first run. An exception is logged and does not
+        stop later runs.
+        """
 
         def once() -> Steps[None]:
             try:

@@ -44,8 +44,10 @@ class TopicConfigs:
         ]
 
     def publish(self, delta: MetadataDelta) -> bool:
-        """Drop the cached topic settings that a metadata change affects. Return whether any config
-        changed.
+        """Drop the cached topic settings that a metadata change affects.
+
+        Return whether the change includes a topic config, or a broker config that applies to this
+        broker.
         """
         for name in delta.deleted_topics:
             self._by_topic.pop(name, None)
