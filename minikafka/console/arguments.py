@@ -38,11 +38,12 @@ class Arguments:
         self._given = given
 
     def has(self, name: str) -> bool:
-        """Return whether the argument was given. An empty form field counts as not given."""
+        """Return whether the HTTP request has a value for an argument. Null and an empty string
+        count as missing.
+        """
         return self._given.get(name) not in (None, "")
 
     def text(self, name: str, default: str | None = None) -> str:
-        """Return a string argument, which may be empty."""
         value = self._given.get(name, default)
         if not isinstance(value, str):
             raise RequestError(f"The argument {name} is required and must be text.")
@@ -53,21 +54,21 @@ class Arguments:
         return value
 
     def text_or_null(self, name: str) -> str | None:
-        """Return a string argument, or None if it is explicitly null. A missing argument is an
-        error.
+        """Return a string argument of the HTTP request, or None if the argument is explicitly null.
+        Raises RequestError if the argument is missing.
         """
         return None if self._given.get(name, "") is None else self.text(name)
 
     def number(self, name: str, least: int = 0, most: int = INT64_MAX) -> int:
-        """Return an integer argument, which may be given as a number or as a string."""
+        """Return an integer argument of the HTTP request, which may be given as a number or as a
+        string.
+        """
         return whole_number(name, str(self._given.get(name)), least, most)
 
     def number_or(self, name: str, default: T, least: int = 0, most: int = INT64_MAX) -> int | T:
-        """Return an integer argument, or `default` if the argument was not given."""
         return self.number(name, least, most) if self.has(name) else default
 
     def choice(self, name: str, choices: Collection[str], default: str | None = None) -> str:
-        """Return a string argument that must be one of `choices`."""
         value = self.text(name, default)
         if value not in choices:
             raise RequestError(
@@ -84,7 +85,6 @@ class Arguments:
         return [(key.strip(), value) for key, _, value in parts]
 
     def objects(self, name: str) -> list[Arguments]:
-        """Return an argument that is a list of JSON objects."""
         value = self._given.get(name)
         if not isinstance(value, list):
             raise RequestError(f"The argument {name} is required and must be a list.")
@@ -95,8 +95,8 @@ class Arguments:
         return self.text("filter", "").casefold() in text.casefold()
 
     def page_of(self, rows: Sequence[T], size: int = ROWS_PER_PAGE) -> tuple[Sequence[T], Json]:
-        """Return the rows that belong to the requested page of a list, together with the pagination
-        details.
+        """Return the rows on the page that the HTTP request's `page` argument selects, together
+        with the page number, the page count and the total row count.
 
         If the requested page number is beyond the end of the list, return the last page.
         """

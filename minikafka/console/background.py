@@ -39,8 +39,8 @@ class ConsoleThread:
 
 
 def open_console(cluster: Cluster, *, port: int = 0, read_only: bool = False) -> ConsoleThread:
-    """Return a context manager that serves a console for a test cluster, including the What if
-    page.
+    """Return a context manager that serves the web console for a test cluster. The console includes
+    the "What if" page, which injects failures into the cluster.
 
     On a secured cluster, the console authenticates as the user `admin`. For example:
 

@@ -11,11 +11,12 @@ LOOPBACK: Final = "127.0.0.1"
 
 @dataclass(frozen=True)
 class ConsoleOptions:
-    """The configuration of a console.
+    """The configuration of the web console.
 
     `client` holds the SDK's connection options, such as those for TLS and SASL. Port 0 selects a
-    free port. If `host` is not a loopback address and no `token` is given, the console generates a
-    token. The console assumes that all pages are closed `idle_s` seconds after the last request.
+    free port. If `host` is not a loopback address and no `token` is given, the console generates an
+    access token. After `idle_s` seconds without an HTTP request, the console assumes that no
+    browser has it open and disconnects from the cluster.
     """
 
     bootstrap: str

@@ -79,7 +79,8 @@ class Console:
         )
 
     async def start(self) -> None:
-        """Start listening. The console does not connect to the cluster until a page requests data.
+        """Start listening for HTTP requests. The console does not connect to the cluster until a
+        browser requests data.
 
         Raises OSError or OverflowError if the address cannot be used, and ConfigError if the client
         options are invalid.
@@ -98,8 +99,8 @@ class Console:
             self.url += f"#/cluster?{urlencode({'token': self._token})}"
 
     async def close(self) -> None:
-        """Stop listening, stop any guided scene that is running on the "What if" page, and
-        disconnect from the cluster.
+        """Stop the console's HTTP server, end any failure demonstration that is running on the
+        "What if" page, and disconnect from the cluster.
         """
         await self._runner.cleanup()
         await self._sessions.close()

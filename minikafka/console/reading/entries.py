@@ -35,7 +35,8 @@ class Entry(NamedTuple):
     header_count: int
 
     def contains(self, text: bytes) -> bool:
-        """Return whether the key, the value or a header contains `text`, ignoring ASCII case.
+        """Return whether the record's key, value or headers contain `text`, ignoring ASCII case. A
+        transaction marker never matches.
 
         `text` must be in lower case.
         """
@@ -44,7 +45,9 @@ class Entry(NamedTuple):
         return self.kind != "marker" and any(part and text in part.lower() for part in parts)
 
     def shortened(self) -> Entry:
-        """Return a copy whose key, value and headers are truncated for display in a list."""
+        """Return a copy of the record with its key, value and headers truncated for display in a
+        list.
+        """
         offset, timestamp, key, value, headers = self.record
         kept = tuple((name[:100], own and own[:100]) for name, own in headers[:_KEPT_HEADERS])
         key, value = key and key[:_KEPT_BYTES], value and value[:_KEPT_BYTES]
@@ -54,7 +57,8 @@ class Entry(NamedTuple):
 def entries_of(
     topic_partition: TopicPartition, batch: StoredBatch, *, is_forward: bool = True
 ) -> Iterator[Entry]:
-    """Yield an entry for each record in a batch.
+    """Decode a record batch and yield each record together with its partition and batch header, in
+    reverse order if `is_forward` is false.
 
     Raises CorruptData if the batch is corrupt or too large, or if its compression codec is not
     installed.

@@ -57,7 +57,6 @@ class Presenter:
         self._headers_format = headers_format
 
     async def describe(self, entry: Entry) -> Json:
-        """Return the JSON description of a record for the web page."""
         record, batch = entry.record, entry.batch
         is_marker = entry.kind == "marker"
         return {
@@ -97,9 +96,11 @@ class Presenter:
 
 
 def show(data: bytes | None, wanted: str, characters: int, size_bytes: int = 0) -> Json | None:
-    """Render `data` in the requested format.
+    """Return a JSON object that presents a record's key, value or header in the display format
+    `wanted`, or None if `data` is None.
 
-    If `data` has been truncated, `size_bytes` is its original size.
+    Data that does not fit the format is shown as text or hex. If `data` has been truncated,
+    `size_bytes` is its original size.
     """
     if data is None:
         return None

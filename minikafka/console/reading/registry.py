@@ -14,9 +14,10 @@ from minikafka_client.serializers import SerializationContext
 
 
 class RegistryReader:
-    """Decodes the records of one request with a schema registry.
+    """Uses a schema registry to decode the records that the console returns for one HTTP request.
 
-    The reader caches failures, so that the request waits only once for an unreachable registry.
+    Failed schema lookups are cached, so that the request waits only once for an unreachable
+    registry.
     """
 
     def __init__(self, registry: SchemaRegistry) -> None:
@@ -27,7 +28,8 @@ class RegistryReader:
     async def decode(
         self, data: bytes, headers: Headers, context: SerializationContext
     ) -> tuple[str, str] | None:
-        """Return a description of the schema and the decoded data as JSON text.
+        """Decode a record's key or value with its registered schema. Return a label with the
+        schema's type and id, and the decoded data as JSON text.
 
         Return None if the data has no schema id. Raises ValueError if decoding fails.
         """

@@ -27,8 +27,8 @@ _LONGEST_S: Final = 3.0
 
 @dataclass
 class OffsetRange:
-    """The offsets of a partition, from `start` up to `end`, whose records the scan has not returned
-    yet.
+    """A range of offsets in one partition that the console has yet to read, from `start`
+    (inclusive) to `end` (exclusive).
     """
 
     topic_partition: TopicPartition
@@ -37,11 +37,12 @@ class OffsetRange:
 
     @property
     def length(self) -> int:
-        """The number of offsets in the range."""
         return self.end - self.start
 
     def advance(self, offset: int | None, *, is_forward: bool) -> None:
-        """Shrink the range to start at `offset`, or to end at `offset` when reading backwards."""
+        """Shrink the offset range so that it starts at `offset`, or ends at `offset` when reading
+        backwards. Do nothing if `offset` is None.
+        """
         if offset is not None:
             offset = min(max(offset, self.start), self.end)
             self.start, self.end = (offset, self.end) if is_forward else (self.start, offset)
@@ -49,10 +50,11 @@ class OffsetRange:
 
 @dataclass
 class _Reader:
-    """The read state of one partition during a scan.
+    """The progress of reading one partition while the console collects a page of records.
 
-    `found` holds records that are waiting to be merged, and `unread` is the range not yet fetched.
-    `width` is the number of offsets that the next backward fetch covers.
+    `found` holds records that are waiting to be merged with those of other partitions, and `unread`
+    is the offset range not yet fetched. `width` is the number of offsets that the next backward
+    fetch covers.
     """
 
     offset_range: OffsetRange
@@ -62,11 +64,12 @@ class _Reader:
 
 
 class Scan:
-    """Reads one page of records from the given offset ranges.
+    """Reads one page of records from offset ranges in several partitions, keeping only records that
+    contain the text `search`.
 
-    The scan removes from each range the offsets of the records that it has returned or that did not
-    match the search. If a partition cannot be fetched, the failure is recorded in `survey.gaps`,
-    and the partition's unread offsets stay in its range.
+    Each range shrinks to exclude the records that were returned or did not match. If a partition
+    cannot be fetched, the failure is recorded in `survey.gaps`, and the partition's unread offsets
+    stay in its range.
     """
 
     def __init__(
@@ -85,8 +88,8 @@ class Scan:
         self._until_s = 0.0
 
     async def run(self) -> list[Entry]:
-        """Return one page of records, with long keys and values truncated. The page has fewer
-        records than usual if the scan reaches its byte limit or its time limit.
+        """Fetch and return one page of records, with long keys and values truncated. The page may
+        be incomplete if fetching exceeds the byte limit or the time limit for one page.
         """
         page: list[Entry] = []
         self._until_s = self._now_s() + _LONGEST_S
@@ -122,7 +125,9 @@ class Scan:
         offset_range.advance(reached, is_forward=self._is_forward)
 
     async def _fill(self, reader: _Reader) -> None:
-        """Fetch from a partition once, and buffer the records that match the search."""
+        """Send one fetch request for a partition, and buffer the records that contain the user's
+        search text. If the fetch fails, record the failure and stop reading the partition.
+        """
         unread = reader.unread
         first = unread.start if self._is_forward else max(unread.start, unread.end - reader.width)
         try:
@@ -149,11 +154,10 @@ class Scan:
             await self._take(reader, inside[::-1], beyond)
 
     async def _take(self, reader: _Reader, batches: list[StoredBatch], beyond: int) -> None:
-        """Buffer the records in the fetched batches that match the search, until the partition's
-        buffer is full.
+        """Add the fetched records that contain the user's search text to a partition's buffer,
+        until the buffer is full or the search runs out of time.
 
-        If all batches are processed before the buffer is full, the next fetch continues at offset
-        `beyond`.
+        If all batches are processed, the next fetch continues at offset `beyond`.
         """
         unread, is_forward = reader.unread, self._is_forward
         for batch in batches:
@@ -168,7 +172,8 @@ class Scan:
         unread.advance(beyond, is_forward=is_forward)
 
     def _fills_share(self, reader: _Reader, batch: StoredBatch) -> bool:
-        """Buffer the matching records of a batch and return whether the partition's buffer is full.
+        """Add the records of a batch that contain the user's search text to a partition's buffer,
+        and return whether the buffer is full.
 
         If the buffer is full, the next fetch continues after the last buffered record.
         """

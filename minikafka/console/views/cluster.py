@@ -17,7 +17,9 @@ _DOCTOR_TIMEOUT_S: Final = 2.5
 
 
 def keep_history(session: Session) -> None:
-    """Refresh the data for the timeline and the rate charts, even if no open page shows them."""
+    """Start a background refresh of any expired data behind the console's event timeline and
+    throughput charts, even if no browser is showing them.
+    """
     session.cache.peek(session.topology_query)
     session.cache.peek(liveness_query(session))
     session.cache.peek(sizes_query(session))
@@ -94,9 +96,9 @@ async def rates(session: Session, _: Arguments) -> Json:
 async def health(session: Session, _: Arguments) -> Json:
     """Return the problems that `minikafka doctor` finds in the cluster.
 
-    The full check observes groups for several seconds to detect stalled consumers. After each new
-    event in the cluster's timeline, this handler therefore returns the result of a quick check
-    until the full check has finished.
+    The doctor's full check observes groups for several seconds to detect stalled consumers. After
+    each change in the cluster, such as a new leader, this handler therefore returns the result of a
+    quick check until a new full check has finished.
     """
     topology = await session.topology()
     every_s = max(10, len(topology.partitions) / _EXAMINED_A_SECOND)

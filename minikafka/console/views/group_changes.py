@@ -38,8 +38,8 @@ async def _partitions_of(session: Session, topic: str) -> list[TopicPartition]:
 
 
 async def plan(session: Session, arguments: Arguments) -> Json:
-    """Plan a reset of a group's offsets, for one topic or for all topics, and return the old and
-    new offsets.
+    """Preview a reset of a group's offsets, for one topic or for all topics. Return the old and new
+    offset of each partition without committing anything.
 
     The request fails if the offsets of any partition are unavailable.
     """
@@ -58,8 +58,8 @@ async def plan(session: Session, arguments: Arguments) -> Json:
 
 
 async def reset(session: Session, arguments: Arguments) -> None:
-    """Reset a group's offsets to exactly the values that the user saw in the preview, even if the
-    logs have grown since then.
+    """Apply an offset reset that the user has previewed in the console. The group gets exactly the
+    previewed offsets, even if the logs have grown since the preview.
     """
     changes = [
         OffsetChange(

@@ -65,7 +65,9 @@ async def lags(session: Session, arguments: Arguments) -> list[tuple[str, str | 
 
 
 async def single(session: Session, arguments: Arguments) -> Json:
-    """Return the details of one group, with one page of its partitions."""
+    """Return a group's state, members and rebalance history, and the committed offset and lag of
+    the partitions on the requested page.
+    """
     name = arguments.text("id")
     history = session.history.groups.get(name, GroupHistory)
 
@@ -119,9 +121,10 @@ async def single(session: Session, arguments: Arguments) -> Json:
 
 
 async def _listed_type(session: Session, name: str) -> str:
-    """Return a group's type from the list of groups, or an empty string if it is not listed yet.
+    """Return a group's type as ListGroups reports it, or an empty string if the cached ListGroups
+    result does not include the group yet.
 
-    The group's description does not distinguish classic groups from consumer groups.
+    Describing a group does not reveal whether it uses the classic or the consumer protocol.
     """
     groups, _ = await session.cache.get_briefly(listing_query(session)) or ([], [])
     return next((each.group_type or "classic" for each in groups if each.group_id == name), "")

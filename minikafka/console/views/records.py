@@ -24,12 +24,12 @@ _WHOLE_CHARACTERS: Final = 50_000
 
 
 async def page(session: Session, arguments: Arguments) -> Json:
-    """Return the next page of records in the requested order.
+    """Return one page of a topic's records, oldest or newest first as the HTTP request specifies.
 
-    Positions have the form `partition:offset,…`. To get the following page, pass the `next` field
-    of a response as the `cursor` argument. To get only newer records, pass the `ends` field as the
-    `after` argument. The fields `passed` and `left` are the numbers of offsets (not records) that
-    have been scanned and that remain.
+    To get the following page, pass the `next` field of a response as the `cursor` argument. To get
+    only newer records, pass the `ends` field as the `after` argument. Both have the form
+    `partition:offset,…`. The fields `passed` and `left` are the numbers of offsets (not records)
+    that have been scanned and that remain.
     """
     topology = await session.topology()
     topic_partitions, note = _chosen(topology.topic(arguments.text("name")), arguments)
@@ -78,10 +78,11 @@ async def page(session: Session, arguments: Arguments) -> Json:
 async def _origins(
     survey: Survey, topic_partitions: list[TopicPartition], arguments: Arguments, is_forward: bool
 ) -> dict[TopicPartition, int]:
-    """Return the offset at which to start reading each partition, as selected by the request's
-    `time` or `offset` argument.
+    """Return the offset at which to start reading each partition, as selected by the HTTP request's
+    `time` or `offset` argument. The record at that position is included in either reading
+    direction.
 
-    The record at that position is included, whether the console reads forwards or backwards.
+    The result is empty if neither argument is given or if the user is following new records live.
     """
     beyond = 0 if is_forward else 1
     if arguments.text("order", "") == "follow":
@@ -96,9 +97,11 @@ async def _origins(
 
 
 def _chosen(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPartition], str]:
-    """Return the partitions selected by a list such as `3,7-9`, or all partitions.
+    """Return the partitions that the HTTP request selects with a list such as `3,7-9`, or by
+    default all partitions of the topic.
 
-    Also return a note for the user if the selection had to be truncated.
+    At most 100 partitions are returned. The second result is a note for the user if some were left
+    out.
     """
     numbers = sorted(topic.partitions)
     if arguments.text("partitions", "").strip() not in ("", "all"):
@@ -173,7 +176,8 @@ async def part(session: Session, arguments: Arguments) -> AsyncGenerator[bytes, 
 
 
 async def export(session: Session, arguments: Arguments) -> AsyncGenerator[bytes, None]:
-    """Return the records listed in the `places` argument as a download.
+    """Return a file download with the records that the HTTP request's `places` argument lists as
+    `partition:offset` pairs, up to a maximum of 500.
 
     The format is that of `minikafka consume --json`, which omits transaction markers.
     """

@@ -80,8 +80,8 @@ async def listing(session: Session, arguments: Arguments) -> Json:
 
 
 async def sizes(session: Session, arguments: Arguments) -> list[tuple[str, str | None]]:
-    """Return (name, size) pairs for the topic given by the `name` argument, or else for the topics
-    on one page of the list of topics.
+    """Return the name and the size in bytes of the topic given by the `name` argument. Without that
+    argument, return them for each topic on the requested page of the topic list.
     """
     known = (await session.cache.get(sizes_query(session))).of_topics
     if arguments.has("name"):

@@ -15,10 +15,10 @@ _DELIVERY_TIMEOUT_MS: Final = 15_000
 
 
 async def write(session: Session, arguments: Arguments) -> Json:
-    """Produce a record from the fields of a form.
+    """Produce a record that the user entered in the console, and return its partition and offset.
 
-    `keyAs` and `valueAs` specify how to encode the key and the value. Headers are `name=value`
-    lines.
+    The arguments `keyAs` and `valueAs` specify how to encode the key and the value. Headers are
+    `name=value` lines.
     """
     headers = tuple((name, value.encode()) for name, value in arguments.pairs("headers"))
     record = Record(-1, -1, _bytes(arguments, "key"), _bytes(arguments, "value"), headers)
@@ -27,9 +27,11 @@ async def write(session: Session, arguments: Arguments) -> Json:
 
 
 async def resend(session: Session, arguments: Arguments) -> Json:
-    """Copy a record's key, value and headers to the topic `to`.
+    """Produce a copy of an existing record's key, value and headers to the topic named by the `to`
+    argument.
 
-    A copy to the same topic goes to the same partition.
+    A copy to the same topic goes to the same partition. Raises RequestError for a transaction
+    marker.
     """
     entry, topic = await named_entry(session, arguments), arguments.text("to")
     if entry.kind == "marker":

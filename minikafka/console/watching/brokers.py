@@ -31,7 +31,12 @@ class BrokerCalls:
         """
 
     async def each(self, ids: Iterable[int], call: Callable[[int], Awaitable[T]]) -> dict[int, T]:
-        """Call each broker and return the responses that arrive within one second, by broker id."""
+        """Send a request to the given brokers concurrently, and return the successful responses
+        that arrive within one second, by broker id.
+
+        Do not wait for brokers that are already known to be unresponsive, and skip those whose
+        previous request is still pending.
+        """
         found: dict[int, T] = {}
 
         async def ask(broker: int) -> None:

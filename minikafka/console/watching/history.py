@@ -45,7 +45,6 @@ class LruCache(Generic[K, V]):
         return value
 
     def keep(self, is_kept: Callable[[V], bool]) -> None:
-        """Remove every entry whose value does not satisfy `is_kept`."""
         self._values = {key: value for key, value in self._values.items() if is_kept(value)}
 
 
@@ -59,7 +58,11 @@ class Series:
         self.points: deque[tuple[int, float | None]] = deque(maxlen=_POINTS)
 
     def add(self, at_ms: int, value: float, every_s: float = 0) -> None:
-        """Add a point. `every_s` is the normal sampling interval, which is used to detect gaps."""
+        """Add a point to the time series. If the point arrives much later than the normal sampling
+        interval `every_s`, mark a gap before it.
+
+        If the last two points are very close in time, the new point replaces the last one.
+        """
         points = self.points
         if points and at_ms - points[-1][0] > _GAP_MS + every_s * 1000:
             points.append((points[-1][0], None))
@@ -81,8 +84,11 @@ class Rate(Generic[K]):
         self._counters: Mapping[K, int] = {}
 
     def add(self, at_ms: int, counters: Mapping[K, int], every_s: float = 0) -> None:
-        """Add a sample of the counters' current values. `every_s` is the normal interval between
-        samples, in seconds.
+        """Sample the current values of the counters, and record their combined growth per second
+        since the previous sample.
+
+        A sample that comes too soon after the previous one is ignored. No rate is recorded if the
+        sample comes much later than the normal interval `every_s`.
         """
         before, elapsed_ms = self._counters, at_ms - self._at_ms
         if 0 <= elapsed_ms < _POINT_EVERY_MS:
@@ -106,12 +112,14 @@ class TimelineEvent(NamedTuple):
     subjects: Mapping[str, Sequence[str]] = {}
 
     def subject_count(self) -> int:
-        """Return the number of topics or partitions that the event affects."""
         return sum(map(len, self.subjects.values()))
 
     def text_for(self, topic: str | None) -> str:
-        """Return the event's text, naming only the subjects of the given topic. If no topic is
-        given, the text covers all topics and lists internal topics last.
+        """Return the text of this timeline event, with the names of the affected topics or
+        partitions filled in.
+
+        If `topic` is given, only names from that topic are used. Otherwise the text covers all
+        topics and lists internal topics last.
         """
         if not self.subjects:
             return self.text
@@ -131,8 +139,9 @@ def _own_first(topic: str) -> tuple[bool, str]:
 
 
 class Timeline:
-    """Holds the most recent events and the time at which each was observed. `count` is the total
-    number of events, including old events that have been discarded.
+    """A bounded list of recent events in a cluster or a group, such as leader changes, with the
+    time at which the console observed each. `count` is the total number of events, including old
+    events that have been discarded.
     """
 
     def __init__(self) -> None:
@@ -156,7 +165,6 @@ class Timeline:
             self.add(at_ms, event)
 
     def add(self, at_ms: int, event: TimelineEvent) -> None:
-        """Add an event, discarding the oldest events if the timeline is full."""
         self.count += 1
         self._subject_count += event.subject_count()
         entries = self._entries
@@ -165,7 +173,7 @@ class Timeline:
         entries.append((self.count, at_ms, event))
 
     def shown(self, topic: str | None = None, after: int = 0) -> list[Json]:
-        """Return the timeline's events as JSON, newest first.
+        """Return up to 60 of the timeline's most recent events as JSON, newest first.
 
         If `topic` is given, omit events about other topics. Events are numbered consecutively, and
         only those with a number greater than `after` are returned.

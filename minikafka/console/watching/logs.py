@@ -35,7 +35,8 @@ class Sizes(NamedTuple):
 def _shares(
     topology: Topology, topic_partitions: Sequence[TopicPartition], mark: LogMark
 ) -> dict[int, list[TopicPartition]]:
-    """Return the partitions to query on each live broker.
+    """Group partitions by the unfenced brokers that must be queried for the kind of offset given by
+    `mark`.
 
     Every replica is queried for its log end offset. For other offsets, only the leader is queried.
     """
@@ -67,8 +68,10 @@ async def leader_offsets(
 async def replica_offsets(
     session: Session, topology: Topology, topic_partitions: Sequence[TopicPartition], mark: LogMark
 ) -> dict[tuple[int, TopicPartition], int]:
-    """Return the requested offset by (broker id, partition), omitting brokers that respond
-    slowly.
+    """Fetch one kind of offset, such as the high watermark, for the given partitions. Return the
+    offsets by (broker id, partition), omitting brokers that fail or respond slowly.
+
+    Every replica reports its log end offset. Only the leader reports the other kinds.
     """
     shares, ask = (
         _shares(topology, topic_partitions, mark),

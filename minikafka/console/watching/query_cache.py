@@ -60,7 +60,8 @@ class QueryCache:
         self._entries: LruCache[Hashable, _CacheEntry] = LruCache(_KEPT)
 
     async def get(self, query: Query[T]) -> T:
-        """Return the result of a query, or the previous result if the refresh is slow.
+        """Return the cached result of a cluster query, refreshing the result first if it has
+        expired. If the refresh is slow and there is an older result, return the older result.
 
         Raises the query's ClientError or RequestError if it failed.
         """
@@ -77,8 +78,8 @@ class QueryCache:
         return value
 
     def peek(self, query: Query[T]) -> T | None:
-        """Return the cached result, or None, without waiting. Start a refresh if the result has
-        expired.
+        """Return the cached result of a cluster query without waiting, or None if there is none.
+        Start a background refresh if the result is missing or has expired.
         """
         value: T | None = self._renewed(query).value
         return value
@@ -94,7 +95,9 @@ class QueryCache:
         return value
 
     def forget(self) -> None:
-        """Drop the cached results that a change by the user may have made stale."""
+        """Drop the cached query results after the user has changed the cluster through the console.
+        Results of queries marked `outlives_changes` are kept.
+        """
         self._entries.keep(lambda entry: entry.outlives_changes)
 
     def _renewed(self, query: Query[T]) -> _CacheEntry:

@@ -28,7 +28,9 @@ _ID_CHARACTERS: Final = 6
 
 
 class GroupHistory:
-    """The lag history, the timeline and the last observed state of one group."""
+    """The console's record of one group: its lag over time, its rebalance events and its last
+    observed state.
+    """
 
     def __init__(self) -> None:
         self.lags = Series()
@@ -37,7 +39,9 @@ class GroupHistory:
         self._owned: dict[str, list[str]] = {}
 
     def poll(self, at_ms: int, group: GroupDescription, every_s: float) -> None:
-        """Add timeline events for the changes since the group was last observed."""
+        """Compare a group's description with the previous one, and add a timeline event for each
+        change in its members, state or assignment.
+        """
         owned = self._owned
         if group.state not in _WITHOUT_ASSIGNMENTS:
             owned = {m.member_id: list(map(partition_name, m.assignment)) for m in group.members}

@@ -1,5 +1,5 @@
-"""Manages the console's session, which holds the connections, the cached query results and any
-guided scene that is running.
+"""Manages the console's session, which holds the connections to the cluster, the cached query
+results and any running failure demonstration of the "What if" page.
 
 A session exists only while the console is open in a browser. The history of rates and events is
 kept after the session closes.
@@ -41,7 +41,9 @@ _READS_AT_ONCE: Final = 2
 
 
 class History:
-    """The recorded history of the cluster and of the most recently viewed topics and groups."""
+    """The events and throughput rates that the console has recorded for the cluster and for the
+    most recently viewed topics and groups.
+    """
 
     def __init__(self) -> None:
         self.topology: Topology | None = None
@@ -96,19 +98,22 @@ class Session:
         return admin
 
     async def survey(self, purpose: Purpose = "other") -> Survey:
-        """Return a new `Survey`, which the functions in `minikafka.operations` use to query the
-        cluster.
+        """Return a new `Survey`, an admin client wrapper that records failed requests so that the
+        functions in `minikafka.operations` can return partial results.
 
         Raises ClientError if the console cannot connect to the cluster.
         """
         return Survey(await self.admin(purpose))
 
     async def topology(self) -> Topology:
-        """Return the cached topology, refreshing it if necessary. Raises ClientError on failure."""
+        """Return the cached snapshot of the cluster's brokers, quorum and partitions, refreshing it
+        if it has expired. Raises ClientError on failure.
+        """
         return await self.cache.get(self.topology_query)
 
     async def poll(self) -> Topology:
-        """Fetch the current topology and add any changes to the timeline.
+        """Fetch and return the current state of the cluster's brokers, quorum and partitions, and
+        add any changes to the console's event timeline.
 
         Raises ClientError if no broker responds.
         """
@@ -122,7 +127,6 @@ class Session:
             return new
 
     async def close(self) -> None:
-        """Run the cleanup callbacks, stop all tasks and close all connections."""
         try:
             await self.cleanup.aclose()
         finally:
@@ -134,8 +138,8 @@ class Session:
 
 
 class SessionManager:
-    """Opens a session on the first request and closes it after `idle_s` seconds without
-    requests.
+    """Creates the console's session (its Kafka clients and query cache) on the first HTTP request,
+    and closes the session after `idle_s` seconds without requests.
     """
 
     def __init__(self, options: ConsoleOptions) -> None:
@@ -149,7 +153,9 @@ class SessionManager:
 
     @contextmanager
     def join(self) -> Iterator[Session]:
-        """Yield the current session, and keep it open for the duration of one request."""
+        """Yield the console's session, creating it if necessary, and keep it open for the duration
+        of one HTTP request.
+        """
         if self._timer is not None:
             self._timer.cancel()
         self._session = self._session or Session(self._options, self._history)
@@ -162,7 +168,6 @@ class SessionManager:
                 self._timer = asyncio.get_running_loop().call_later(self._options.idle_s, self._end)
 
     async def close(self) -> None:
-        """Close the current session immediately."""
         if self._timer is not None:
             self._timer.cancel()
         self._end()

@@ -42,7 +42,6 @@ class Topology:
 
     @cached_property
     def partitions(self) -> dict[TopicPartition, PartitionInfo]:
-        """The state of every partition of every topic."""
         return dict(partition_states(self.topics))
 
     @cached_property
@@ -64,7 +63,6 @@ class Topology:
         return Counter(each.leader for each in self.partitions.values())
 
     def topic(self, name: str) -> TopicDescription:
-        """Return the description of a topic. Raises RequestError if the topic does not exist."""
         if name not in self.topics:
             raise RequestError(f"There is no topic {name}.", HTTPStatus.NOT_FOUND)
         return self.topics[name]
@@ -76,8 +74,8 @@ def is_under_replicated(partition: PartitionInfo) -> bool:
 
 
 async def read_topology(admin: Admin, calls: BrokerCalls, last: Topology | None) -> Topology:
-    """Fetch the cluster topology from a broker that can reach the controller. Prefer the broker
-    that was used last time.
+    """Fetch the state of the cluster's brokers, quorum and partitions from one broker. Prefer a
+    broker that can reach the controller, starting with the broker that supplied `last`.
 
     An isolated broker also responds, but with stale metadata. Alternating between brokers would
     make leaders appear to change back and forth. Raises ClientError if no broker responds.

@@ -1,4 +1,6 @@
-"""The producers and consumers that a guided scene runs, and the results that they observe."""
+"""The producers and consumers that run during a guided scene (a failure demonstration in the
+console), and the results that they observe.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,8 @@ _QUICK: Final[dict[str, Any]] = {"retry_backoff_max_ms": 200, "close_timeout_ms"
 
 @dataclass
 class TrackedRecord:
-    """A named record whose progress a scene displays.
+    """A record that the console sends during a failure demonstration, and whose delivery it shows
+    to the user.
 
     `state` is "waiting", "acknowledged", "refused" or "lost".
     """
@@ -34,7 +37,9 @@ class TrackedRecord:
 
 @dataclass
 class Load:
-    """Counts the records of the workload that a guided scene runs in the background."""
+    """The record counts of the background workload that runs during a failure demonstration in the
+    console.
+    """
 
     acknowledged: int = 0
     waiting: int = 0
@@ -43,8 +48,8 @@ class Load:
 
 
 class Clients:
-    """Creates the producers and consumers for a guided scene's topic. It owns these clients and
-    their tasks until `close` is called.
+    """Creates the producers and consumers for one failure demonstration in the console. This object
+    owns the clients and their tasks until `close` is called.
     """
 
     def __init__(self, session: Session, topic: str) -> None:
@@ -58,13 +63,13 @@ class Clients:
         self._groups: list[str] = []
 
     async def producer(self, acks: Acks, **more: Any) -> Producer:
-        """Create and connect a producer."""
         options = self._session.connection(f"acks-{acks}") | _QUICK | more
         made: Producer = Producer(self._session.options.bootstrap, acks=acks, **options)
         return await self._open.enter_async_context(made)
 
     async def consumer(self, name: str, group: str | None = None, **more: Any) -> Consumer:
-        """Create a consumer that reads the guided scene's topic from the beginning.
+        """Create a consumer that reads the failure demonstration's temporary topic from the
+        beginning.
 
         If `group` is given, the consumer's group id is `group` prefixed with the topic's name.
         """
@@ -78,8 +83,8 @@ class Clients:
         return await self._open.enter_async_context(made)
 
     def send(self, producer: Producer, acks: Acks, *names: str) -> list[TrackedRecord]:
-        """Send one record for each of the given names and track its progress. Do not wait for the
-        acknowledgements.
+        """Start sending one record per name to partition 0, with the name as its value. Return
+        immediately with objects that track whether each record has been acknowledged.
         """
 
         async def deliver(tracked: TrackedRecord) -> None:
@@ -95,7 +100,9 @@ class Clients:
         return [self.tracked_records[name] for name in names]
 
     async def start_reader(self) -> None:
-        """Start a consumer that marks each tracked record as read when the record arrives."""
+        """Start a background consumer that sets `is_read` on each entry of `tracked_records` when
+        it receives the corresponding record.
+        """
         consumer, self.has_reader = await self.consumer("reader"), True
 
         async def read() -> None:
@@ -146,15 +153,14 @@ class Clients:
         return load
 
     async def stop(self) -> None:
-        """Cancel the tasks that send and read records."""
         for task in self._tasks:
             task.cancel()
         if self._tasks:
             await asyncio.wait(self._tasks)
 
     async def close(self) -> None:
-        """Close the guided scene's clients and delete their consumer groups. Raises ClientError if
-        a group cannot be deleted.
+        """Close the failure demonstration's producers and consumers, and delete their consumer
+        groups. Raises ClientError if a group cannot be deleted.
         """
         await self._open.aclose()
         admin = await self._session.admin()

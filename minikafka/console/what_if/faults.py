@@ -1,4 +1,6 @@
-"""Injects and removes the faults of a guided scene. Faults that a test injected are left alone."""
+"""Injects and removes faults in a test cluster for the console's failure demonstrations. Faults
+that a test injected are left alone.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,8 @@ the user.
 
 
 class FaultInjector:
-    """Tracks the faults that a scene has injected into nodes and into links between nodes.
+    """Injects faults into the nodes and network links of a test cluster for one failure
+    demonstration, and tracks the faults so that they can be removed.
 
     `labels` describes the fault of each affected node. The methods raise ClusterError on failure,
     and they run to completion even if the caller is cancelled.
@@ -56,8 +59,8 @@ class FaultInjector:
         self._lock = asyncio.Lock()
 
     async def inject_fault(self, node: int, how: str) -> None:
-        """Inject a fault into a node that has no fault yet. `how` is the kind of fault, and must be
-        a key of `FAULT_KINDS`.
+        """Stop, kill, pause or disconnect a node, as selected by `how`, which is a key of
+        `FAULT_KINDS`. Do nothing if this injector has already injected a fault into the node.
         """
         faults, others = self._cluster.faults, [n for n in self._cluster.addresses if n != node]
         begin: Callable[[int], Fault] = {
@@ -95,8 +98,8 @@ class FaultInjector:
         await self._run_shielded(end)
 
     async def heal_all(self) -> None:
-        """Remove all faults that the guided scene has injected, including any that are still being
-        injected.
+        """Remove all faults that this object has injected into the test cluster, including any that
+        are still being injected.
         """
         await self._run_shielded(lambda: None)
         await self.heal(*self._faults)

@@ -1,4 +1,5 @@
-"""The glossary of the guided scenes.
+"""The glossary of Kafka terms that the console shows during its step-by-step failure
+demonstrations.
 
 Each term is explained before its first use, and each definition uses only earlier terms.
 """
@@ -19,7 +20,6 @@ class Term(NamedTuple):
     pattern: str = ""
 
     def is_in(self, text: str) -> bool:
-        """Return whether the text contains this term in any of its forms."""
         forms = "|".join(filter(None, (f"{re.escape(self.name)}s?", self.pattern)))
         return re.search(rf"\b({forms})\b", text, re.IGNORECASE) is not None
 

@@ -1,4 +1,6 @@
-"""Runs one guided scene at a time and advances it when a page requests the next step."""
+"""Runs the console's guided scenes (step-by-step failure demonstrations), one at a time. A scene
+advances when the browser requests the next step.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +25,6 @@ logger = logging.getLogger("minikafka.console")
 
 
 class _RunningScene:
-    """A running scene and its current step."""
-
     def __init__(self, session: Session, scene: Scene, stage: Stage) -> None:
         self.session = session
         self.scene = scene
@@ -77,9 +77,10 @@ class _RunningScene:
 
 
 class SceneRunner:
-    """Starts, advances and stops guided scenes.
+    """Starts, advances and stops the guided scenes (step-by-step failure demonstrations) of the
+    console's "What if" page.
 
-    A running scene stops when its session is closed.
+    A running scene stops when the console becomes idle or is closed.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -106,7 +107,9 @@ class SceneRunner:
         }
 
     async def view(self, _session: Session, _: Arguments) -> Json:
-        """Return the list of scenes and the state of the running scene."""
+        """Return the data for the console's "What if" page: the available failure demonstrations
+        and the state of the one that is running.
+        """
         return {
             "scenes": self._scene_list,
             "brokers": len(self._cluster.addresses),
@@ -127,8 +130,9 @@ class SceneRunner:
             session.cleanup.push_async_callback(self._clean_up, session)
 
     async def _next(self, _: Session, arguments: Arguments) -> None:
-        """Advance the running scene to its next step, but only if `after` is the current step. This
-        check keeps a double click from skipping a step.
+        """Advance the running failure demonstration to its next step, but only if the `after`
+        argument is the number of the current step. This check keeps a double click from skipping a
+        step.
         """
         playing, after = self._playing, arguments.number("after")
         if playing and playing.number == after and playing.step and playing.step.next:
@@ -140,8 +144,10 @@ class SceneRunner:
             raise RequestError(failure, HTTPStatus.CONFLICT)
 
     async def _clean_up(self, session: Session) -> str | None:
-        """Stop the guided scene that is running in the session, and remove what the scene created.
-        Return an error message if the cleanup fails.
+        """Stop the failure demonstration that `session` started, if it is still running, and remove
+        its faults, groups and topic.
+
+        Return an error message if the cleanup fails, and None otherwise.
         """
         async with self._lock:
             playing = self._playing

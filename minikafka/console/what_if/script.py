@@ -1,4 +1,6 @@
-"""The types and text helpers with which guided scenes are written."""
+"""The types and text helpers for writing the console's guided scenes (step-by-step failure
+demonstrations).
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,8 @@ _DIAGRAM_TERMS: Final = "log end, high watermark, acks=all, leader epoch, fenced
 
 
 class Step(NamedTuple):
-    """One step of a scene, with the text to display. `next` labels the button for the next step.
+    """One step of a failure demonstration in the console, with the text to display. `next` labels
+    the button for the next step.
 
     If the cluster's state is too short-lived to watch, `still` holds a snapshot to show instead of
     the live view.
@@ -28,7 +31,8 @@ Steps = AsyncGenerator[Step, None]
 
 
 class Scene(NamedTuple):
-    """The definition of a guided scene.
+    """The definition of a guided scene, which is a step-by-step failure demonstration in the
+    console.
 
     `play` acts on the cluster and yields each step after observing its outcome. `answer` names the
     page in docs/answers that measures the same behavior, and `brokers` is the number of brokers

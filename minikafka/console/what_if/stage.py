@@ -1,4 +1,6 @@
-"""The environment of a guided scene: a temporary topic on the real cluster, and its diagram."""
+"""The operations that the console's failure demonstrations use to create a temporary topic, inject
+faults and report the state of the test cluster.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +27,10 @@ _WAIT_S: Final = 60.0
 
 
 class Stage:
-    """Manages the topic, clients and faults that a scene creates, and removes them in `close`.
+    """Manages the temporary topic, the clients and the faults of one failure demonstration in the
+    console, and removes them in `close`.
 
-    `controller` is the active controller at the start of the scene, and `others` lists the
+    `controller` is the active controller at the start of the demonstration, and `others` lists the
     remaining nodes, voters first. Methods raise ClientError or ClusterError on failure, and
     RequestError if a wait times out.
     """
@@ -45,8 +48,8 @@ class Stage:
         self.faults = FaultInjector(cluster, session.scope)
         self.handovers: list[Json] = []
         self.seen = found
-        """The cluster topology that was fetched most recently while the scene waited for a
-        condition.
+        """The state of the cluster's brokers, quorum and partitions, as last fetched by `until` or
+        `until_log_end`.
         """
         self._session = session
         self._found = found
@@ -54,11 +57,15 @@ class Stage:
         self._min_in_sync: int | None = None
 
     def partition(self, number: int = 0) -> PartitionInfo:
-        """Return the most recently observed state of a partition of the scene's topic."""
+        """Return the most recently observed state of a partition of the failure demonstration's
+        topic.
+        """
         return self.seen.topic(self.topic).partitions[number]
 
     async def create_topic(self, replicas: Sequence[Sequence[int]], min_in_sync: int) -> None:
-        """Create the scene's topic with the given replicas for each partition, the leader first."""
+        """Create the failure demonstration's topic and wait until it appears in the metadata.
+        `replicas` lists the broker ids for each partition, with the leader first.
+        """
         self._min_in_sync, self._has_topic = min_in_sync, True
         configs = {"min.insync.replicas": min_in_sync, "unclean.leader.election.enable": False}
         topic = NewTopic(self.topic, configs=configs, assignments=dict(enumerate(replicas)))
@@ -66,8 +73,8 @@ class Stage:
         await self.until("the topic exists", lambda: self.topic in self.seen.topics)
 
     async def spread_topic(self, partition_count: int) -> None:
-        """Create the scene's topic with up to three replicas per partition, assigned to the brokers
-        in round-robin order.
+        """Create the failure demonstration's topic with up to three replicas per partition,
+        assigned to the brokers in round-robin order.
 
         If the partitions have more than one replica, min.insync.replicas is set so that one replica
         can fail.
@@ -77,30 +84,31 @@ class Stage:
         await self.create_topic(replicas, max(1, copies - 1))
 
     async def inject_fault(self, node: int, how: str) -> None:
-        """Inject a fault into a node and add an event to the timeline. `how` is the kind of fault,
-        and must be a key of `FAULT_KINDS`.
+        """Stop, kill, pause or disconnect a node, and report this in the console's event timeline.
+        `how` selects the fault and must be a key of `FAULT_KINDS`.
         """
         label, why = FAULT_KINDS[how]
         self.note(TimelineEvent("bad", f"Broker {node} is {label}.", why))
         await self.faults.inject_fault(node, how)
 
     async def restore(self, node: int) -> None:
-        """Remove a node's fault and add an event to the timeline."""
+        """Remove the fault that was injected into a node, and report this in the console's event
+        timeline.
+        """
         self.note(TimelineEvent("good", f"Broker {node} is being restored."))
         await self.faults.heal(node)
 
     async def elect(self, *, unclean: bool = False) -> None:
-        """Run a preferred leader election for the scene's topic, or an unclean election if
-        requested.
+        """Run a preferred leader election for the failure demonstration's topic, or an unclean
+        election if `unclean` is true.
         """
         admin = await self._session.admin()
         await admin.elect_leaders(self._partitions_of(self.seen), unclean=unclean)
 
     async def until(self, what: str, condition: Callable[[], object]) -> None:
-        """Poll the cluster until a condition is true.
+        """Poll the cluster until `condition` returns true. Raises RequestError after 60 seconds.
 
-        `what` describes the condition and completes the message "The scene timed out waiting
-        until".
+        `what` describes the condition for the error message, for example "the topic exists".
         """
 
         async def check() -> bool:
@@ -123,8 +131,8 @@ class Stage:
         await _wait(f"the log end offset is {offset}", check)
 
     async def mark_lost(self) -> list[str]:
-        """Mark the acknowledged records that are missing from partition 0 as lost, and return their
-        names.
+        """Find the records that were acknowledged to the producer but are missing from partition 0,
+        mark them as lost, and return their names.
         """
         topic_partition, admin = TopicPartition(self.topic, 0), await self._session.admin("records")
         batches = await admin.read_batches(topic_partition, 0)
@@ -142,7 +150,9 @@ class Stage:
         return [tracked.name for tracked in lost]
 
     async def picture(self) -> Json:
-        """Return the current state of the scene as JSON for the diagram."""
+        """Return the current state of the brokers, partitions and clients as JSON, from which the
+        browser draws the diagram of a failure demonstration.
+        """
         session, load = self._session, self.clients.load
         session.cache.peek(session.topology_query)
         # Do not wait for a fresh topology, because all nodes may be down.
@@ -169,8 +179,8 @@ class Stage:
         }
 
     async def still(self) -> Json:
-        """Return a snapshot of the scene's state for display in the diagram. Retry until every
-        replica has reported its offsets.
+        """Return a JSON snapshot of the brokers, partitions and clients, which the console can show
+        later in place of the live diagram. Retry until every replica has reported its offsets.
         """
         taken: Json = {}
 
@@ -184,13 +194,15 @@ class Stage:
         return taken
 
     def note(self, event: TimelineEvent) -> None:
-        """Add an event to the timeline. Use this method for events that the console cannot derive
-        from the cluster's metadata.
+        """Add an event to the console's timeline. Use this method for events that the console
+        cannot derive from the cluster's metadata.
         """
         self._session.history.timeline.add(self._session.now_ms(), event)
 
     async def close(self) -> None:
-        """Remove the scene's faults, groups and topic, and restore the preferred leaders."""
+        """Remove the faults, consumer groups and topic that a failure demonstration created, and
+        move back any leaders that it displaced from their preferred replicas.
+        """
         await self.clients.stop()
         admin = await self._session.admin()
         try:

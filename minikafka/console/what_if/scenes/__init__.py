@@ -1,4 +1,6 @@
-"""The guided scenes, in the recommended order for a newcomer."""
+"""The console's guided scenes (step-by-step demonstrations of Kafka's behavior), in the recommended
+order for a newcomer.
+"""
 
 from typing import Final
 

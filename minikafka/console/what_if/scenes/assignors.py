@@ -1,4 +1,6 @@
-"""A guided scene that shows how each assignor rebalances a group when a member leaves."""
+"""A step-by-step demonstration for the console that shows how each assignor rebalances a group when
+a member leaves.
+"""
 
 from collections.abc import Mapping
 from functools import partial

@@ -1,4 +1,6 @@
-"""A guided scene that follows one record from the producer until it is committed."""
+"""A step-by-step demonstration for the console that follows one record from the producer until it
+is committed.
+"""
 
 from typing import Final
 

@@ -1,5 +1,5 @@
-"""Guided scenes in which a broker, the controller or a node of the user's choice fails under
-load.
+"""Step-by-step demonstrations for the console in which a broker, the controller or a node of the
+user's choice fails under load.
 """
 
 from typing import Final

@@ -1,7 +1,8 @@
-"""Guided scenes about data loss: acks, min.insync.replicas and unclean leader election.
+"""Step-by-step demonstrations of data loss for the console. They cover acks, min.insync.replicas
+and unclean leader election.
 
-The scenes block links only between nodes other than the controller, so no broker gets fenced as a
-result.
+The demonstrations block network links only between nodes other than the controller, so a blocked
+link never causes a broker to be fenced.
 """
 
 from typing import Final

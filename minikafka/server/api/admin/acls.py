@@ -66,7 +66,9 @@ def describe_acls(context: NodeContext, request: DescribeAclsRequest) -> Describ
 
 @handles(ApiKey.CREATE_ACLS, refusal=refuse_command, checks=[Permission.ALTER_CLUSTER])
 def create_acls(context: NodeContext, request: CreateAclsRequest) -> Awaitable[Message]:
-    """Validate the new ACLs and forward the request to the active controller."""
+    """Handle CreateAcls by forwarding it to the active controller. Raises ProtocolError if an ACL
+    has an unknown enum value.
+    """
     for creation in request.creations:
         _check_known(
             creation.resource_type,
@@ -79,7 +81,9 @@ def create_acls(context: NodeContext, request: CreateAclsRequest) -> Awaitable[M
 
 @handles(ApiKey.DELETE_ACLS, refusal=refuse_command, checks=[Permission.ALTER_CLUSTER])
 def delete_acls(context: NodeContext, request: DeleteAclsRequest) -> Awaitable[Message]:
-    """Validate the filters and forward the request to the active controller."""
+    """Handle DeleteAcls by forwarding it to the active controller. Raises ProtocolError if a filter
+    has an unknown enum value.
+    """
     for wanted in request.filters:
         _check_filter(wanted)
     return context.ask_controller(request)

@@ -102,7 +102,8 @@ async def _alter(
     *,
     with_loggers: bool,
 ) -> list[Outcome]:
-    """Validate the resources, forward the valid ones to the controller and return each outcome.
+    """Validate the config changes for each resource of a request, and forward the valid ones to the
+    controller. Return an error code and message for each resource.
 
     Changes to log levels are only validated here. The caller applies them afterwards, when the
     request can no longer fail.
@@ -187,7 +188,6 @@ def _failed(error: KafkaError) -> Outcome:
 def _results(
     request: Any, outcomes: Iterable[Outcome], make: Callable[..., Result]
 ) -> list[Result]:
-    """Build one result for each resource of the request, in request order."""
     return [
         make(
             error_code=code,

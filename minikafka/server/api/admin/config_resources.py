@@ -33,7 +33,9 @@ from minikafka.server.security.authorizer.permissions import Permission
 def list_config_resources(
     context: RequestContext, request: ListConfigResourcesRequest
 ) -> ListConfigResourcesResponse:
-    """List the resources of the requested types. Raises UNSUPPORTED_VERSION for an unknown type."""
+    """List the names of the configurable resources, such as topics and brokers, of the requested
+    types. Raises UNSUPPORTED_VERSION for an unknown type.
+    """
     wanted = set(request.resource_types) or set(_NAMES)
     if context.version == 0:
         wanted = {CLIENT_METRICS_RESOURCE}

@@ -58,7 +58,7 @@ Describe = Callable[[NodeContext, str, Keys], Iterable[ConfigEntry]]
 def refuse_configs(
     context: NodeContext, request: DescribeConfigsRequest, error: KafkaError
 ) -> DescribeConfigsResponse:
-    """Build a response that reports `error` for every resource."""
+    """Build a DescribeConfigs response that reports `error` for every resource."""
     return DescribeConfigsResponse(
         results=[_failed(resource, error) for resource in request.resources]
     )
@@ -68,7 +68,9 @@ def refuse_configs(
 def describe_configs(
     context: NodeContext, request: DescribeConfigsRequest
 ) -> Steps[DescribeConfigsResponse]:
-    """Describe the resources' configs. An unknown resource type raises INVALID_REQUEST."""
+    """Return the configs of each resource in a DescribeConfigs request. Errors are reported per
+    resource, except that an unknown resource type raises INVALID_REQUEST.
+    """
     if any(resource.resource_type not in _DESCRIBE for resource in request.resources):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
 
@@ -192,7 +194,9 @@ def _loggers(context: NodeContext, name: str, keys: Keys) -> Iterable[ConfigEntr
 
 
 def _client_metrics(context: NodeContext, name: str, keys: Keys) -> Iterable[ConfigEntry]:
-    """Describe a client metrics subscription. An unknown subscription has the default values."""
+    """Return the configs of a client metrics subscription, or the default values if the
+    subscription is unknown. Raises INVALID_REQUEST if the name is empty.
+    """
     if not name:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, "Client metrics subscription name must not be empty"
@@ -203,7 +207,9 @@ def _client_metrics(context: NodeContext, name: str, keys: Keys) -> Iterable[Con
 
 
 def _group(context: NodeContext, name: str, keys: Keys) -> Iterable[ConfigEntry]:
-    """Describe a group's configs. An unknown or unconfigured group has the default values."""
+    """Return the configs of a group, or the default values if the group is unknown or has no
+    configs. Raises INVALID_REQUEST if the name is empty.
+    """
     if not name:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "Group name must not be empty")
     own, cluster, broker = _broker_sources(context)

@@ -19,7 +19,8 @@ from minikafka.server.security.authorizer.permissions import Permission
 def describe_cluster(
     context: ControllerContext, request: DescribeClusterRequest
 ) -> DescribeClusterResponse:
-    """Return the active controller's id and the controllers that have the client's listener.
+    """Return the active controller's id and each controller's address on the listener to which the
+    client connected.
 
     Raises MISMATCHED_ENDPOINT_TYPE if the request is for brokers (INVALID_REQUEST in v0) and
     UNSUPPORTED_ENDPOINT_TYPE if the endpoint type is unknown.

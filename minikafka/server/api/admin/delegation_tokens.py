@@ -52,10 +52,11 @@ def refuse_creation(
 )
 @handles(ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN, needs=[])
 async def change_token(context: NodeContext, request: Message) -> Message:
-    """Forward a request that creates, renews or expires a token to the active controller.
+    """Forward a request that creates, renews or expires a delegation token to the active
+    controller.
 
-    Raises DELEGATION_TOKEN_REQUEST_NOT_ALLOWED if the client is anonymous or authenticated with a
-    token. Errors from the controller are passed on to the client.
+    On a broker, raises DELEGATION_TOKEN_REQUEST_NOT_ALLOWED if the client is anonymous or
+    authenticated with a token. Errors from the controller are passed on to the client.
     """
     if isinstance(context, RequestContext):
         # Kafka's controllers assume that the forwarding broker has made this check.

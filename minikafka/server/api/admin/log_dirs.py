@@ -118,9 +118,10 @@ def _describe(
 
 
 def _offset_lag(context: RequestContext, topic: str, index: int) -> int:
-    """Return the number of offsets by which a replica's log end is behind the high watermark.
+    """Return the number of offsets by which this broker's replica of a partition is behind the high
+    watermark.
 
-    The result is 0 on the partition's leader.
+    The result is 0 on the partition's leader, and also if the broker no longer hosts the partition.
     """
     try:
         partition = context.services.replicas.partition(topic, index)
@@ -186,7 +187,8 @@ def alter_replica_log_dirs(
 def _moved(
     request: AlterReplicaLogDirsRequest, move: Callable[[str, str, int], int]
 ) -> AlterReplicaLogDirsResponse:
-    """Call `move` for each replica in the request, and build a response from its error codes.
+    """Call `move` for each replica in an AlterReplicaLogDirs request, and build the response from
+    the error codes that `move` returns.
 
     If the request lists a replica under several directories, the last directory is used.
     """

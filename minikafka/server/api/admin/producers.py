@@ -24,7 +24,7 @@ from minikafka.server.security.authorizer.permissions import Permission
 def refuse_producers(
     context: RequestContext, request: DescribeProducersRequest, error: KafkaError
 ) -> DescribeProducersResponse:
-    """Build a response that reports `error` for every partition."""
+    """Build a DescribeProducers response that reports `error` for every partition."""
     return DescribeProducersResponse(
         topics=[
             TopicResponse(
