@@ -20,7 +20,8 @@ NOT_REQUESTED: Final = -(2**31)
 def cluster_operations(caller: Caller, *, asked: bool) -> int:
     """Return the bit field of the operations that the client may perform on the cluster.
 
-    The result is 0 if the client may not describe the cluster.
+    The result is `NOT_REQUESTED` if `asked` is false, and 0 if the client may not describe the
+    cluster.
     """
     if not asked:
         return NOT_REQUESTED

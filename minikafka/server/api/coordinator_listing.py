@@ -27,12 +27,13 @@ def respond_with_listing(
     list_shard: Callable[[Any], Iterable[Struct | None]],
     make_response: Callable[[EncodedArray], Message],
 ) -> Steps[None]:
-    """List the groups or transactions of all coordinator shards on this broker in one response.
+    """Send one response that lists all groups or transactions that this broker coordinates.
 
-    The response is sent once the state that it reports is committed. `list_shard` yields the
-    entries of one shard, and None for each entry that is filtered out. The whole request fails with
-    COORDINATOR_LOAD_IN_PROGRESS or NOT_COORDINATOR if any shard is loading or has moved to another
-    broker.
+    `list_shard` receives the coordinator's state for one partition of its internal topic. It yields
+    that partition's entries, and None for each entry that is filtered out. The response is sent
+    once the state that it reports is committed. The whole request fails with
+    COORDINATOR_LOAD_IN_PROGRESS or NOT_COORDINATOR if any of the partitions is loading or has moved
+    to another broker.
     """
     coordinators, listed = list(runtime.contexts()), EncodedArray()
     encode = compile_element_encoder(response_class(context.api_key), element_type, context.version)

@@ -134,7 +134,9 @@ COMMANDS: Final[dict[ApiKey, Command]] = {
 
 
 def require_permissions(request: Message, caller: Caller) -> None:
-    """Raise `CLUSTER_AUTHORIZATION_FAILED` if `caller` lacks a permission the command needs."""
+    """Raise `CLUSTER_AUTHORIZATION_FAILED` if `caller` lacks a permission on the cluster that the
+    controller requires for this type of request.
+    """
     command = COMMANDS[ApiKey(request.api_key)]
     assert command.needs is not None or command.checks, "a command must declare its permissions"
     for permission in command.needs or ():
@@ -146,7 +148,9 @@ def require_permissions(request: Message, caller: Caller) -> None:
 
 
 def timeout_ms(request: Message) -> int | None:
-    """Return the request's timeout, or None if it has none or its command ignores the timeout."""
+    """Return the timeout of a controller request, or None if the request has no timeout field or
+    the controller ignores the timeout for that API.
+    """
     command = COMMANDS.get(ApiKey(request.api_key))
     if command is not None and command.ignores_timeout:
         return None

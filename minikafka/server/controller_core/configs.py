@@ -100,7 +100,8 @@ def _alter_all(
     response: Any,
     new_result: Callable[..., Any],
 ) -> list[MetadataRecord]:
-    """Return the records that alter all resources in the request.
+    """Return the metadata records for the config changes in an AlterConfigs or
+    IncrementalAlterConfigs request, or no records if the request is only to be validated.
 
     The result for each resource is added to `response`.
     """
@@ -187,7 +188,8 @@ def _altered(
 
 
 def _check_broker(state: ControllerState, name: str) -> None:
-    """Check that `name` is empty or the id of a registered broker.
+    """Check that the name of a broker config resource is the id of a registered broker, or is empty
+    (meaning all brokers).
 
     The broker that forwarded the request has already checked that the configs can be changed
     without a restart.

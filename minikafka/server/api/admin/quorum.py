@@ -34,7 +34,9 @@ def refuse_description(
 ) -> DescribeQuorumResponse:
     """Build an error response for DescribeQuorum.
 
-    NOT_CONTROLLER is reported as a partition-level error. Other errors go in the top-level field.
+    NOT_CONTROLLER becomes a partition-level error: NOT_LEADER_OR_FOLLOWER if the request names only
+    the metadata partition, and UNKNOWN_TOPIC_OR_PARTITION otherwise. Other errors go in the
+    top-level field.
     """
     if error.code is not ErrorCode.NOT_CONTROLLER:
         return DescribeQuorumResponse(error_code=int(error.code), error_message=error.message)
@@ -46,12 +48,11 @@ def refuse_description(
 
 @handles(ApiKey.DESCRIBE_QUORUM, refusal=refuse_description, needs=[Permission.DESCRIBE_CLUSTER])
 async def describe_quorum(context: NodeContext, request: DescribeQuorumRequest) -> Message:
-    """Forward the request to the active controller."""
     return await context.ask_controller(request)
 
 
 def refuse_change(context: NodeContext, request: Message, error: KafkaError) -> Message:
-    """Build an error response for a voter change.
+    """Build an error response for AddRaftVoter or RemoveRaftVoter.
 
     NOT_CONTROLLER is reported as NOT_LEADER_OR_FOLLOWER, which is the error that the Raft APIs use.
     """
@@ -73,7 +74,9 @@ def refuse_change(context: NodeContext, request: Message, error: KafkaError) -> 
 async def change_voters(
     context: NodeContext, request: AddRaftVoterRequest | RemoveRaftVoterRequest
 ) -> Message:
-    """Check the cluster id and forward the voter change to the active controller."""
+    """Forward an AddRaftVoter or RemoveRaftVoter request to the active controller. Raises
+    INCONSISTENT_CLUSTER_ID if the request names another cluster.
+    """
     cluster_id = context.services.cluster_id
     if request.cluster_id not in (None, cluster_id):
         raise KafkaError(

@@ -43,7 +43,7 @@ entry in the DeleteRecords response.
 def refuse_deletion(
     context: RequestContext, request: DeleteRecordsRequest, error: KafkaError
 ) -> DeleteRecordsResponse:
-    """Build a response that reports `error` for every requested partition."""
+    """Build a DeleteRecords response that reports `error` for every requested partition."""
     return DeleteRecordsResponse(
         topics=[
             DeleteRecordsTopicResult(
@@ -59,9 +59,11 @@ def refuse_deletion(
 async def delete_records(
     context: RequestContext, request: DeleteRecordsRequest
 ) -> DeleteRecordsResponse | None:
-    """Advance the log start offset of each partition.
+    """Handle DeleteRecords by advancing the log start offset of each requested partition. Return
+    the response, or None if it will be sent later, when the followers have caught up or the request
+    times out.
 
-    If the request lists a partition more than once, the last offset is used.
+    If a topic entry lists a partition more than once, the last offset is used.
     """
     replicas = context.services.replicas
     deleted: list[Wait] = []
@@ -155,8 +157,8 @@ class PendingDeletion:
         self.waits = waits
 
     def park(self) -> None:
-        """Make the request wait until the deletion is replicated for all partitions or times
-        out.
+        """Put the DeleteRecords request into the purgatory, where it waits until all live replicas
+        have advanced their log start offsets or the request times out.
         """
         for partition, _, _ in self.waits:
             partition.waiting_deletions[self] = None
@@ -164,8 +166,11 @@ class PendingDeletion:
         self.context.exchange.when_closed(self._leave)
 
     def is_complete(self) -> bool:
-        """Update the result of each pending partition, and return whether none is pending any
-        more.
+        """Update the per-partition results of the DeleteRecords request, and return whether all
+        partitions are finished.
+
+        A partition is finished when its live replicas have reached the new log start offset, or
+        when this broker is no longer its leader.
         """
         pending_waits = []
         for wait in self.waits:
@@ -192,7 +197,8 @@ class PendingDeletion:
             self.context.send_response(self.response)
 
     def expire(self) -> None:
-        """Report REQUEST_TIMED_OUT for the partitions that are still pending.
+        """Send the response to a DeleteRecords request that has timed out, with REQUEST_TIMED_OUT
+        for each partition whose followers have not confirmed the deletion.
 
         The deletion is not undone: the leader has applied it, and the followers will catch up.
         """
@@ -202,7 +208,7 @@ class PendingDeletion:
         self.context.send_response(self.response)
 
     def fail(self, error: KafkaError) -> None:
-        """Send an error response after an internal error in `try_complete`."""
+        """Send a DeleteRecords error response after an internal error in `try_complete`."""
         self._leave()
         response = error_response(self.context, self.request, refuse_deletion, error)
         assert response is not None, "DeleteRecords must have an error response"

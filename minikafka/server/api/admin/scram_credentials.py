@@ -22,7 +22,8 @@ from minikafka.server.security.authorizer.permissions import Permission
 def refuse_description(
     context: NodeContext, request: DescribeUserScramCredentialsRequest, error: KafkaError
 ) -> DescribeUserScramCredentialsResponse:
-    """Build a response that reports `error` at the top level and once per requested user.
+    """Build a DescribeUserScramCredentials response that reports `error` at the top level and once
+    per requested user.
 
     The per-user results have an empty user name, as in Kafka.
     """

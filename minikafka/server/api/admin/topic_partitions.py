@@ -28,7 +28,7 @@ from minikafka.server.security.authorizer.permissions import Permission
 def refuse_description(
     context: RequestContext, request: DescribeTopicPartitionsRequest, error: KafkaError
 ) -> DescribeTopicPartitionsResponse:
-    """Build a response that reports `error` for every requested topic."""
+    """Build a DescribeTopicPartitions response that reports `error` for every requested topic."""
     return DescribeTopicPartitionsResponse(
         topics=[
             DescribeTopicPartitionsResponseTopic(error_code=int(error.code), name=topic.name)
@@ -43,7 +43,8 @@ def refuse_description(
 def describe_topic_partitions(
     context: RequestContext, request: DescribeTopicPartitionsRequest
 ) -> DescribeTopicPartitionsResponse:
-    """Return one page of partitions, starting at the request's cursor.
+    """Handle DescribeTopicPartitions by returning one page of partition descriptions, starting at
+    the topic and partition that the request's cursor names.
 
     An empty topic list selects all topics that the client may describe. Raises INVALID_REQUEST if
     the cursor has a negative partition index or names a topic that was not requested.
@@ -78,7 +79,9 @@ def describe_topic_partitions(
 
 
 class _Page:
-    """A response that is filled topic by topic until it reaches the partition limit."""
+    """Builds a DescribeTopicPartitions response topic by topic, up to a maximum number of
+    partitions.
+    """
 
     __slots__ = ("remaining", "response", "view")
 
@@ -88,9 +91,10 @@ class _Page:
         self.response = DescribeTopicPartitionsResponse()
 
     def add(self, name: str, topic: TopicImage | None, first: int) -> bool:
-        """Add a topic's partitions to the response, starting at partition index `first`.
+        """Add a topic's partitions to the DescribeTopicPartitions response, starting at partition
+        index `first`. If `topic` is None, add an error entry instead.
 
-        Return False if the response reached its partition limit before all of them were added.
+        Return False if the response reached its partition limit before all partitions were added.
         """
         if self.remaining == 0:
             self._continue_at(name, first)
@@ -122,8 +126,8 @@ class _Page:
     def _partition(
         self, index: int, partition: PartitionImage
     ) -> DescribeTopicPartitionsResponsePartition:
-        """Describe one partition. Unlike in a Metadata response, a missing leader is not an
-        error.
+        """Build the DescribeTopicPartitions entry for one partition. Unlike in a Metadata response,
+        a missing leader is not an error.
         """
         return DescribeTopicPartitionsResponsePartition(
             partition_index=index,

@@ -50,7 +50,11 @@ def refuse_api_versions(
 
 @handles(ApiKey.API_VERSIONS, refusal=refuse_api_versions, needs=[])
 def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersionsResponse:
-    """List this listener's APIs. Raises INVALID_REQUEST for a bad client software name."""
+    """Handle ApiVersions by listing the cluster's features and the API versions that the client's
+    listener serves.
+
+    Raises INVALID_REQUEST if the client's software name or version is malformed (v3 and later).
+    """
     if context.version >= _VERSION_OF_SOFTWARE_NAMES:
         for word in (request.client_software_name, request.client_software_version):
             if _SOFTWARE_WORD.fullmatch(word) is None:

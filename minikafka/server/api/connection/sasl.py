@@ -19,7 +19,6 @@ from minikafka.server.dispatch.handlers import handles
 
 @handles(ApiKey.SASL_HANDSHAKE, needs=[])
 def sasl_handshake(context: NodeContext, request: SaslHandshakeRequest) -> SaslHandshakeResponse:
-    """Reject the request with ILLEGAL_SASL_STATE."""
     raise KafkaError(ErrorCode.ILLEGAL_SASL_STATE)
 
 
@@ -27,7 +26,6 @@ def sasl_handshake(context: NodeContext, request: SaslHandshakeRequest) -> SaslH
 def sasl_authenticate(
     context: NodeContext, request: SaslAuthenticateRequest
 ) -> SaslAuthenticateResponse:
-    """Reject the request with ILLEGAL_SASL_STATE."""
     raise KafkaError(
         ErrorCode.ILLEGAL_SASL_STATE,
         "SaslAuthenticate request received after successful authentication",

@@ -1,4 +1,5 @@
-"""The common handler of all controller commands, which `controller_core/commands.py` lists.
+"""The common handler of all requests that the active controller executes, such as CreateTopics.
+`controller_core/commands.py` lists these requests and calls them commands.
 
 On a client listener, the broker forwards the request and relays the response, which the controller
 sends once the change is committed. On a controller listener, the node executes the command if it is
@@ -20,7 +21,9 @@ from minikafka.server.dispatch.handlers import handles, refuse_with_error_code
 
 
 def refuse_command(context: NodeContext, request: Message, error: KafkaError) -> Message:
-    """Build a response that reports `error` at the top level and for each requested item."""
+    """Build the error response to a controller request such as CreateTopics. The response reports
+    `error` at the top level and for each requested item, wherever the API has such fields.
+    """
     refuse_elements = COMMANDS[ApiKey(request.api_key)].refusal
     if refuse_elements is None:
         return refuse_with_error_code(context, request, error)
@@ -35,7 +38,9 @@ def refuse_command(context: NodeContext, request: Message, error: KafkaError) ->
 
 
 async def ask_controller(context: NodeContext, request: Message) -> Message:
-    """Return the active controller's response. Raises `KafkaError` if the whole request fails."""
+    """Pass a request to the active controller and return its response. Raises `KafkaError` if the
+    whole request fails.
+    """
     return await context.ask_controller(request)
 
 

@@ -35,7 +35,8 @@ _PRINCIPAL_VERSION_BYTES = 2
 def open_envelope(
     context: ControllerContext, request: EnvelopeRequest
 ) -> Awaitable[EnvelopeResponse]:
-    """Serve the forwarded request with the permissions of the original client.
+    """Execute the client request that a broker forwarded in an Envelope, with the permissions of
+    the original client.
 
     Raises NOT_CONTROLLER if this controller is not active, INVALID_REQUEST if the inner request is
     malformed or may not be forwarded, and PRINCIPAL_DESERIALIZATION_FAILURE if the principal is

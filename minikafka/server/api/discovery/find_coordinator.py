@@ -45,7 +45,9 @@ _OK_MESSAGE = "NONE"
 def refuse(
     context: RequestContext, request: FindCoordinatorRequest, error: KafkaError
 ) -> FindCoordinatorResponse:
-    """Build a response that reports `error`, including its message, for every key."""
+    """Build a FindCoordinator response that reports `error`, including its message, for every
+    requested key.
+    """
     refused = [_not_found(key, error) for key in _keys(context, request)]
     for each in refused:
         each.error_message = error.message
@@ -64,7 +66,9 @@ def refuse(
 def find_coordinator(
     context: RequestContext, request: FindCoordinatorRequest
 ) -> FindCoordinatorResponse:
-    """Find the coordinator of each key. Raises INVALID_REQUEST for an unknown key type."""
+    """Find the coordinator of each group, transactional id or share partition in a FindCoordinator
+    request. Raises INVALID_REQUEST for an unknown key type.
+    """
     if request.key_type not in _KEY_TYPES:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     found = per_item(
@@ -78,9 +82,10 @@ def _keys(context: RequestContext, request: FindCoordinatorRequest) -> list[str]
 
 
 def _find(context: RequestContext, key_type: int, key: str) -> Coordinator:
-    """Return the coordinator of one key.
+    """Return the broker that coordinates one group, transactional id or share partition.
 
-    Raises COORDINATOR_NOT_AVAILABLE if the internal topic or its leader is not available yet,
+    Raises COORDINATOR_NOT_AVAILABLE if the coordinator's internal topic or the partition's leader
+    is not available yet. A missing internal topic is created in the background. Raises
     INVALID_REQUEST for an invalid share partition key, or an authorization error.
     """
     services, hashed = context.services, key

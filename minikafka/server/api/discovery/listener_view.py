@@ -20,7 +20,9 @@ NO_LEADER = -1
 
 
 class ListenerView:
-    """The brokers that one client can reach, computed once per request."""
+    """The brokers and addresses that are available on the listener to which a client connected. The
+    view is computed once per request.
+    """
 
     __slots__ = ("_online", "addresses", "brokers")
 
@@ -45,9 +47,10 @@ class ListenerView:
         ]
 
     def fingerprint(self) -> tuple[object, ...]:
-        """Return a cache key for this view of the brokers.
+        """Return a cache key that captures each broker's fencing state and log directories, and
+        whether the broker has the client's listener.
 
-        Two views that have the same key describe every partition in the same way.
+        Clients with the same key receive the same description of every partition.
         """
         return tuple(
             (broker_id, broker_id in self.addresses, broker.fenced, *broker.log_dirs)
@@ -55,11 +58,15 @@ class ListenerView:
         )
 
     def leader(self, partition: PartitionImage) -> int:
-        """Return the id of the partition's leader, or -1 if the client cannot reach the leader."""
+        """Return the id of a partition's leader, or -1 if there is no leader or the leader does not
+        have the listener to which the client connected.
+        """
         return partition.leader if partition.leader in self.addresses else NO_LEADER
 
     def offline_replicas(self, partition: PartitionImage) -> list[int]:
-        """Return the replicas on fenced or unreachable brokers or in failed directories."""
+        """Return the broker ids of a partition's offline replicas. A replica is offline if its
+        broker is fenced or lacks the client's listener, or if its log directory has failed.
+        """
         return [
             broker_id
             for position, broker_id in enumerate(partition.replicas)

@@ -55,7 +55,9 @@ _VERSION_OF_TOPICS_BY_ID = 12
 def refuse_metadata(
     context: RequestContext, request: MetadataRequest, error: KafkaError
 ) -> MetadataResponse:
-    """Build a response that reports `error` for every topic and has no brokers or cluster id."""
+    """Build a Metadata response that reports `error` for every requested topic and has no brokers
+    or cluster id.
+    """
     return MetadataResponse(
         error_code=int(error.code),
         topics=[
@@ -172,7 +174,8 @@ def _by_name(
     """Return the metadata of the named topic.
 
     Return an error entry instead if the client may not describe the topic, the name is illegal, or
-    the topic does not exist.
+    the topic does not exist. If `creates` is true, a missing topic that the client may not create
+    gets an authorization error.
     """
     topic = image.topics.get(name)
     denial = caller.denial(Permission.DESCRIBE_TOPIC, name)

@@ -31,7 +31,8 @@ _VERSION_OF_LISTENER_ERRORS = 6
 _VERSION_OF_TAGS = 9
 _HIDDEN_TOPIC_ERRORS = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 _WORK_PER_STEP = 2000
-"""The amount of encoding work after which other requests may run, which takes about 1 ms.
+"""The amount of work, about 1 ms, that the broker spends on encoding a Metadata response before it
+lets other requests run.
 
 One unit of work is the cost of reusing the encoded bytes of one partition.
 """
@@ -39,7 +40,9 @@ _WORK_OF_FINDING = 2
 _WORK_OF_ENCODING = 20
 _layout_of = lru_cache(Struct)
 _INDEX = slice(2, 6)
-"""The bytes of an encoded partition that hold its index. They are the same in all API versions."""
+"""The position of the partition index within an encoded partition entry of a Metadata response. The
+position is the same in all API versions.
+"""
 _MAX_VARIANTS = 8
 
 
@@ -82,7 +85,9 @@ class TopicMetadata:
             del variants[next(iter(variants))]
 
     def encode(self, answers: Iterable[TopicImage | MetadataResponseTopic]) -> EncodedArray:
-        """Return the encoded `topics` array of the response."""
+        """Return the encoded `topics` array of a Metadata response, reusing the cached bytes of
+        unchanged topics.
+        """
         encoded = EncodedArray()
         for answer in answers:
             if isinstance(answer, MetadataResponseTopic):
@@ -106,19 +111,22 @@ class TopicMetadata:
         return encoded[0]
 
     def _put_operations(self, topic: bytes, name: str) -> bytes:
-        """Write the client's authorized operations into an encoded topic.
+        """Return a copy of an encoded topic entry of a Metadata response, with the client's
+        authorized operations filled in.
 
-        They are the topic's last field, followed only by the tag count in flexible versions.
+        The operations are the entry's last field, followed only by the tag count in flexible
+        versions.
         """
         operations = self._context.caller.authorized_operations(ResourceType.TOPIC, name)
         end = len(topic) - (self._context.version >= _VERSION_OF_TAGS)
         return topic[: end - 4] + operations.to_bytes(4) + topic[end:]
 
     def prepare(self, topics: Iterable[TopicImage]) -> Iterator[bool]:
-        """Encode and cache the topics that have changed.
+        """Encode the Metadata response entry of each topic that is not cached or has changed since
+        it was cached, and cache the result.
 
         The generator yields True whenever the caller should let other requests run. It stops early
-        if a broker changed while it was suspended.
+        if a broker's registration changed while the generator was suspended.
         """
         work, last = 0, None
         for current in topics:

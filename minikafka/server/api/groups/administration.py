@@ -47,10 +47,11 @@ _DELETED = "group %s and its offsets were deleted by %s"
 
 @handles(ApiKey.LIST_GROUPS, checks=[Permission.DESCRIBE_CLUSTER, Permission.DESCRIBE_GROUP])
 def list_groups(context: RequestContext, request: ListGroupsRequest) -> Steps[None]:
-    """List the groups that this broker coordinates and that the client may describe.
+    """List the groups that this broker coordinates, that match the request's filters and that the
+    client may describe.
 
-    A client that may describe the cluster sees all groups. The whole request fails while any
-    coordinator partition is loading.
+    A client that may describe the cluster sees all groups. The whole request fails while the
+    coordinator is loading any partition of `__consumer_offsets`.
     """
     caller = context.caller
     sees_all = caller.may(Permission.DESCRIBE_CLUSTER)

@@ -40,7 +40,8 @@ RESUBSCRIPTION_LINGER_S = 0.025
 
 
 class _PendingResubscription(PendingResponse):
-    """A heartbeat response that briefly delays the new assignment after a subscription change.
+    """A pending response to a ConsumerGroupHeartbeat that changed the member's subscription. The
+    response is delayed briefly if it contains an assignment.
 
     librdkafka permanently stops sending heartbeats if it receives a revocation between consecutive
     calls of subscribe and unsubscribe. Kafka responds too slowly to trigger that bug.
@@ -76,7 +77,9 @@ def _resubscribes(request: ConsumerGroupHeartbeatRequest) -> bool:
 def consumer_group_heartbeat(
     context: RequestContext, request: ConsumerGroupHeartbeatRequest
 ) -> None:
-    """Authorize a member's heartbeat and pass it to the group coordinator."""
+    """Authorize a ConsumerGroupHeartbeat request and pass it to the group coordinator. Raises
+    UNSUPPORTED_VERSION if the consumer group protocol is disabled.
+    """
     require_protocol(context, _PROTOCOL, GROUP_VERSION)
     caller = context.caller
     for name in request.subscribed_topic_names or ():
@@ -94,7 +97,6 @@ def consumer_group_heartbeat(
 
 
 def _assigned_topics(group: DescribedGroup) -> list[str]:
-    """Return the topics in the current and target assignments of the group's members."""
     return [
         topic.topic_name
         for member in group.members

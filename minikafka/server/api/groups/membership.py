@@ -64,7 +64,9 @@ def join_group(context: RequestContext, request: JoinGroupRequest) -> None:
 
 @handles(ApiKey.SYNC_GROUP, needs=[Permission.READ_GROUP])
 def sync_group(context: RequestContext, request: SyncGroupRequest) -> None:
-    """Respond with the member's assignment. The group leader's request carries all assignments."""
+    """Handle SyncGroup, which returns a group member's partition assignment. The response waits
+    until the group leader has sent the assignments of all members.
+    """
     require_group_id(request.group_id)
     pending = PendingResponse(context, request, refuse_with_error_code)
     version = context.version
@@ -77,7 +79,9 @@ def sync_group(context: RequestContext, request: SyncGroupRequest) -> None:
 
 @handles(ApiKey.HEARTBEAT, needs=[Permission.READ_GROUP])
 def heartbeat(context: RequestContext, request: HeartbeatRequest) -> None:
-    """Extend the member's session and report whether a rebalance is in progress."""
+    """Handle the Heartbeat request of a classic group member: extend the member's session and
+    report whether a rebalance is in progress.
+    """
     require_group_id(request.group_id)
     pending = PendingResponse(context, request, refuse_with_error_code)
     context.services.groups.write(

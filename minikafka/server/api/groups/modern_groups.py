@@ -35,7 +35,6 @@ def require_protocol(context: RequestContext, protocol: str, feature: str) -> No
 
 
 def client_of(context: RequestContext) -> Client:
-    """Return the identity of the client that sent the request."""
     return Client(
         context.client_id or "", f"/{context.client_host}", context.version, context.caller
     )
@@ -69,7 +68,9 @@ class Describer(NamedTuple):
     """
 
     def refuse(self, context: RequestContext, request: Any, error: KafkaError) -> Message:
-        """Build a response that reports `error` for every requested group."""
+        """Build a ConsumerGroupDescribe, ShareGroupDescribe or StreamsGroupDescribe response that
+        reports `error` for every requested group.
+        """
         return _response(context, [self._refuse_group(each, error) for each in request.group_ids])
 
     def answer(self, context: RequestContext, request: Any) -> Steps[None]:
@@ -93,7 +94,11 @@ class Describer(NamedTuple):
     def _describe(
         self, context: RequestContext, request: Any, group_id: str, shard: GroupCoordinatorShard
     ) -> Any:
-        """Describe one group. Raises GROUP_ID_NOT_FOUND or TOPIC_AUTHORIZATION_FAILED."""
+        """Return the description of one consumer, share or streams group.
+
+        Raises GROUP_ID_NOT_FOUND if there is no such group, and TOPIC_AUTHORIZATION_FAILED if the
+        client may not describe one of the group's topics.
+        """
         caller = context.caller
         group = self.describe(shard.state, group_id)
         names = dict.fromkeys(self.topics_in(group))

@@ -37,7 +37,7 @@ _TOPIC_IDS_SINCE = 10
 def refuse_commit(
     context: RequestContext, request: OffsetCommitRequest, error: KafkaError
 ) -> OffsetCommitResponse:
-    """Build a response that reports `error` for every partition."""
+    """Build an OffsetCommit response that reports `error` for every partition."""
     return OffsetCommitResponse(topics=[_refused(topic, error.code) for topic in request.topics])
 
 
@@ -84,7 +84,7 @@ def offset_commit(
 def _name_topics(
     context: RequestContext, request: OffsetCommitRequest
 ) -> list[OffsetCommitResponseTopic]:
-    """Fill in the request's topic names from their ids.
+    """Fill in the topic names of an OffsetCommit request that identifies its topics by id.
 
     Topics with unknown ids are removed from the request, and their error results are returned.
     """

@@ -41,7 +41,7 @@ _NO_OFFSET = -1
 def refuse_fetch(
     context: RequestContext, request: OffsetFetchRequest, error: KafkaError
 ) -> OffsetFetchResponse:
-    """Build a response that reports `error` for every requested group."""
+    """Build an OffsetFetch response that reports `error` for every requested group."""
     groups = [_refuse_group(group.group_id, error) for group in _groups(context, request)]
     return _fetch_response(context, request, groups)
 
@@ -103,7 +103,8 @@ def _refuse_group(group_id: str, error: KafkaError) -> OffsetFetchResponseGroup:
 def _take_refused_topics(
     context: RequestContext, group: OffsetFetchRequestGroup
 ) -> list[OffsetFetchResponseTopics]:
-    """Remove unauthorized topics and unknown topic ids from the request.
+    """Remove unauthorized topics and unknown topic ids from one group's entry in an OffsetFetch
+    request.
 
     Return an error result for each removed topic.
     """
@@ -186,7 +187,9 @@ def _fetch_response(
 
 
 def _error_at_partitions(request: OffsetFetchRequest, code: int) -> list[OffsetFetchResponseTopic]:
-    """Report an error code for every partition, because v1 has no top-level error field."""
+    """Build OffsetFetch results that report the error `code` for every requested partition. This is
+    needed for v1, which has no top-level error field.
+    """
     return [
         OffsetFetchResponseTopic(
             name=topic.name,

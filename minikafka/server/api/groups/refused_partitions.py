@@ -48,8 +48,9 @@ def take_refused_partitions(
 
 
 class PartlyRefusedResponse(PendingResponse):
-    """A pending response that combines the coordinator's results with the errors of partitions that
-    the handler has already rejected.
+    """A pending response to a request that commits or deletes offsets. It combines the group
+    coordinator's results with the errors for partitions that were already rejected as unknown or
+    unauthorized.
     """
 
     __slots__ = ("_refused",)
@@ -61,13 +62,18 @@ class PartlyRefusedResponse(PendingResponse):
         self._refused = refused
 
     def answer(self, response: Struct) -> None:
-        """Add the rejected partitions to their topics in the response and send it."""
+        """Add the errors for unknown and unauthorized partitions to the group coordinator's
+        response, and send the response to the client.
+        """
         if self._refused:
             self._add_refused(response)
         super().answer(response)
 
     def fail(self, error: KafkaError) -> None:
-        """Report `error` for all partitions that were passed to the coordinator."""
+        """Send a response that reports `error` for all partitions that were passed to the group
+        coordinator. Unknown and unauthorized partitions keep their own errors, unless the API
+        reports `error` at the top level.
+        """
         refusal = self._refusal(self._context, self._request, error)
         assert refusal is not None, "a coordinator API must have an error response"
         self.answer(refusal)

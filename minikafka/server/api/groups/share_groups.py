@@ -36,9 +36,10 @@ if TYPE_CHECKING:
     checks=[Permission.DESCRIBE_TOPIC],
 )
 def share_group_heartbeat(context: RequestContext, request: ShareGroupHeartbeatRequest) -> None:
-    """Authorize a member's heartbeat and pass it to the group coordinator.
+    """Authorize a ShareGroupHeartbeat request and pass it to the group coordinator.
 
-    A partition is assigned only after its share state has been initialized.
+    A partition is assigned to a member only after the share coordinator has initialized the group's
+    state for that partition.
     """
     services = context.services
     require_feature(services.image.features, SHARE_VERSION)

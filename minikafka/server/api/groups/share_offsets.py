@@ -34,7 +34,9 @@ if TYPE_CHECKING:
 
 
 def _readable_topic(context: RequestContext, name: str) -> TopicImage | KafkaError:
-    """Return the topic's image, or an error if it is unknown or the client may not read it."""
+    """Return a topic's metadata. If the topic is unknown or the client may not read it, return (not
+    raise) a KafkaError.
+    """
     return (
         context.caller.denial(Permission.READ_TOPIC, name)
         or context.services.image.topics.get(name)

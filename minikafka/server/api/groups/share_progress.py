@@ -53,7 +53,7 @@ def _refuse_group(group_id: str, error: KafkaError) -> DescribeShareGroupOffsets
 def refuse_offsets(
     context: RequestContext, request: DescribeShareGroupOffsetsRequest, error: KafkaError
 ) -> DescribeShareGroupOffsetsResponse:
-    """Build a response that reports `error` for every requested group."""
+    """Build a DescribeShareGroupOffsets response that reports `error` for every requested group."""
     groups = [_refuse_group(group.group_id, error) for group in request.groups]
     return DescribeShareGroupOffsetsResponse(groups=groups)
 
@@ -83,7 +83,7 @@ async def describe_share_group_offsets(
 async def _describe(
     context: RequestContext, group: DescribeShareGroupOffsetsRequestGroup
 ) -> DescribeShareGroupOffsetsResponseGroup:
-    """Describe the offsets of one share group.
+    """Return the start offset and the lag of one share group in each requested partition.
 
     Raises GROUP_AUTHORIZATION_FAILED, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE or
     NOT_COORDINATOR.
@@ -130,10 +130,11 @@ async def _describe(
 async def _wanted(
     context: RequestContext, group: DescribeShareGroupOffsetsRequestGroup
 ) -> list[tuple[str, list[int]]]:
-    """Return the requested partitions by topic name.
+    """Return the partitions whose offsets a client has requested for one share group, as (topic
+    name, partition indexes) pairs.
 
-    If the request's topic list is null, return all initialized partitions that the client may
-    describe.
+    If the request's topic list is null, return all partitions for which the group has state and
+    that the client may describe.
     """
     if group.topics is not None:
         return [(topic.topic_name, topic.partitions) for topic in group.topics]

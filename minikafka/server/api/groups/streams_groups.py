@@ -46,12 +46,16 @@ _REASON_LENGTH: Final = 500
 
 
 class _PendingHeartbeat(PendingResponse):
-    """A heartbeat response that creates missing internal topics with the member's permissions."""
+    """A pending StreamsGroupHeartbeat response. Before it is sent, the broker starts creating the
+    group's missing internal topics, using the member's permissions.
+    """
 
     __slots__ = ()
 
     def answer(self, result: Any) -> None:
-        """Start creating the missing topics of a `HeartbeatResult` and send its response."""
+        """Send a StreamsGroupHeartbeat response, after starting to create any internal topics that
+        the group coordinator reported as missing. `result` is the coordinator's `HeartbeatResult`.
+        """
         response, missing_topics = result
         if missing_topics:
             pause_s = _HEARTBEATS_BETWEEN_ATTEMPTS * response.heartbeat_interval_ms / 1000
@@ -89,7 +93,9 @@ class _PendingHeartbeat(PendingResponse):
     checks=[Permission.DESCRIBE_TOPIC, Permission.CREATE_TOPIC, Permission.CREATE_IN_CLUSTER],
 )
 def streams_group_heartbeat(context: RequestContext, request: StreamsGroupHeartbeatRequest) -> None:
-    """Authorize a member's heartbeat and pass it to the group coordinator."""
+    """Authorize a StreamsGroupHeartbeat request and pass it to the group coordinator. Raises
+    UNSUPPORTED_VERSION if the streams group protocol is disabled.
+    """
     require_protocol(context, _PROTOCOL, STREAMS_VERSION)
     if request.topology is not None:
         names = topic_names(request.topology.subtopologies)

@@ -43,7 +43,7 @@ _OPERATIONS = {
 def refuse_commit(
     context: RequestContext, request: TxnOffsetCommitRequest, error: KafkaError
 ) -> TxnOffsetCommitResponse:
-    """Build a response that reports `error` for every partition."""
+    """Build a TxnOffsetCommit response that reports `error` for every partition."""
     return TxnOffsetCommitResponse(topics=[_refused(topic, error.code) for topic in request.topics])
 
 
@@ -96,9 +96,11 @@ def _verify_and_stage(
     partition: Partition,
     pending: PartlyRefusedResponse,
 ) -> None:
-    """Ask the transaction coordinator to verify the transaction, and then write the offsets.
+    """Write the offsets of a TxnOffsetCommit request to the group's partition of
+    `__consumer_offsets`.
 
-    The verification is the same as for a Produce request.
+    Unless that partition is already known to be part of the transaction, first ask the transaction
+    coordinator to verify or add it, as for a Produce request.
     """
     services = context.services
     producer = request.producer_id, request.producer_epoch

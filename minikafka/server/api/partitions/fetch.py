@@ -1,6 +1,7 @@
 """Handler of Fetch (key 1, v4-18), which returns record batches from partition logs.
 
 Changes by version:
+
 - v5: log start offset
 - v7: fetch sessions (KIP-227)
 - v9: the client's leader epoch (KIP-320)
@@ -13,8 +14,8 @@ Changes by version:
 - v17, v18: fields for the metadata quorum
 
 This module only translates requests and responses. `replication.reading` decides which records are
-readable, and `replication.delayed_fetch` waits until there are enough. A response carries regions
-of segment files, and no batch is decoded.
+readable, and `replication.delayed_fetch` waits until there are enough. A response refers to byte
+ranges of segment files, and no batch is decoded.
 """
 
 from __future__ import annotations
@@ -59,7 +60,7 @@ _VERSION_OF_LEADER_HINTS = 16
 def refuse_fetch(
     context: RequestContext, request: FetchRequest, error: KafkaError
 ) -> FetchResponse:
-    """Build a response that reports `error` at the top level (since v7).
+    """Build a Fetch response that reports `error` at the top level (since v7).
 
     Versions that use topic names also report the error for each partition, unless it is a fetch
     session error.
@@ -84,7 +85,9 @@ def _at_every_partition(request: FetchRequest, error: KafkaError) -> FetchResult
     ApiKey.FETCH, refusal=refuse_fetch, checks=[Permission.READ_TOPIC, Permission.CLUSTER_ACTION]
 )
 def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | None:
-    """Read the requested partitions and respond when there is enough data or on timeout."""
+    """Handle Fetch by reading records from the requested partitions. The response is sent when
+    there is enough data or the request's maximum wait time has passed.
+    """
     services, params = context.services, _params(context, request)
     if services.authorizer is not None:
         # A consumer's READ permission is checked later, when each partition is looked up.
@@ -177,8 +180,10 @@ def _throttled_response(
 def _response(
     context: RequestContext, partitions: FetchedPartitions, results: FetchResults
 ) -> FetchResponse:
-    """Build the Fetch response, which names the new leader of partitions whose leader has
-    changed.
+    """Build a Fetch response from the read result or error of each partition, and update the
+    partitions' traffic metrics.
+
+    Since v16, a partition that failed because its leader has moved also names the new leader.
     """
     topics: dict[object, FetchableTopicResponse] = {}
     failed = []
@@ -207,7 +212,6 @@ def _response(
 
 
 def _partition_data(index: int, result: PartitionRead | KafkaError) -> PartitionData:
-    """Convert the read result or error of one partition into its response entry."""
     if isinstance(result, KafkaError):
         return PartitionData(
             partition_index=index,

@@ -134,7 +134,7 @@ def _offset(
     wanted: ListOffsetsPartition,
     repeated: set[tuple[str, int]],
 ) -> Steps[ListOffsetsPartitionResponse]:
-    """Look up the offset in one partition.
+    """Look up the offset that a ListOffsets request asks for in one partition.
 
     Raises INVALID_REQUEST for a duplicate partition, UNSUPPORTED_VERSION for an unknown special
     timestamp, and OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE before v5) while a new leader's high

@@ -51,7 +51,9 @@ _WITHOUT_LOG_START = (
 def refuse_produce(
     context: RequestContext, request: ProduceRequest, error: KafkaError
 ) -> ProduceResponse | None:
-    """Report `error` for every partition in a response, or close the connection if acks=0."""
+    """Build a Produce response that reports `error` for every partition. If the request has acks=0,
+    close the connection and return None instead.
+    """
     if request.acks == 0:
         context.exchange.close(f"produce with acks=0 failed: {error}")
         return None
@@ -64,7 +66,9 @@ def refuse_produce(
     checks=[Permission.WRITE_TOPIC, Permission.WRITE_TRANSACTIONAL_ID],
 )
 def produce(context: RequestContext, request: ProduceRequest) -> Result:
-    """Append each partition's batch and respond once it is replicated and flushed as required."""
+    """Handle Produce by appending a record batch to each requested partition. The response is sent
+    once the batches are replicated and flushed as required. A request with acks=0 gets no response.
+    """
     batches = _batches(request)
     if not any(map(is_transactional, batches.values())):
         denied = {} if context.services.authorizer is None else _denied(context, request, batches)
@@ -91,7 +95,9 @@ def produce(context: RequestContext, request: ProduceRequest) -> Result:
 
 
 def _batches(request: ProduceRequest) -> Batches:
-    """Return the batch for each partition. If a partition is repeated, its last batch is used."""
+    """Return the record batch for each partition of a Produce request. If a partition is repeated,
+    its last batch is used.
+    """
     batches: Batches = {}
     known: dict[object, RequestedPartition] = {}
     for topic in request.topic_data:
@@ -203,9 +209,9 @@ def _response(context: RequestContext, results: ProduceResults, errors: Errors) 
 
 
 def _refused(requested: RequestedPartition, error: KafkaError) -> PartitionProduceResponse:
-    """Build the result for a batch that was not appended.
+    """Build the Produce response entry for a partition whose batch was rejected.
 
-    The result includes the log start offset only if the error came from the log itself.
+    The entry includes the log start offset only if the error came from the partition's log.
     """
     refused = PartitionProduceResponse(
         index=requested.index, error_code=int(error.code), base_offset=-1, log_append_time_ms=-1

@@ -53,7 +53,7 @@ _RIGHTS: Final = (Permission.READ_GROUP, Permission.READ_TOPIC)
 
 
 def refuse(context: RequestContext, request: Request, error: KafkaError) -> Message:
-    """Build a response with a top-level error code.
+    """Build a ShareFetch or ShareAcknowledge response with a top-level error code.
 
     The response includes an error message only if the error is UNSUPPORTED_VERSION.
     """
@@ -64,7 +64,8 @@ def refuse(context: RequestContext, request: Request, error: KafkaError) -> Mess
 
 @handles(ApiKey.SHARE_FETCH, refusal=refuse, checks=_RIGHTS)
 def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
-    """Apply the request's acknowledgements and then acquire records for the member.
+    """Handle ShareFetch: apply the acknowledgements in the request, and then acquire new records
+    for the share group member.
 
     Raises GROUP_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND
     or INVALID_SHARE_SESSION_EPOCH.
@@ -113,7 +114,8 @@ def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
 
 @handles(ApiKey.SHARE_ACKNOWLEDGE, refusal=refuse, checks=_RIGHTS)
 def acknowledge(context: RequestContext, request: ShareAcknowledgeRequest) -> None:
-    """Apply the request's acknowledgements and respond when they are stored.
+    """Handle ShareAcknowledge: apply a share group member's acknowledgements, and respond when the
+    share coordinator has stored them.
 
     Raises GROUP_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND
     or INVALID_SHARE_SESSION_EPOCH.
@@ -140,7 +142,9 @@ def acknowledge(context: RequestContext, request: ShareAcknowledgeRequest) -> No
 
 
 def _member(context: RequestContext, request: Request) -> tuple[str, str]:
-    """Validate and authorize the request, and return its group id and member id."""
+    """Validate and authorize a ShareFetch or ShareAcknowledge request, and return its group id and
+    member id.
+    """
     require_feature(context.services.image.features, SHARE_VERSION)
     if not request.group_id:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
@@ -151,7 +155,6 @@ def _member(context: RequestContext, request: Request) -> tuple[str, str]:
 
 
 def _acknowledgements_by_partition(request: Request) -> dict[TopicIdPartition, list[Any]]:
-    """Return the request's acknowledgement batches by partition, merging duplicate partitions."""
     by_partition: dict[TopicIdPartition, list[Any]] = {}
     for topic in request.topics:
         for partition in topic.partitions:
@@ -167,9 +170,10 @@ def _acknowledge(
     acknowledgements: dict[TopicIdPartition, list[Any]],
     on_acknowledged: Callable[[Acknowledged], None],
 ) -> None:
-    """Apply acknowledgements and call `on_acknowledged` when every partition has a result.
+    """Apply a share group member's acknowledgements, and call `on_acknowledged` when they have been
+    stored or have failed in every partition.
 
-    The share session is closed if this is its final request.
+    The share session is closed if the request has the final session epoch.
     """
     manager, caller = context.services.share.partitions, context.caller
     acknowledged: Acknowledged = {}
@@ -226,10 +230,10 @@ def _respond(
     acknowledged: Acknowledged,
     results: ShareFetchResults | KafkaError,
 ) -> None:
-    """Send the ShareFetch response.
+    """Send the response to a ShareFetch request.
 
-    It lists the partitions that have records, an error or an acknowledgement result, and those that
-    are new in the session.
+    The response lists the partitions that have records, an error or an acknowledgement result, and
+    those that are new in the share session.
     """
     if isinstance(results, KafkaError):
         context.send_response(refuse(context, request, results))
@@ -293,7 +297,7 @@ def _leader_hints(
 
 
 class _DelayedErrorResponse:
-    """An error response that is delayed by the request's maximum wait time.
+    """A ShareFetch error response that is delayed by the request's maximum wait time.
 
     It is used when the share session cache is full, so that the client does not retry in a tight
     loop.
@@ -309,7 +313,9 @@ class _DelayedErrorResponse:
         context.exchange.when_closed(partial(purgatory.release, self))
 
     def try_complete(self) -> None:
-        """Do nothing, because only the timeout completes this operation."""
+        """Do nothing, because a delayed ShareFetch error response is sent only when its wait time
+        has passed.
+        """
 
     def expire(self) -> None:
         self._context.send_response(self._response)

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 def refuse(context: RequestContext, request: Any, error: KafkaError) -> Message:
-    """Build a response that reports `error` for every partition."""
+    """Build the response to a share coordinator request, with `error` for every partition."""
     api = STATE_APIS[context.api_key]
     results = [api.failed(data.partition, error) for t in request.topics for data in t.partitions]
     return api.response_to(request, results)
@@ -36,7 +36,8 @@ def refuse(context: RequestContext, request: Any, error: KafkaError) -> Message:
 
 @handles(*STATE_APIS, refusal=refuse, needs=[Permission.CLUSTER_ACTION])
 def share_group_state(context: RequestContext, request: Any) -> Message | None:
-    """Pass each partition of the request to its share coordinator shard.
+    """Handle a request that initializes, reads, writes, summarizes or deletes share group state, by
+    passing each of its partitions to the share coordinator.
 
     As in Kafka, a request with an empty group id gets an empty response.
     """

@@ -41,10 +41,11 @@ if TYPE_CHECKING:
 
 @handles(ApiKey.LIST_TRANSACTIONS, checks=[Permission.DESCRIBE_TRANSACTIONAL_ID])
 def list_all(context: RequestContext, request: ListTransactionsRequest) -> Steps[None]:
-    """List this broker's transactions that match the filters and that the client may describe.
+    """List the transactions that this broker coordinates, that match the request's filters and that
+    the client may describe.
 
-    The whole request fails while any coordinator partition is loading. Raises
-    INVALID_REGULAR_EXPRESSION if the pattern is invalid.
+    The whole request fails while the coordinator is loading any partition of `__transaction_state`.
+    Raises INVALID_REGULAR_EXPRESSION if the transactional id pattern is invalid.
     """
     caller, describe = context.caller, Permission.DESCRIBE_TRANSACTIONAL_ID
     pattern = _pattern(request.transactional_id_pattern)
@@ -91,7 +92,9 @@ def _refuse_description(
 def refuse_descriptions(
     context: RequestContext, request: DescribeTransactionsRequest, error: KafkaError
 ) -> DescribeTransactionsResponse:
-    """Build a response that reports `error` for every requested transactional id."""
+    """Build a DescribeTransactions response that reports `error` for every requested transactional
+    id.
+    """
     return DescribeTransactionsResponse(
         transaction_states=[_refuse_description(each, error) for each in request.transactional_ids]
     )

@@ -26,7 +26,9 @@ _FENCED_SINCE = 4
 def refuse_producer(
     context: RequestContext, request: InitProducerIdRequest, error: KafkaError
 ) -> InitProducerIdResponse:
-    """Build an error response. Before v4, PRODUCER_FENCED is reported as INVALID_PRODUCER_EPOCH."""
+    """Build an InitProducerId error response. Before v4, PRODUCER_FENCED is reported as
+    INVALID_PRODUCER_EPOCH.
+    """
     code = error.code
     if code is ErrorCode.PRODUCER_FENCED and context.version < _FENCED_SINCE:
         code = ErrorCode.INVALID_PRODUCER_EPOCH

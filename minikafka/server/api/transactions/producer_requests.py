@@ -47,7 +47,8 @@ _EPOCH_FOR_EACH_SINCE = 5
 
 
 def error_code_for_version(context: RequestContext, error: KafkaError) -> int:
-    """Return the error code to send for `error` in this version of the request.
+    """Return the error code that represents `error` in an AddPartitionsToTxn, AddOffsetsToTxn or
+    EndTxn response.
 
     Before v2, PRODUCER_FENCED is sent as INVALID_PRODUCER_EPOCH.
     """
@@ -62,7 +63,9 @@ def error_code_for_version(context: RequestContext, error: KafkaError) -> int:
 def refuse_partitions(
     context: RequestContext, request: AddPartitionsToTxnRequest, error: KafkaError
 ) -> AddPartitionsToTxnResponse:
-    """Build a response that reports `error` at the top level, or for every partition before v4."""
+    """Build an AddPartitionsToTxn response that reports `error` at the top level, or for every
+    partition before v4.
+    """
     code = error_code_for_version(context, error)
     if context.version >= _BATCHED_SINCE:
         return AddPartitionsToTxnResponse(error_code=code)
@@ -144,10 +147,11 @@ def _answer(
 def _refused_partitions(
     context: RequestContext, transaction: AddPartitionsToTxnTransaction
 ) -> dict[tuple[str, int], ErrorCode]:
-    """Return an error code for each unauthorized or unknown partition.
+    """Return an error code for each unauthorized or unknown partition in an AddPartitionsToTxn
+    request.
 
-    Since v4 the sender is a broker that has already authorized the producer, so topic permissions
-    are not checked.
+    Before v4, internal topics count as unauthorized. Since v4 the sender is a broker that has
+    already authorized the producer, so topic permissions are not checked.
     """
     image = context.services.image
     checks_acls = context.version < _BATCHED_SINCE
@@ -214,7 +218,11 @@ def refuse_offsets(
     needs=[Permission.WRITE_TRANSACTIONAL_ID, Permission.READ_GROUP],
 )
 def add_offsets_to_txn(context: RequestContext, request: AddOffsetsToTxnRequest) -> None:
-    """Add the group's partition of `__consumer_offsets` to the transaction."""
+    """Handle AddOffsetsToTxn by adding a consumer group's partition of `__consumer_offsets` to the
+    producer's transaction.
+
+    If that topic does not exist yet, start creating it and raise COORDINATOR_NOT_AVAILABLE.
+    """
     services = context.services
     index = services.groups.partition_for(request.group_id)
     if index is None:
@@ -244,8 +252,8 @@ def refuse_end(
 def end_txn(context: RequestContext, request: EndTxnRequest) -> None:
     """Commit or abort a transaction.
 
-    The coordinator responds once the decision is committed to its log and writes the markers
-    afterwards.
+    The coordinator responds once the outcome is committed to the transaction log, and writes the
+    transaction markers afterwards.
     """
     client_version = 2 if context.version >= _EPOCH_FOR_EACH_SINCE else 1
     pending = PendingResponse(context, request, refuse_end)

@@ -38,7 +38,7 @@ _Results = list[tuple["Partition", WritableTxnMarkerPartitionResult]]
 def refuse_markers(
     context: RequestContext, request: WriteTxnMarkersRequest, error: KafkaError
 ) -> WriteTxnMarkersResponse:
-    """Build a response that reports `error` for every partition."""
+    """Build a WriteTxnMarkers response that reports `error` for every partition."""
     return WriteTxnMarkersResponse(
         markers=[
             WritableTxnMarkerResult(
@@ -69,7 +69,8 @@ def refuse_markers(
 def write_txn_markers(
     context: RequestContext, request: WriteTxnMarkersRequest
 ) -> WriteTxnMarkersResponse | None:
-    """Append the markers and respond when all of them are replicated.
+    """Append transaction commit or abort markers to the requested partitions, and respond when all
+    markers are replicated or the request times out.
 
     Raises CLUSTER_AUTHORIZATION_FAILED unless the client has ALTER or CLUSTER_ACTION on the
     cluster.

@@ -53,7 +53,9 @@ _FRACTION: Final = 1e-6
 def alter_client_quotas(
     state: ControllerState, request: AlterClientQuotasRequest, context: ControllerRequestContext
 ) -> Decision[AlterClientQuotasResponse]:
-    """Set and remove client quotas. An entity that appears twice in the request is rejected."""
+    """Set and remove client quotas. The changes to a quota entity (a user, client id or IP address)
+    are rejected if the request repeats the entity or one of its quota keys.
+    """
     requested: dict[QuotaEntity, list[OpData]] = {}
     repeated: set[QuotaEntity] = set()
     for entry in request.entries:
@@ -109,9 +111,10 @@ def _changes(
 
 
 def _keys_of(entity: QuotaEntity) -> dict[str, tuple[int, str] | None]:
-    """Return the quota keys that are valid for `entity`.
+    """Return the quota keys, such as `producer_byte_rate`, that are valid for a user, client id or
+    IP address.
 
-    Raises `INVALID_REQUEST` if the entity itself is invalid.
+    Raises `INVALID_REQUEST` if `entity` itself is invalid.
     """
     if not entity:
         raise _invalid("Invalid empty client quota entity")

@@ -112,7 +112,8 @@ def owner_of(request: CreateDelegationTokenRequest, requester: KafkaPrincipal) -
 def creation_response(
     owner: KafkaPrincipal, requester: KafkaPrincipal, version: int
 ) -> CreateDelegationTokenResponse:
-    """Build a response that names the owner and the requester but contains no token yet.
+    """Build a CreateDelegationToken response that names the token's owner and requester but
+    contains no token yet.
 
     Error responses also have to name these two principals.
     """
@@ -134,8 +135,9 @@ def renew_delegation_token(
 ) -> Decision[RenewDelegationTokenResponse]:
     """Make a delegation token expire after the requested period, counted from now.
 
-    The period is at most `delegation.token.expiry.time.ms`. Raises `DELEGATION_TOKEN_NOT_FOUND`,
-    `DELEGATION_TOKEN_EXPIRED` or `DELEGATION_TOKEN_OWNER_MISMATCH`.
+    The period is at most `delegation.token.expiry.time.ms` and never extends beyond the token's
+    maximum lifetime. Raises `DELEGATION_TOKEN_NOT_FOUND`, `DELEGATION_TOKEN_EXPIRED` or
+    `DELEGATION_TOKEN_OWNER_MISMATCH`.
     """
     require_non_token_authentication(context.caller.principal)
     token = _find(state, request.hmac)
@@ -150,7 +152,8 @@ def renew_delegation_token(
 def expire_delegation_token(
     state: ControllerState, request: ExpireDelegationTokenRequest, context: ControllerRequestContext
 ) -> Decision[ExpireDelegationTokenResponse]:
-    """Make a token expire after the requested period, or remove it if the period is negative.
+    """Make a delegation token expire after the requested period, or at the end of its maximum
+    lifetime if that is earlier. Remove the token if the period is negative.
 
     Raises `DELEGATION_TOKEN_NOT_FOUND`, `DELEGATION_TOKEN_OWNER_MISMATCH` or
     `DELEGATION_TOKEN_EXPIRED`.

@@ -73,7 +73,7 @@ def alter_user_scram_credentials(
 def _record(
     state: ControllerState, change: ScramCredentialDeletion | ScramCredentialUpsertion
 ) -> MetadataRecord:
-    """Return the metadata record for one deletion or upsertion of a credential.
+    """Return the metadata record that sets or deletes one SCRAM credential.
 
     Raises `UNACCEPTABLE_CREDENTIAL`, `UNSUPPORTED_SASL_MECHANISM`, or `RESOURCE_NOT_FOUND` if the
     credential to delete does not exist.
@@ -107,7 +107,8 @@ def _credential(change: ScramCredentialUpsertion) -> UserScramCredentialRecord:
 def credential_record(
     name: str, mechanism: int, salt: bytes, salted_password: bytes, iterations: int
 ) -> UserScramCredentialRecord:
-    """Build the record that stores the keys derived from a salted password.
+    """Build the metadata record for a user's SCRAM credential, which holds the keys derived from
+    the salted password.
 
     `mechanism` is a key of `SCRAM_BY_NUMBER`.
     """
