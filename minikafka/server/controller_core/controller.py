@@ -1,7 +1,8 @@
-"""The controller as a state machine: commands produce decisions, and records change the state.
+"""The controller as a state machine. Each request produces a decision (metadata records and a
+response), and only replaying records changes the metadata.
 
 The runtime appends the records of each decision to the metadata log and immediately replays them
-here, so that the next command sees the new state. The response is sent after the records are
+here, so that the next request sees the new state. The response is sent after the records are
 committed. A standby controller only replays records.
 """
 
@@ -72,7 +73,9 @@ class ClusterController:
     def skip_control_batch(
         self, *, last_offset: int, epoch: int, wall_ms: int, kraft_version: int | None = None
     ) -> None:
-        """Advance the image's offset past a batch of Raft control records."""
+        """Advance the offset of the controller's metadata image past a batch of Raft control
+        records. If `kraft_version` is given, store it as the new kraft.version level.
+        """
         self._loader.skip_control_batch(
             last_offset=last_offset, epoch=epoch, wall_ms=wall_ms, kraft_version=kraft_version
         )
@@ -86,9 +89,11 @@ class ClusterController:
         self.state.load(self._loader.image)
 
     def activate(self, bootstrap: Sequence[MetadataRecord], now_ms: int) -> Decision[None]:
-        """Make this the active controller, and return the first records that it must write.
+        """Make this the active controller, and return the first metadata records that it must
+        write.
 
-        The whole log must have been replayed. `bootstrap` is used only if the log is empty.
+        The whole metadata log must have been replayed. The `bootstrap` records are used only if the
+        log has no metadata.version yet, as in a new cluster.
         """
         self.state.sessions.begin(self.image.brokers.values(), now_ms)
         self._periodic_tasks.begin(now_ms)
@@ -101,7 +106,8 @@ class ClusterController:
     # -- decide -----------------------------------------------------------------------------------
 
     def decide(self, request: Message, context: ControllerRequestContext) -> Decision[Message]:
-        """Compute the metadata records and the response for a request whose API is in `COMMANDS`.
+        """Process a controller request, such as CreateTopics, and return the metadata records to
+        write together with the response to send. The request's API must be listed in `COMMANDS`.
 
         Raises `KafkaError` if the whole request is rejected.
         """
@@ -113,14 +119,14 @@ class ClusterController:
     def run_periodic_tasks(
         self, now_ms: int, *, has_other_nodes: bool, wall_ms: int = 0
     ) -> Decision[bool]:
-        """Run the next periodic task that is due.
+        """Run the controller's next background task that is due, such as fencing a broker whose
+        session has expired.
 
-        If the response of the returned decision is True, call this method again immediately.
-        `has_other_nodes` says whether any other node replicates the log. `wall_ms` is used to
-        expire delegation tokens.
+        Return a `Decision` that holds the metadata records to write. If its `response` is True,
+        more tasks may be due, so call this method again immediately. `has_other_nodes` says whether
+        any other node replicates the metadata log. `wall_ms` is used to expire delegation tokens.
         """
         return self._periodic_tasks.decide(now_ms, wall_ms, has_other_nodes=has_other_nodes)
 
     def next_due_ms(self, *, has_other_nodes: bool) -> float:
-        """Return when the next periodic task is due, or infinity if none is scheduled."""
         return self._periodic_tasks.next_due_ms(has_other_nodes=has_other_nodes)

@@ -1,4 +1,6 @@
-"""The request context that a controller command receives, and the decision that it returns."""
+"""The input and output types of the controller's request handlers: the context of a request, and
+the resulting metadata records and response.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,9 @@ ResponseT = TypeVar("ResponseT", covariant=True)
 
 
 class ControllerRequestContext(NamedTuple):
-    """The version and sender of a request, and the time at which the controller decides it."""
+    """The API version and the sender of a controller request, and the time at which the controller
+    processes the request.
+    """
 
     version: int
     now_ms: int
@@ -35,10 +39,10 @@ class ControllerRequestContext(NamedTuple):
 
 
 class Decision(decision.Decision["Sequence[MetadataRecord]", ResponseT]):
-    """The metadata records that a request produces, together with the response to the request.
+    """The result of a controller request: the metadata records to write, and the response to send.
 
-    An `atomic` decision is written as a single batch. A large non-atomic decision, such as new
-    leaders for ten thousand partitions, may be split into several batches.
+    If `atomic` is true, the records are written as a single batch. Otherwise a large number of
+    records, such as new leaders for ten thousand partitions, may be split into several batches.
 
     If `kraft_version` is set, the quorum must upgrade to that version. The upgrade uses Raft
     control records, not metadata records.

@@ -119,9 +119,10 @@ def _upgrade_type(update: FeatureUpdateKey, version: int) -> int:
 def _check(
     state: ControllerState, update: FeatureUpdateKey, upgrade_type: int, levels: dict[str, int]
 ) -> None:
-    """Raise `_UpdateRefused` if the update is invalid.
+    """Validate one feature level change in an UpdateFeatures request, and raise `_UpdateRefused` if
+    it is not allowed.
 
-    `levels` already includes the earlier updates of the same request.
+    `levels` holds the finalized levels, including the earlier changes of the same request.
     """
     name, wanted = update.feature, update.max_version_level
     current = levels.get(name, 0)

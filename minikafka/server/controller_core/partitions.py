@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.record_types import MetadataRecord
 
 RECORDS_PER_REQUEST = 10_000
-"""The maximum number of records that one request may produce.
+"""The maximum number of metadata records that one controller request may produce.
 
 All records of a request go into one batch, and followers fetch at most 8 MiB at a time.
 """
@@ -71,9 +71,11 @@ def create_partitions(
 def _more_partitions(
     state: ControllerState, wanted: CreatePartitionsTopic, most: int
 ) -> list[MetadataRecord]:
-    """Return a record for each partition to add to a topic.
+    """Validate one topic of a CreatePartitions request, and return a metadata record for each new
+    partition.
 
-    `most` is the number of partitions that the request may still add.
+    `most` is the number of partitions that the request may still add. Raises `KafkaError` if the
+    partitions cannot be added.
     """
     topic = state.image.topics.get(wanted.name)
     if topic is None:
@@ -129,7 +131,11 @@ def placed_partitions(
 def assigned_partition(
     state: ControllerState, index: int, replicas: Sequence[int]
 ) -> PartitionImage:
-    """Return a new partition with a manual assignment that `check_assignment` has accepted."""
+    """Return the initial state of a new partition whose replicas the client has chosen. The caller
+    must have validated `replicas` with `check_assignment`.
+
+    Raises `INVALID_REPLICA_ASSIGNMENT` if all of the brokers are fenced or in controlled shutdown.
+    """
     if not any(state.is_active(replica) for replica in replicas):
         raise invalid_assignment(
             "All brokers specified in the manual partition assignment for partition "
@@ -141,9 +147,10 @@ def assigned_partition(
 def check_assignment(
     state: ControllerState, replicas: Sequence[int], replication_factor: int | None
 ) -> None:
-    """Raise `INVALID_REPLICA_ASSIGNMENT` unless `replicas` is a valid manual assignment.
+    """Raise `INVALID_REPLICA_ASSIGNMENT` unless a client's replica list for a partition is
+    non-empty and consists of distinct, registered brokers.
 
-    `replication_factor` is the replica count of the topic's other partitions, if it must match.
+    If `replication_factor` is not None, the list must also have that length.
     """
     if not replicas:
         raise invalid_assignment("The manual partition assignment includes an empty replica list.")
@@ -188,7 +195,9 @@ def _invalid_count(text: str) -> KafkaError:
 
 
 def _new_partition(state: ControllerState, replicas: Sequence[int]) -> PartitionImage:
-    """Return a new partition whose ISR contains all active replicas, led by the first of them."""
+    """Return the initial state of a new partition. The ISR consists of the replicas whose brokers
+    are neither fenced nor shutting down, and the first of those replicas is the leader.
+    """
     isr = [replica for replica in replicas if state.is_active(replica)]
     assert isr, "a new partition needs an active replica"
     return PartitionImage(
@@ -203,8 +212,9 @@ def _new_partition(state: ControllerState, replicas: Sequence[int]) -> Partition
 def choose_directory(state: ControllerState, broker_id: int) -> UUID:
     """Choose the log directory for a new replica on the given broker (KIP-858).
 
-    The result is the uncordoned directory with the fewest partitions. Kafka uses the same rule, but
-    lets the broker make the choice and report it.
+    The result is the id of the uncordoned directory with the fewest partitions, or the zero UUID if
+    there is no such directory. Kafka uses the same rule, but lets the broker make the choice and
+    report it.
     """
     broker = state.image.brokers[broker_id]
     cordoned = broker.cordoned_log_dirs or ()

@@ -34,13 +34,15 @@ if TYPE_CHECKING:
 
 UNCLEAN_INTERVAL_MS: Final = 300_000
 MAX_ELECTIONS_PER_DECISION: Final = 1000
-"""The maximum number of leader elections that a periodic task performs in one step. The controller
-serves requests between steps.
+"""The maximum number of leader elections that a background task of the controller performs in one
+step. The controller serves requests between steps.
 """
 
 
 class PeriodicTasks:
-    """Schedules the periodic tasks. The schedule restarts whenever a controller becomes active."""
+    """Schedules the active controller's background tasks, such as fencing brokers whose sessions
+    have expired. The schedule restarts whenever the controller becomes active.
+    """
 
     __slots__ = ("_balance_ms", "_no_op_ms", "_state", "_tokens_ms", "_unclean_ms")
 
@@ -49,23 +51,28 @@ class PeriodicTasks:
         self.begin(0)
 
     def begin(self, now_ms: int) -> None:
-        """Restart the timers of all tasks when this controller becomes active."""
+        """Restart the timers of the controller's background tasks. Call this when the controller
+        becomes active.
+        """
         self._balance_ms = now_ms + self._balance_interval_ms
         self._unclean_ms = now_ms + UNCLEAN_INTERVAL_MS
         self._no_op_ms = now_ms + self._idle_interval_ms
         self._tokens_ms = now_ms + self._state.settings.delegation_token_expiry_check_interval_ms
 
     def next_due_ms(self, *, has_other_nodes: bool) -> float:
-        """Return the time at which the next task is due, or infinity if none is scheduled."""
+        """Return the time at which the controller's next background task is due, including the next
+        expiry of a broker session.
+        """
         image = self._state.image
         expiry_ms = self._state.sessions.next_expiry_ms(image.brokers.values())
         no_op_ms = self._no_op_ms if has_other_nodes else inf
         return min(expiry_ms, self._balance_ms, self._unclean_ms, self._tokens_ms, no_op_ms)
 
     def decide(self, now_ms: int, wall_ms: int, *, has_other_nodes: bool) -> Decision[bool]:
-        """Run the first task that is due, and return its decision.
+        """Run the first of the controller's background tasks that is due.
 
-        The decision's response is True if more tasks may be due.
+        Return a `Decision` that holds the metadata records to write, and whose `response` is True
+        if more tasks may be due.
         """
         state = self._state
         broker = state.sessions.expired(state.image.brokers.values(), now_ms)
@@ -102,7 +109,9 @@ class PeriodicTasks:
 
 
 def _preferred_elections(state: ControllerState) -> Iterator[PartitionChangeRecord]:
-    """Yield the elections that move leadership back to preferred replicas that are able to lead."""
+    """Yield the metadata records that move partition leadership back to the preferred replicas,
+    where those replicas are able to lead.
+    """
 
     def is_affected(partition: PartitionImage) -> bool:
         return partition.leader != partition.replicas[0]

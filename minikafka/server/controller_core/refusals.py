@@ -13,13 +13,16 @@ from minikafka.protocol.schema import fields_of
 from minikafka.protocol.types import ZERO_UUID
 
 Refusal = Callable[[Any, Any, KafkaError], None]
-"""A function `refuse(request, response, error)` that sets `error` on each response element."""
+"""A function `refuse(request, response, error)` that fills in a response so that it reports `error`
+for each item of the request, such as each topic.
+"""
 
 
 def error_text(error: KafkaError) -> str | None:
-    """Return the message to send for `error`.
+    """Return the error message to put into a response for `error`.
 
-    Return None if the message is just the error code's default, or if the error is an internal one.
+    Return None for `UNKNOWN_SERVER_ERROR`, and also if the message is just the default text of the
+    error code.
     """
     adds_detail = error.message != error.code.message
     return (
@@ -34,11 +37,13 @@ def refuse_each(
     within: Refusal | None = None,
     text: Callable[[KafkaError], str | None] = error_text,
 ) -> Refusal:
-    """Return a function that adds an error element to the response for each request element.
+    """Return a function that fills in a response with one error result for each item of a request,
+    such as each topic.
 
     `requested` and `answered` are the names of the list fields in the request and in the response.
-    `names` are the identifying fields to copy from each request element. If the function `within`
-    is given, it is called to set the error on the elements nested in each response element.
+    `names` are the identifying fields to copy from each item to its result. If the function
+    `within` is given, it is called to set the error on the entries nested in each result, such as
+    partitions.
     """
 
     def refuse(request: Any, response: Any, error: KafkaError) -> None:
@@ -63,7 +68,9 @@ def _refuse_elections(request: Any, response: Any, error: KafkaError) -> None:
 
 
 def refuse_deletions(request: Any, response: Any, error: KafkaError) -> None:
-    """Set `error` on each topic of a DeleteTopics request. As in Kafka, no message is included."""
+    """Fill in a DeleteTopics response with `error` for each requested topic. As in Kafka, no error
+    message is included.
+    """
     result = _element_class(response, "responses")
     asked = [(name, ZERO_UUID) for name in request.topic_names]
     asked += [(topic.name, topic.topic_id) for topic in request.topics]

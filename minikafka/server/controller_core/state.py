@@ -88,7 +88,9 @@ class ControllerState:
         self._add_names(image.topics)
 
     def names_changed(self, delta: MetadataDelta) -> None:
-        """Update the index of topic names that may collide. Call this after each replayed batch."""
+        """Update the controller's index of topic names that can collide in metric names, such as
+        `a.b` and `a_b`. Call this after replaying each batch of metadata records.
+        """
         if delta.deleted_topics:
             self._directory_counts = None
         for name in delta.deleted_topics:
@@ -124,7 +126,9 @@ class ControllerState:
         return self._directory_counts
 
     def is_active(self, broker_id: int) -> bool:
-        """Return whether the broker may lead partitions and be in an ISR."""
+        """Return whether a broker is registered and neither fenced nor shutting down, so that it
+        may lead partitions and be in an ISR.
+        """
         broker = self.image.brokers.get(broker_id)
         return broker is not None and broker.is_active
 

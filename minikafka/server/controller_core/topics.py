@@ -93,7 +93,10 @@ def _may_create(caller: Caller, name: str) -> bool:
 
 
 def _as_shown_to(caller: Caller, result: CreatableTopicResult) -> CreatableTopicResult:
-    """Remove the configs from `result` if the caller is not allowed to describe them (KIP-525)."""
+    """Return a topic's CreateTopics result as the client may see it. The configs, the partition
+    count and the replication factor are omitted if the client may not describe the topic's configs
+    (KIP-525).
+    """
     if result.error_code or caller.may(Permission.DESCRIBE_TOPIC_CONFIGS, result.name):
         return result
     return CreatableTopicResult(
@@ -105,9 +108,10 @@ def _as_shown_to(caller: Caller, result: CreatableTopicResult) -> CreatableTopic
 
 
 def _check_partition_count(state: ControllerState, topics: list[CreatableTopic]) -> None:
-    """Raise `POLICY_VIOLATION` if the request would create too many partitions.
+    """Raise `POLICY_VIOLATION` if a CreateTopics request would create more than
+    `RECORDS_PER_REQUEST` partitions.
 
-    This runs before replica placement, because a request can specify two billion partitions.
+    This check runs before replica placement, because a request can specify two billion partitions.
     """
     count = 0
     for requested in topics:
@@ -202,7 +206,9 @@ def _check_name(state: ControllerState, name: str) -> None:
 
 
 def _assigned(state: ControllerState, requested: CreatableTopic) -> list[PartitionImage]:
-    """Return the partitions of a topic that has a manual replica assignment."""
+    """Validate the manual replica assignment of a topic in a CreateTopics request, and return the
+    initial state of each partition.
+    """
     if requested.replication_factor != DEFAULT:
         raise _invalid_request(
             "A manual partition assignment was specified, but replication factor was not set to -1."
@@ -337,11 +343,12 @@ def _check_naming(wanted: DeleteTopicState, times: int) -> None:
 def _topic_to_delete(
     state: ControllerState, caller: Caller, result: DeletableTopicResult
 ) -> TopicImage:
-    """Look up the topic that `result` refers to, and check that the caller may delete it.
+    """Return the topic that an entry of a DeleteTopics response identifies by name or id, after
+    checking that the client may delete it.
 
-    The topic's name is stored in `result` if the caller may describe the topic. A caller without
-    that permission does not learn whether a name exists. Raises `UNKNOWN_TOPIC_OR_PARTITION`,
-    `UNKNOWN_TOPIC_ID` or `TOPIC_AUTHORIZATION_FAILED`.
+    The topic's name is stored in the entry `result` if the client may describe the topic. A client
+    without that permission does not learn whether a name exists. Raises
+    `UNKNOWN_TOPIC_OR_PARTITION`, `UNKNOWN_TOPIC_ID` or `TOPIC_AUTHORIZATION_FAILED`.
     """
     may_delete_all = caller.may(Permission.DELETE_IN_CLUSTER)
     if result.name is None:

@@ -1,7 +1,7 @@
 """Logs each metadata change that the active controller makes, and who requested it.
 
-The log lines are derived from the records of a decision, so no command can make an unlogged change.
-Passwords, keys and sensitive values are never logged. See docs/logging.md.
+The log lines are derived from the metadata records that the controller writes, so no request can
+make an unlogged change. Passwords, keys and sensitive values are never logged. See docs/logging.md.
 """
 
 from __future__ import annotations
@@ -36,7 +36,9 @@ Line = tuple[Any, ...]
 """A logging format string followed by its arguments."""
 
 PARTITIONS_NAMED: Final = 10
-"""The maximum number of partition changes in one controller decision that get their own log line.
+"""The maximum number of partition changes that are logged individually for one controller request
+or background task.
+
 One further line summarizes the remaining changes.
 """
 _RESOURCES: Final = {
@@ -50,7 +52,11 @@ _UNCLEAN: Final = 1
 
 
 def describe_changes(image: MetadataImage, records: Sequence[Any]) -> list[Line]:
-    """Return a log line for each change in `records`. `image` is the state before the changes."""
+    """Return log lines that describe the changes that metadata records make to `image`, which is
+    the state before the records are applied.
+
+    The result is empty if logging at the INFO level is disabled.
+    """
     if not records or not logger.isEnabledFor(logging.INFO):
         return []
     by_type: dict[int, list[Any]] = defaultdict(list)
@@ -83,7 +89,9 @@ def cause_of(request: Message, client_id: str | None, caller: Caller) -> str:
 
 
 def periodic_cause(records: Sequence[Any]) -> str:
-    """Return the log text that explains why a periodic task produced `records`."""
+    """Return the reason to log for metadata records that a background task of the controller
+    produced, such as an expired broker session.
+    """
     for record in records:
         if record.api_key == types.BROKER_REGISTRATION_CHANGE:
             return f"the session of broker {record.broker_id} timed out (broker.session.timeout.ms)"
@@ -130,7 +138,11 @@ def _configs(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
 
 
 def _partition_changes(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
-    """Yield log lines for partition changes, with the most serious changes first."""
+    """Yield log lines that describe changes to the leaders, ISRs and replicas of partitions.
+
+    Unclean elections come first, followed by partitions that lost their leader. At most ten
+    partitions are named, and one further line summarizes the rest.
+    """
     reported = [
         each for each in records if each.leader != types.LEADER_UNCHANGED or _has_lists(each)
     ]

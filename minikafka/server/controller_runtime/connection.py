@@ -61,7 +61,9 @@ class ControllerConnection:
             return self._channel
 
     def close(self) -> None:
-        """Close the connection, and fail all pending and future requests."""
+        """Close the connection to the active controller, and fail all pending and future
+        requests.
+        """
         self._is_closed = True
         self._disconnect("this node is shutting down")
 

@@ -40,12 +40,16 @@ running broker may refuse connections briefly while it reopens its listener.
 _REFUSALS_UNTIL_DEAD = 2
 FIRST_RETRY_S = 0.01
 LAST_RETRY_S = 1.0
-"""The maximum backoff between connection attempts. `retry_now` resets the backoff."""
+"""The maximum backoff, in seconds, between a controller's attempts to connect to a broker that it
+monitors.
+"""
 CONNECT_TIMEOUT_S = 5.0
 
 
 class _IdleConnection(asyncio.Protocol):
-    """A connection that carries no requests. The `closed` future completes when it is lost."""
+    """A connection from a controller to a broker that carries no requests and serves only to detect
+    that the broker has exited. The `closed` future completes when the connection is lost.
+    """
 
     def __init__(self) -> None:
         self.closed = asyncio.get_running_loop().create_future()
@@ -56,10 +60,12 @@ class _IdleConnection(asyncio.Protocol):
 
 
 class BrokerLiveness:
-    """Monitors the inter-broker listener of every registered broker.
+    """Detects dead brokers by keeping a connection to the inter-broker listener of every other
+    registered broker.
 
-    `on_dead` is called when a broker process has exited. `dead_brokers` maps the id of each dead
-    broker that is still registered to its broker epoch.
+    `on_dead` is called with the broker's id and epoch when a broker that was reachable refuses two
+    connections in a row. `dead_brokers` maps the id of each dead broker that is still registered to
+    its broker epoch.
     """
 
     def __init__(
@@ -118,10 +124,10 @@ class BrokerLiveness:
 
 
 class _Watch:
-    """Monitors one broker process.
+    """Keeps a connection open to one broker process in order to detect when the process exits.
 
-    It calls `reached` after each successful connection, and `refused` if the broker later refuses
-    connections.
+    The callback `reached` is called after each successful connection. The callback `refused` is
+    called when a broker that was reached before refuses two connections in a row.
     """
 
     def __init__(
@@ -176,7 +182,10 @@ class _Watch:
         await self._pause()
 
     async def _until_closed(self, contact: _IdleConnection) -> None:
-        """Wait until the connection closes, for example because the broker considers it idle."""
+        """Report the monitored broker as reachable, and wait until the connection to it closes.
+
+        If the connection closes within a second, also wait for the reconnect backoff.
+        """
         loop = asyncio.get_running_loop()
         reached_at = loop.time()
         if not self._was_reached:

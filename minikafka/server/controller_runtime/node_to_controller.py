@@ -30,7 +30,9 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.controller")
 
 RETRY_LIMIT_S = 60.0
-"""The maximum time for which a request is retried, even if its own timeout is longer."""
+"""The maximum time for which a node retries a request to the active controller, even if the
+request's own timeout is longer.
+"""
 _FIRST_BACKOFF_MS = 20
 _LAST_BACKOFF_MS = 500
 
@@ -121,10 +123,10 @@ class NodeToControllerChannel:
 
 
 def _limit_s(request: Message) -> float:
-    """Return how long to retry the request, in seconds.
+    """Return how long to retry a request to the active controller, in seconds.
 
-    The result is the request's timeout, but at most `RETRY_LIMIT_S`. A request without a positive
-    timeout is retried for `RETRY_LIMIT_S`.
+    The result is the request's timeout, but at most `RETRY_LIMIT_S`. A request whose timeout is
+    missing, not positive or ignored by the controller is retried for `RETRY_LIMIT_S`.
     """
     limit_ms = timeout_ms(request) or 0
     return min(limit_ms / 1000, RETRY_LIMIT_S) if limit_ms > 0 else RETRY_LIMIT_S

@@ -1,8 +1,9 @@
 """Runs the controller on the Raft log, like Kafka's QuorumController.
 
-Commands are decided one at a time on the event loop, and each sees the records of all earlier
-commands. A response is sent once its records are committed and applied to this node's image. A
-response without records waits for all earlier records, because it may reveal their effects.
+Requests are processed one at a time on the event loop, and each sees the metadata records of all
+earlier requests. A response is sent once its records are committed and applied to this node's
+metadata image. A response without records waits for all earlier records, because it may reveal
+their effects.
 
 The controller is active while this node is the Raft leader, and rejects all requests otherwise.
 """
@@ -45,20 +46,21 @@ _LOG = logging.getLogger("minikafka.controller")
 
 ACTIVATE_TASK = "take over as active controller"
 MAX_WAIT_S = 0.5
-"""The maximum time between two checks for periodic tasks that are due. A limit is needed because a
-request can change the time at which a task is due.
+"""The maximum time between two checks of whether a background task of the controller is due. A
+limit is needed because a request can change the time at which a task is due.
 """
 _MIN_WAIT_S = 0.01
 RECORDS_PER_BATCH = 10_000
-"""The maximum number of metadata records in one batch. A decision with more records is split into
-several batches, unless it must be atomic.
+"""The maximum number of metadata records in one batch. A metadata change with more records is split
+into several batches, unless it must be atomic.
 """
 
 
 class QuorumController:
-    """Decides requests and appends their records while this node is the active controller.
+    """Processes controller requests and appends the resulting records to the metadata log while
+    this node is the active controller.
 
-    A fatal error during activation is raised from the task `ACTIVATE_TASK` in `scope`.
+    A fatal error while becoming active is raised from the task named `ACTIVATE_TASK` in `scope`.
     """
 
     def __init__(
@@ -150,9 +152,11 @@ class QuorumController:
         return len(self._quorum.node.voters) > 1 or next(others, None) is not None
 
     def _try_append(self, decision: Decision[Any], cause: str) -> bool:
-        """Append the records of a change that the controller makes without a request.
+        """Append the metadata records of a change that the controller makes without a request, such
+        as fencing a dead broker.
 
-        Return False if the append must be retried later.
+        If the append fails with a `KafkaError`, log a warning and return False. Otherwise return
+        True.
         """
         try:
             if decision.records:
@@ -169,12 +173,13 @@ class QuorumController:
     async def handle(
         self, request: Message, version: int, client_id: str | None, caller: Caller | None = None
     ) -> Message:
-        """Decide `request`, and return the response once its records are committed and applied.
+        """Process a controller request, and return the response once the resulting metadata records
+        are committed and applied.
 
         The request is authorized as `caller`, where None means this node. Raises `KafkaError` if
-        the whole request is rejected, and `NOT_CONTROLLER` if this node is not the leader. Raises
-        `REQUEST_TIMED_OUT` if the request's timeout expires, in which case the change may still
-        take effect.
+        the whole request is rejected, and `NOT_CONTROLLER` if this node is not the active
+        controller. Raises `REQUEST_TIMED_OUT` if the request's timeout expires, in which case the
+        change may still take effect.
         """
         caller = caller or THIS_NODE
         is_new = self._is_active and self._quorum.image.offset < self._activation_offset
@@ -224,9 +229,10 @@ class QuorumController:
         return f"The active controller appears to be node {leader_id}."
 
     def _append(self, decision: Decision[Any], cause: str) -> int:
-        """Append a decision's records to the metadata log, and log the changes that they make.
+        """Append the records of one metadata change to the metadata log, and describe the change in
+        the application log.
 
-        Return the offset that must be committed before the response is sent.
+        Return the offset that must be committed before the response to the request is sent.
         """
         lines = describe_changes(self._controller.image, decision.records)
         offset = self._write(decision)

@@ -43,7 +43,11 @@ async def register_controller(
     incarnation_id: UUID,
     endpoints: Sequence[Endpoint],
 ) -> None:
-    """Retry until this controller is registered or the node stops."""
+    """Register this controller's listeners and features with the active controller.
+
+    Temporary errors are retried until the registration succeeds or the node shuts down. Any other
+    error raises `KafkaError`.
+    """
     request = ControllerRegistrationRequest(
         controller_id=node_id,
         incarnation_id=incarnation_id,

@@ -34,7 +34,9 @@ _LOG = logging.getLogger("minikafka.controller")
 _LIFECYCLE: Final = frozenset(
     {ApiKey.BROKER_REGISTRATION, ApiKey.BROKER_HEARTBEAT, ApiKey.CONTROLLER_REGISTRATION}
 )
-"""The APIs that use a separate connection, so that heartbeats never wait behind client requests."""
+"""The APIs that a node sends to the active controller over a separate connection, so that
+heartbeats never wait behind forwarded client requests.
+"""
 _PRINCIPAL_VERSION: Final = b"\0\0"
 _MAPPED_IPV4: Final = "::ffff:"
 _CORRELATION_IDS: Final = 1 << 31
@@ -78,7 +80,9 @@ class RemoteController:
     async def forward(
         self, request: Message, version: int, client_id: str | None, caller: Caller
     ) -> Message:
-        """Forward a client's request and return the response, which may contain error codes."""
+        """Forward a client's request to the active controller in an Envelope request, and return
+        the controller's response, which may contain error codes.
+        """
         key = ApiKey(request.api_key)
         self._correlation_id = (self._correlation_id + 1) % _CORRELATION_IDS
         header = RequestHeader(

@@ -64,9 +64,9 @@ class ControllerServer:
     async def start(
         self, services: ControllerServices, channel: NodeToControllerChannel, random: Random
     ) -> None:
-        """Bind the ports, join the quorum and start accepting connections.
+        """Bind the controller listeners, join the metadata quorum and start accepting connections.
 
-        The controller registers itself in the background once there is a leader.
+        The controller registers itself in the background once the quorum has a leader.
         """
         await self.listeners.bind_ports(self._settings.controller_listeners())
         endpoints = self.listeners.of_controller()
@@ -80,11 +80,12 @@ class ControllerServer:
 
 
 async def wait_for_leader(quorum: RaftManager) -> None:
-    """Wait briefly for the quorum to have a leader.
+    """Wait briefly at startup for the metadata quorum to have a leader. Do not wait if no majority
+    of the voters is available.
 
     If the quorum rejects this node during the wait, the node fails at startup. As in Kafka, a
-    controller still starts if no majority is available, because operators often start the voters
-    one at a time and wait until each has started.
+    controller still starts without a majority, because operators often start the voters one at a
+    time and wait until each has started.
     """
     is_known = asyncio.Event()
     quorum.on_leader_change(lambda leader_id, epoch: is_known.set() if leader_id >= 0 else None)

@@ -66,12 +66,16 @@ class BrokerImage:
         return f"BrokerImage({self.broker_id} epoch {self.epoch} fenced {self.fenced})"
 
     def copy(self) -> BrokerImage:
-        """Return a shallow copy. The lists can be shared because records always replace them."""
+        """Return a shallow copy of this broker registration. Its lists can be shared, because
+        metadata records replace them instead of modifying them.
+        """
         return BrokerImage(**{name: getattr(self, name) for name in self.__slots__})
 
     @property
     def is_active(self) -> bool:
-        """Whether the broker may lead partitions and join an ISR."""
+        """Whether the broker is neither fenced nor in controlled shutdown, and so may lead
+        partitions and join an ISR.
+        """
         return not self.fenced and not self.in_controlled_shutdown
 
     def endpoint(self, listener_name: str) -> Endpoint | None:

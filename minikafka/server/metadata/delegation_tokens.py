@@ -14,10 +14,10 @@ if TYPE_CHECKING:
 
 
 def token_hmac(secret_key: str, token_id: str) -> bytes:
-    """Return the token's HMAC. Clients use its base64 encoding as their SCRAM password."""
+    """Return a delegation token's HMAC. Clients use its base64 encoding as their SCRAM password."""
     return hmac.digest(secret_key.encode(), token_id.encode(), "sha512")
 
 
 def is_expired(token: DelegationTokenRecord, wall_ms: int) -> bool:
-    """Return whether the token has expired, after which it cannot be used or renewed."""
+    """Return whether a delegation token has expired, after which it cannot be used or renewed."""
     return min(token.expiration_timestamp, token.max_timestamp) < wall_ms

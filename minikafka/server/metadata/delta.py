@@ -43,11 +43,15 @@ class MetadataDelta:
         """Whether any ACLs, SCRAM credentials, delegation tokens or client quotas have changed."""
 
     def __bool__(self) -> bool:
-        """Return whether anything has changed. No-op records do not count."""
+        """Return whether the replayed metadata records made any change that this delta tracks.
+        No-op records, producer id allocations and controller registrations are not tracked.
+        """
         return any(getattr(self, name) for name in self.__slots__)
 
     def track(self, image: MetadataImage, record: Any) -> None:
-        """Add the changes of `record` to the delta. Call this before replaying it into `image`."""
+        """Note which topics, partitions, brokers or other metadata a metadata record changes. Call
+        this before replaying the record into `image`.
+        """
         kind = record.api_key
         if kind == types.PARTITION or kind == types.PARTITION_CHANGE:
             name = image.topics_by_id[record.topic_id].name

@@ -21,10 +21,11 @@ def is_real_directory(directory: UUID | None) -> bool:
 
 
 def is_online_directory(directory: UUID, online: Collection[UUID]) -> bool:
-    """Return whether a replica in `directory` can be served.
+    """Return whether a replica's log directory is online.
 
-    `online` lists the broker's online directories and is empty if they are unknown. A replica whose
-    directory is not known yet counts as online.
+    `online` lists the broker's online directories. If it is empty, they are unknown, and every
+    directory except `LOST` counts as online. A replica whose directory is not known yet also counts
+    as online.
     """
     if directory in (UNASSIGNED, MIGRATING):
         return True

@@ -1,8 +1,8 @@
 """The metadata image, which is the cluster state after replaying `__cluster_metadata`.
 
 A process with the controller role has two images. The controller's image includes every appended
-record, because each decision must take earlier decisions into account. The broker's image includes
-only committed records, and is what clients see.
+record, because each request must take the changes of earlier requests into account. The broker's
+image includes only committed records, and is what clients see.
 
 A `PartitionImage` is immutable and is replaced on each change, so the old state can be compared
 with the new state. Everything else in an image is modified in place.
@@ -37,14 +37,19 @@ CLIENT_METRICS_RESOURCE = 16
 GROUP_RESOURCE = 32
 
 ConfigResource = tuple[int, str]
-"""A (resource type, name) pair. The broker resource named "" holds the cluster-wide defaults."""
+"""A (resource type, name) pair that identifies a topic, broker or other resource that has configs.
+The broker resource named "" holds the cluster-wide defaults.
+"""
 
 QuotaEntity = tuple[tuple[str, str | None], ...]
-"""A tuple of (entity type, name) pairs, sorted by type. A name of None means the default entity."""
+"""The user, client id or IP address to which a client quota applies, as (entity type, name) pairs
+sorted by type. A name of None stands for the default quota of that type.
+"""
 
 
 class MetadataImage:
-    """The cluster state after the record at `offset`, appended in `epoch` at time `wall_ms`.
+    """The cluster's metadata after replaying the metadata log up to and including `offset`. `epoch`
+    and `wall_ms` are the leader epoch and the timestamp of the last replayed batch.
 
     Only `MetadataLoader` modifies the image. `features` holds the finalized levels, including
     kraft.version, and omits features at level 0.
@@ -97,12 +102,13 @@ class MetadataImage:
         return clone
 
     def replace_with(self, other: MetadataImage) -> None:
-        """Replace this image's state with that of `other`, which must not be used afterwards."""
+        """Replace the contents of this metadata image with those of `other`, which must not be used
+        afterwards.
+        """
         for name in self.__slots__:
             setattr(self, name, getattr(other, name))
 
     def config(self, resource_type: int, name: str) -> Mapping[str, str]:
-        """Return the dynamic configs of a resource."""
         return self.configs.get((resource_type, name), {})
 
     def topic_configs(self, topic: str) -> Mapping[str, str]:

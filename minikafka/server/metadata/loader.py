@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
 
 class MetadataLoader:
-    """Applies records to `image`.
+    """Applies batches of metadata log records to a metadata image. The records of a metadata
+    transaction are buffered until the transaction ends.
 
     `transaction_offset` is the first offset of the open metadata transaction, or -1 if none is
     open.
@@ -34,7 +35,9 @@ class MetadataLoader:
         self._transaction: list[MetadataRecord] = []
 
     def copy(self) -> MetadataLoader:
-        """Return an independent loader with copies of the image and of the open transaction."""
+        """Return an independent copy of this metadata loader, including its metadata image and the
+        buffered records of any open transaction.
+        """
         clone = MetadataLoader(self.image.copy())
         clone.transaction_offset = self.transaction_offset
         clone._transaction = self._transaction.copy()
@@ -49,10 +52,11 @@ class MetadataLoader:
         wall_ms: int,
         delta: MetadataDelta | None = None,
     ) -> None:
-        """Replay one batch, whose last record has the offset `last_offset` and the time `wall_ms`.
+        """Apply one batch of metadata records to the metadata image. `last_offset` and `wall_ms`
+        are the offset and the timestamp of the batch's last record.
 
-        If `delta` is given, the changes are added to it. The image's offset also advances inside a
-        transaction.
+        If `delta` is given, the changes are added to it. Records inside a metadata transaction are
+        applied only when the transaction ends, but the image's offset advances immediately.
         """
         assert last_offset > self.image.offset, "records must be replayed once and in order"
         offset = self.image.offset
@@ -82,7 +86,7 @@ class MetadataLoader:
     def skip_control_batch(
         self, *, last_offset: int, epoch: int, wall_ms: int, kraft_version: int | None = None
     ) -> None:
-        """Advance the image's offset past a batch of Raft control records.
+        """Advance the metadata image's offset past a batch of Raft control records.
 
         If the batch changed the kraft.version, `kraft_version` is stored in the image as the new
         level.

@@ -52,7 +52,8 @@ def record_version(record: Message, metadata_version: int) -> int:
 
 
 def _change_version(change: BrokerRegistrationChangeRecord) -> int:
-    """Return the lowest record version that has the fields that `change` sets.
+    """Return the lowest schema version of BrokerRegistrationChangeRecord that has all the fields
+    that `change` sets.
 
     As in Kafka, the result does not depend on the metadata.version.
     """

@@ -138,9 +138,10 @@ def _config(image: MetadataImage, record: config_record.ConfigRecord) -> None:
 def merge_partition_change(
     partition: PartitionImage, record: partition_change_record.PartitionChangeRecord
 ) -> PartitionImage:
-    """Return `partition` with a change record applied.
+    """Return the state of a partition after applying a PartitionChangeRecord.
 
-    Fields that the record omits keep their values. Setting the leader starts a new leader epoch.
+    Fields that the record omits keep their values. The partition epoch is incremented, and so is
+    the leader epoch if the record sets the leader.
     """
     leader_moves = record.leader != types.LEADER_UNCHANGED
     recovery_state = record.leader_recovery_state
@@ -351,5 +352,7 @@ _REPLAY_BY_TYPE: dict[int, Replay] = {
 
 
 def replay_record(image: MetadataImage, record: MetadataRecord) -> None:
-    """Apply one record to `image`. Raises `KeyError` for a type that Kafka 4.3 does not write."""
+    """Apply one metadata log record to a metadata image. Raises `KeyError` for a record type that
+    Kafka 4.3 does not write.
+    """
     _REPLAY_BY_TYPE[record.api_key](image, record)

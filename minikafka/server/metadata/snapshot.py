@@ -104,7 +104,9 @@ def _topics(image: MetadataImage) -> Iterator[MetadataRecord]:
 def partition_record(
     topic_id: UUID, index: int, partition: PartitionImage, directories: bool
 ) -> PartitionRecord:
-    """Return the record that creates a partition, including its log directories if requested."""
+    """Return the metadata record that creates a partition in the given state. The replicas' log
+    directories are included only if `directories` is true.
+    """
     return PartitionRecord(
         partition_id=index,
         topic_id=topic_id,

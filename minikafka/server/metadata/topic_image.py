@@ -39,7 +39,9 @@ class PartitionImage(NamedTuple):
         return bool(self.adding_replicas or self.removing_replicas)
 
     def directory_of(self, broker_id: int) -> UUID | None:
-        """Return the log directory of the replica on the given broker, or None if it is unknown."""
+        """Return the id of the log directory that holds this partition's replica on the given
+        broker. Return None if the broker has no replica or the metadata records no directories.
+        """
         if broker_id not in self.replicas or not self.directories:
             return None
         return self.directories[self.replicas.index(broker_id)]

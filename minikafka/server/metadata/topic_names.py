@@ -50,5 +50,7 @@ def collision_key(name: str) -> str:
 
 
 def may_collide(name: str) -> bool:
-    """Return whether a different topic name could have the same `collision_key`."""
+    """Return whether a topic name contains `.` or `_`, and so could collide with another topic's
+    name in metric names.
+    """
     return "." in name or "_" in name

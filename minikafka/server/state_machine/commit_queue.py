@@ -26,11 +26,12 @@ class CommitQueue(Generic[T]):
 
     @property
     def first(self) -> T:
-        """The oldest entry. The queue must not be empty."""
         return self._waiting[0][1]
 
     def add(self, end_offset: int, entry: T) -> None:
-        """Add `entry`, which waits until all records below `end_offset` are committed."""
+        """Add an entry, such as a pending response, that waits in the queue until all log records
+        below `end_offset` are committed.
+        """
         waiting = self._waiting
         assert not waiting or waiting[-1][0] <= end_offset, "end offsets must not decrease"
         waiting.append((end_offset, entry))
@@ -39,7 +40,9 @@ class CommitQueue(Generic[T]):
         return self._waiting.popleft()[1]
 
     def take_committed(self, high_watermark: int) -> list[T]:
-        """Remove and return the entries whose records are now committed, oldest first."""
+        """Remove and return the queued entries whose log records are all below the high watermark,
+        oldest first.
+        """
         waiting = self._waiting
         taken = []
         while waiting and waiting[0][0] <= high_watermark:
@@ -47,7 +50,9 @@ class CommitQueue(Generic[T]):
         return taken
 
     def truncate(self, end_offset: int) -> None:
-        """Discard the entries whose records were removed by a truncation to `end_offset`."""
+        """Discard the queued entries that wait for records at or after `end_offset`, because the
+        log has been truncated to that offset.
+        """
         waiting = self._waiting
         while waiting and waiting[-1][0] > end_offset:
             waiting.pop()
@@ -56,7 +61,6 @@ class CommitQueue(Generic[T]):
         return (entry for _, entry in self._waiting)
 
     def take_all(self) -> list[T]:
-        """Remove and return all entries, whether or not their records are committed."""
         taken = [entry for _, entry in self._waiting]
         self._waiting.clear()
         return taken

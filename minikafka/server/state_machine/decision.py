@@ -12,9 +12,10 @@ ResponseT = TypeVar("ResponseT", covariant=True)
 
 
 class Decision(Generic[RecordsT, ResponseT]):
-    """The records to append, and the response to send once they are committed.
+    """The result of a request to the controller or a coordinator: the records to append to the log,
+    and the response to send once they are committed.
 
-    Creating a decision does not change any replicated state, so a decision whose append fails has
+    Creating this object does not change any replicated state, so a request whose append fails has
     no effect.
     """
 

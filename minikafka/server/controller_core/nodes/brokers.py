@@ -138,7 +138,8 @@ def _check_features(state: ControllerState, request: BrokerRegistrationRequest) 
 
 
 def _check_level(name: str, level: int, lowest: int, highest: int) -> None:
-    """Raise `UNSUPPORTED_VERSION` if the finalized `level` is outside the broker's range.
+    """Raise `UNSUPPORTED_VERSION` if a feature's finalized `level` is outside the range that a
+    registering broker supports.
 
     A feature that has not been finalized is at level 0.
     """
@@ -208,9 +209,10 @@ def check_broker_epoch(state: ControllerState, broker_id: int, broker_epoch: int
 def broker_heartbeat(
     state: ControllerState, request: BrokerHeartbeatRequest, context: ControllerRequestContext
 ) -> Decision[BrokerHeartbeatResponse]:
-    """Renew a broker's session, and fence, unfence or shut down the broker as it requests.
+    """Handle BrokerHeartbeat: renew the broker's session, and fence, unfence or shut down the
+    broker as it requests. A broker is unfenced only after it has caught up with the metadata log.
 
-    Raises `STALE_BROKER_EPOCH` if the heartbeat comes from an earlier process of the broker.
+    Raises `STALE_BROKER_EPOCH` if the broker is not registered with the epoch in the request.
     """
     broker = check_broker_epoch(state, request.broker_id, request.broker_epoch)
     decision = _next_state(state, broker, request)
@@ -266,17 +268,18 @@ def _shut_down(
 
 
 def fence(state: ControllerState, broker: BrokerImage) -> list[MetadataRecord]:
-    """Return the records that fence a broker, move its leaderships and remove it from the ISRs.
-
-    Clients do not see a fenced broker in Metadata responses.
+    """Return the metadata records that fence a broker, move its leaderships and remove it from the
+    ISRs.
     """
     return [*handle_broker_offline(state, broker.broker_id), _change(broker, fenced=FENCE)]
 
 
 def fence_dead_broker(state: ControllerState, broker_id: int, broker_epoch: int) -> Decision[None]:
-    """Fence a broker whose process has exited, without waiting for its session to expire.
+    """End the session of a broker whose process has exited, and return the metadata records that
+    fence the broker immediately.
 
-    The decision is empty if the broker has restarted since then or is already fenced.
+    No records are returned if the broker is already fenced or is no longer registered with
+    `broker_epoch`, for example because it has restarted.
     """
     state.sessions.end(broker_id, broker_epoch)
     broker = state.image.brokers.get(broker_id)
@@ -290,8 +293,8 @@ def _leads(state: ControllerState, broker: BrokerImage) -> bool:
 
 
 def _others_are_behind(state: ControllerState, broker: BrokerImage) -> bool:
-    """Return whether any other broker has not yet applied a stopping broker's leadership
-    changes.
+    """Return whether `broker` is in controlled shutdown and another active broker has not yet
+    applied the metadata records that moved its leaderships away.
     """
     if not broker.in_controlled_shutdown:
         return False
@@ -322,9 +325,11 @@ def _directories_failed(
 def _cordoned(
     state: ControllerState, broker: BrokerImage, request: BrokerHeartbeatRequest
 ) -> list[MetadataRecord]:
-    """Return a record that updates the broker's cordoned log directories, if they have changed.
+    """Return a list with the metadata record that stores the cordoned log directories reported in a
+    broker's heartbeat. A cordoned directory accepts no new replicas.
 
-    A cordoned directory accepts no new replicas.
+    The list is empty if the directories have not changed or the metadata.version does not support
+    cordoning.
     """
     cordoned = request.cordoned_log_dirs
     if cordoned is None or cordoned == broker.cordoned_log_dirs:

@@ -27,7 +27,10 @@ def register_controller(
     request: ControllerRegistrationRequest,
     context: ControllerRequestContext,
 ) -> Decision[ControllerRegistrationResponse]:
-    """Register a controller process, replacing any earlier registration with the same id."""
+    """Register a controller process, replacing any earlier registration with the same id.
+
+    Raises `UNSUPPORTED_VERSION` if the metadata.version does not support controller registration.
+    """
     if state.metadata_version < FEATURE_3_7_IV0:
         raise KafkaError(
             ErrorCode.UNSUPPORTED_VERSION,

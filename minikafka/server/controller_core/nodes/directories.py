@@ -80,7 +80,8 @@ def assign_replicas_to_dirs(
 def _assigned(
     state: ControllerState, broker: BrokerImage, topic_id: UUID, index: int, directory: UUID
 ) -> PartitionChangeRecord | None:
-    """Return the record that assigns one replica to `directory`, or None if nothing changes.
+    """Return the metadata record that assigns a broker's replica to a log directory, or None if
+    nothing changes.
 
     A replica that is assigned to a failed directory leaves the ISR.
     """

@@ -64,16 +64,19 @@ class BrokerSessions:
         session.metadata_offset = max(session.metadata_offset, metadata_offset)
 
     def set_shutdown_offset(self, broker_id: int, offset: int) -> None:
-        """Remember the offset of the record that moved a stopping broker's leaderships away.
+        """Remember the metadata log offset at which the leaderships of a broker in controlled
+        shutdown were moved away.
 
-        Only the first call in a session has an effect.
+        Only the first call during the broker's session has an effect.
         """
         session = self._sessions[broker_id]
         if session.shutdown_offset < 0:
             session.shutdown_offset = offset
 
     def has_session(self, broker_id: int, broker_epoch: int, now_ms: int) -> bool:
-        """Return whether this broker process has sent a heartbeat within the session timeout.
+        """Return whether the broker with this id and epoch has sent this controller a heartbeat
+        within the session timeout. The result is always False for the broker in the controller's
+        own process.
 
         A broker that a newly active controller knows only from the metadata log does not count.
         Otherwise, after a restart of all nodes, no broker could register until the session of its
@@ -94,15 +97,19 @@ class BrokerSessions:
         return -1 if session is None else session.metadata_offset
 
     def shutdown_offset(self, broker_id: int) -> int:
-        """Return the offset that the other brokers must apply before this broker may shut down.
+        """Return the metadata log offset that the other brokers must reach before the given broker
+        may finish its controlled shutdown.
 
-        Return -1 if the offset is unknown because the shutdown began under a previous controller.
+        Return -1 if the offset is unknown, for example because the shutdown began under a previous
+        controller.
         """
         session = self._sessions.get(broker_id)
         return -1 if session is None else session.shutdown_offset
 
     def end(self, broker_id: int, broker_epoch: int) -> None:
-        """Remove the session of a stopped broker, so a new process can register immediately."""
+        """Remove a stopped broker's session, so that a new process can register with the same id
+        immediately. Do nothing if the session has a different broker epoch.
+        """
         session = self._sessions.get(broker_id)
         if session is not None and session.broker_epoch == broker_epoch:
             del self._sessions[broker_id]
@@ -115,7 +122,9 @@ class BrokerSessions:
         return None
 
     def next_expiry_ms(self, brokers: Iterable[BrokerImage]) -> float:
-        """Return the time at which the next session expires if no further heartbeat arrives."""
+        """Return the earliest time at which an unfenced broker's session expires if no further
+        heartbeat arrives, or infinity if no session can expire.
+        """
         return min(
             (self._expiry_ms(broker) for broker in brokers if not broker.fenced), default=inf
         )

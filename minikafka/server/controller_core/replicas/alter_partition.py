@@ -50,9 +50,10 @@ epoch.
 def alter_partition(
     state: ControllerState, request: AlterPartitionRequest, context: ControllerRequestContext
 ) -> Decision[AlterPartitionResponse]:
-    """Apply the valid ISR proposals. Errors are reported per partition.
+    """Handle AlterPartition by applying the valid ISR changes that a partition leader proposes.
+    Errors are reported per partition.
 
-    Raises `STALE_BROKER_EPOCH` if the leader has restarted since it sent the request.
+    Raises `STALE_BROKER_EPOCH` if the request does not carry the leader's current broker epoch.
     """
     if not request.topics:  # As in Kafka, an empty request skips the epoch check.
         return Decision([], AlterPartitionResponse())
@@ -127,9 +128,11 @@ def _check_epochs(
 
 
 def _check_isr(partition: PartitionImage, leader: int, isr: list[int], recovery_state: int) -> None:
-    """Raise `INVALID_REQUEST` unless the ISR consists of distinct replicas and includes the leader.
+    """Raise `INVALID_REQUEST` unless a proposed ISR consists of distinct replicas of the partition
+    and includes the leader.
 
-    A recovering leader must be the only member of its ISR (KIP-704).
+    A leader that is recovering from an unclean election must be the only member of its ISR, and a
+    recovered leader cannot return to the recovering state (KIP-704).
     """
     if leader not in isr or len(set(isr)) < len(isr) or not set(isr) <= set(partition.replicas):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
@@ -140,7 +143,11 @@ def _check_isr(partition: PartitionImage, leader: int, isr: list[int], recovery_
 
 
 def _is_eligible(state: ControllerState, member: BrokerState) -> bool:
-    """Return whether the broker is active and has not restarted since the leader last saw it."""
+    """Return whether a broker may be in the ISR that a partition leader proposes.
+
+    The broker must be neither fenced nor shutting down. If the proposal includes a broker epoch,
+    that epoch must be current.
+    """
     broker = state.image.brokers.get(member.broker_id)
     return (
         broker is not None and broker.is_active and member.broker_epoch in (ANY_EPOCH, broker.epoch)

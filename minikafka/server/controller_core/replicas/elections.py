@@ -86,7 +86,9 @@ _ELECTIONS = {
 
 
 class _Elections:
-    """Runs the elections of one request and collects the resulting changes in `records`."""
+    """Runs the leader elections of one ElectLeaders request and collects the resulting metadata
+    records in `records`.
+    """
 
     def __init__(self, state: ControllerState, kind: ElectionType) -> None:
         self.records: list[MetadataRecord] = []
@@ -154,10 +156,11 @@ class _Elections:
         return record
 
     def _replica_to_reset(self, partition: PartitionImage) -> int | None:
-        """Return the replica that must restart with an empty log to become the leader, or None.
+        """For an unclean election, return the replica that must restart with an empty log to become
+        the leader, or None if no replica needs to.
 
-        A reset is needed only if every replica on an active broker is in an offline log directory.
-        The first of those replicas is then chosen.
+        An empty log is needed only if every replica on an active broker is in an offline log
+        directory. The first of those replicas is then chosen.
         """
         state = self._state
         active = [replica for replica in partition.replicas if state.is_active(replica)]

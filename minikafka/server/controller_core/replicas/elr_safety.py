@@ -25,7 +25,11 @@ MIN_INSYNC_REPLICAS = "min.insync.replicas"
 def elr_records(
     state: ControllerState, resource: ConfigResource, changed: Mapping[str, str | None]
 ) -> list[ClearElrRecord]:
-    """Return the `ClearElrRecord` that these config changes of `resource` require, if any."""
+    """Return a list with the metadata record that clears the eligible leader replicas (ELR) after a
+    change to the `min.insync.replicas` of a topic or of the brokers.
+
+    The list is empty if that config is not among the changes or the ELR feature is disabled.
+    """
     if MIN_INSYNC_REPLICAS not in changed or not state.elr_enabled:
         return []
     kind, name = resource

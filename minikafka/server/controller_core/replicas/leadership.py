@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 
 
 def handle_broker_unfenced(state: ControllerState, broker_id: int) -> Iterator[MetadataRecord]:
-    """Elect leaders for leaderless partitions after a broker has been unfenced."""
+    """Yield the metadata records that elect leaders for leaderless partitions when a broker is
+    unfenced.
+    """
     for topic, index, partition, rules in _affected_partitions(
         state, lambda p: p.leader == NO_LEADER
     ):
@@ -69,7 +71,8 @@ def leader_elections(
 def handle_broker_offline(
     state: ControllerState, broker_id: int, *, unclean: bool = False
 ) -> Iterator[MetadataRecord]:
-    """Remove the broker from every ISR and elect new leaders for the partitions that it led.
+    """Return the metadata records that remove a broker from every ISR and elect new leaders for the
+    partitions that it led.
 
     Set `unclean` if the broker has returned after an unclean shutdown. It may have lost unflushed
     records, so it is also removed from the eligible leader replicas.
@@ -85,7 +88,9 @@ def handle_broker_offline(
 def handle_directories_offline(
     state: ControllerState, broker_id: int, directories: Collection[UUID]
 ) -> Iterator[MetadataRecord]:
-    """Remove the broker from the ISRs of the partitions in its failed log directories."""
+    """Return the metadata records that remove a broker from the ISRs of the partitions in its
+    failed log directories, and elect new leaders where necessary.
+    """
     return _handle_replicas_offline(
         state,
         broker_id,
@@ -119,7 +124,9 @@ def _handle_replicas_offline(
 
 
 def may_lead(state: ControllerState, partition: PartitionImage, replica: int) -> bool:
-    """Return whether the replica's broker is active and its log directory is online."""
+    """Return whether a replica is able to lead: its broker is neither fenced nor shutting down, and
+    its log directory is online. ISR membership is not checked.
+    """
     return state.is_active(replica) and is_directory_online(state, partition, replica)
 
 
@@ -133,9 +140,10 @@ def is_directory_online(state: ControllerState, partition: PartitionImage, repli
 def _affected_partitions(
     state: ControllerState, is_affected: Callable[[PartitionImage], bool]
 ) -> Iterator[tuple[TopicImage, int, PartitionImage, PartitionRules]]:
-    """Yield each partition that `is_affected` selects, together with its `PartitionRules`.
+    """Yield each partition that `is_affected` selects, together with its topic's settings for ISR
+    changes and leader elections.
 
-    The rules are computed once per topic.
+    The settings are computed once per topic.
     """
     defaults = state.topic_defaults()
     for topic in state.image.topics.values():

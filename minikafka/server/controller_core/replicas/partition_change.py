@@ -112,9 +112,10 @@ def change_partition(
     election: Election | None = None,
     unclean_shutdown: int | None = None,
 ) -> PartitionChangeRecord | None:
-    """Return the record that moves a partition to `target`, or None if nothing changes.
+    """Return the metadata record that changes a partition to the replicas and ISR in `target`, or
+    None if nothing changes.
 
-    The function elects a leader, and completes a reassignment if the target ISR allows it.
+    The function also elects a leader, and completes a reassignment if the target ISR allows it.
 
     Args:
         may_lead: Returns whether a broker is online or about to be.
@@ -165,11 +166,12 @@ def _elect(
     rules: PartitionRules,
     election: Election,
 ) -> None:
-    """Choose the partition's leader and store it in `target`.
+    """Choose a partition's leader and store it in `target`.
 
-    The candidates are the ISR, or the ELR if the ISR is empty, then the last known leader, and in
-    an unclean election any replica. Among equal candidates, the current leader is kept if possible.
-    Otherwise the first in replica order wins.
+    The candidates are the ISR or, if the ISR is empty, the eligible leader replicas (ELR). If both
+    are empty, the last known leader is tried. An unclean election falls back to any replica. Among
+    equal candidates, the preferred replica wins in a preferred election. Otherwise the current
+    leader is kept if possible, or else the first in replica order wins.
     """
     partition = target.partition
     trusted = target.isr or (target.elr if rules.elr else [])
@@ -224,8 +226,10 @@ def _difference(
 
 
 def _last_known_elr(target: PartitionTarget, rules: PartitionRules) -> list[int]:
-    """Return the new `last_known_elr`, which names the previous leader of a leaderless
-    partition.
+    """Return the value of a partition's `last_known_elr` field after a change.
+
+    With the eligible leader replicas feature, the field holds the previous leader while the
+    partition has no leader, and is cleared when a leader is elected.
     """
     partition = target.partition
     if not rules.elr or target.leader == partition.leader:

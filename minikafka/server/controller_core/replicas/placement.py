@@ -79,7 +79,8 @@ class _ReplicaPlacer:
         return [candidate.broker_id for candidate in chosen]
 
     def is_balanced(self) -> bool:
-        """Return whether all brokers are evenly loaded.
+        """Return whether the partitions placed so far give every broker the same number of leaders
+        and replicas, and use every leader-follower pair equally often.
 
         From that point on, the placements of further partitions would repeat the earlier
         placements.

@@ -24,11 +24,12 @@ class Plan(NamedTuple):
 
 
 def plan(partition: PartitionImage, target: Sequence[int]) -> Plan:
-    """Plan a reassignment to the `target` replicas, replacing any reassignment in progress.
+    """Compute the replica lists for a reassignment of a partition to the `target` replicas,
+    replacing any reassignment in progress.
 
-    A replica counts as added if the partition did not have it before the first reassignment began.
-    Kafka compares the target with the current replicas instead. In Kafka, a reassignment back to
-    the original replicas therefore never completes.
+    A replica counts as added if the partition did not have it before the reassignment in progress
+    began. Kafka compares the target with the current replicas instead. In Kafka, a reassignment
+    back to the original replicas therefore never completes.
     """
     removing = sorted(set(partition.replicas).difference(target))
     return Plan(

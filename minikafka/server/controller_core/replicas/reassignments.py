@@ -156,7 +156,9 @@ def _change(
     target: PartitionTarget,
     election: Election | None,
 ) -> PartitionChangeRecord | None:
-    """Return the record that applies the target replicas and elects a leader among them."""
+    """Return the metadata record that gives a reassigned partition the replicas in `target` and a
+    leader among them, or None if nothing changes.
+    """
     partition = target.partition
     if state.directories_known:
         target.directories = [
