@@ -175,19 +175,7 @@ def _options() -> argparse.Namespace:
         action="store_true",
         help="produce fewer records between faults (applies only to '--workload records')",
     )
-    parser.add_argument(
-        "--story", action="store_true", help="print a timeline of faults, elections and ISR changes"
-    )
-    parser.add_argument(
-        "--trace",
-        action="store_true",
-        help="print every event, including packets and disk operations",
-    )
-    parser.add_argument(
-        "--log-level",
-        default="CRITICAL",
-        help="the log level of the simulated brokers and clients (default: CRITICAL)",
-    )
+    _add_output_options(parser)
     return parser.parse_args()
 
 
@@ -213,6 +201,22 @@ def _add_fault_options(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="rerun a failing seed with fewer faults, and print a reduced set of faults that "
         "still causes a failure",
+    )
+
+
+def _add_output_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--story", action="store_true", help="print a timeline of faults, elections and ISR changes"
+    )
+    parser.add_argument(
+        "--trace",
+        action="store_true",
+        help="print every event, including packets and disk operations",
+    )
+    parser.add_argument(
+        "--log-level",
+        default="CRITICAL",
+        help="the log level of the simulated brokers and clients (default: CRITICAL)",
     )
 
 

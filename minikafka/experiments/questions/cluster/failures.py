@@ -132,12 +132,65 @@ def _charts(outages: Table, split: Table) -> list[Bars]:
     ]
 
 
-def explain(outages: Table, split: Table) -> Answer:
-    """Build the answer, which compares the effects on writes and on metadata changes."""
-    stopped, killed, silent, *controllers = map(outages.row, _FAULTS)
-    controller_killed, controller_silent, no_quorum = controllers
+def _claims(outages: Table, split: Table) -> list[Claim]:
+    _, _, silent, *controllers = map(outages.row, _FAULTS)
+    no_quorum = controllers[-1]
     acks_one, acks_all = split.row("old side, acks=1"), split.row("old side, acks=all")
     lost = outages.largest("lost") + acks_all.lost + split.row("new side, acks=all").lost
+    return [
+        Claim(
+            "When the leader loses power, writes pause for about one broker session timeout. "
+            "The pause lasted {} s",
+            silent.writes_s,
+            7,
+            15,
+        ),
+        Claim(
+            "The next replica in the partition's replica list becomes the leader. The new "
+            "leader's broker id was {}",
+            silent.leader,
+            2,
+            2,
+        ),
+        Claim(
+            "Writes continue when controllers fail. The longest gap between writes was {} s",
+            max(each.writes_s for each in controllers),
+            at_most=0.3,
+        ),
+        Claim(
+            "Metadata changes stop when a majority of the controllers is down. The pause "
+            "lasted {} s",
+            no_quorum.changes_s,
+            at_least=19,
+        ),
+        Claim(
+            "Two brokers act as leader during the network split. This state lasted {} s",
+            acks_one.two_leaders_s,
+            at_least=1,
+        ),
+        Claim(
+            "The old leader acknowledges no acks=all writes during the network split. It "
+            "acknowledged {} records",
+            acks_all.during,
+            at_most=0,
+        ),
+        Claim(
+            "A producer with acks=1 loses records in the network split. It lost {} records",
+            acks_one.lost,
+            at_least=1,
+        ),
+        Claim(
+            "Producers with acks=all lose no records in any of these faults. They lost {} records",
+            lost,
+            at_most=0,
+        ),
+    ]
+
+
+def explain(outages: Table, split: Table) -> Answer:
+    """Build the answer, which compares the effects on writes and on metadata changes."""
+    stopped, killed, silent, controller_killed, controller_silent, _ = map(outages.row, _FAULTS)
+    acks_one, acks_all = split.row("old side, acks=1"), split.row("old side, acks=all")
     return Answer(
         summary="""When a leader fails, writes to its partitions pause until the controller detects
             the failure. When the controller fails, only metadata changes pause. After a network
@@ -166,55 +219,7 @@ def explain(outages: Table, split: Table) -> Answer:
             Use acks=all, and keep `delivery.timeout.ms` well above the sum of the broker session
             timeout and `request.timeout.ms`.""",
         charts=_charts(outages, split),
-        claims=[
-            Claim(
-                "When the leader loses power, writes pause for about one broker session timeout. "
-                "The pause lasted {} s",
-                silent.writes_s,
-                7,
-                15,
-            ),
-            Claim(
-                "The next replica in the partition's replica list becomes the leader. The new "
-                "leader's broker id was {}",
-                silent.leader,
-                2,
-                2,
-            ),
-            Claim(
-                "Writes continue when controllers fail. The longest gap between writes was {} s",
-                max(each.writes_s for each in controllers),
-                at_most=0.3,
-            ),
-            Claim(
-                "Metadata changes stop when a majority of the controllers is down. The pause "
-                "lasted {} s",
-                no_quorum.changes_s,
-                at_least=19,
-            ),
-            Claim(
-                "Two brokers act as leader during the network split. This state lasted {} s",
-                acks_one.two_leaders_s,
-                at_least=1,
-            ),
-            Claim(
-                "The old leader acknowledges no acks=all writes during the network split. It "
-                "acknowledged {} records",
-                acks_all.during,
-                at_most=0,
-            ),
-            Claim(
-                "A producer with acks=1 loses records in the network split. It lost {} records",
-                acks_one.lost,
-                at_least=1,
-            ),
-            Claim(
-                "Producers with acks=all lose no records in any of these faults. They lost {} "
-                "records",
-                lost,
-                at_most=0,
-            ),
-        ],
+        claims=_claims(outages, split),
     )
 
 

@@ -164,6 +164,21 @@ async def _consume_backlog(cluster: SimulatedCluster, count: int) -> Row:
     return {"per_s": len(moments) / (moments[-1] - moments[0] + 0.01), "idle": shares.count([])}
 
 
+def _charts(cost: Table, failover: Table, consumers: Table) -> list[Bars | Lines]:
+    return [
+        Lines("Throughput of a group on six partitions", consumers, "consumers", "per_s"),
+        Lines(
+            "Throughput of one producer by partition count",
+            cost,
+            "partitions",
+            "mb_s",
+            log_x=True,
+        ),
+        Bars("Broker memory by partition count", cost, "partitions", "memory"),
+        Bars("Failover time after a broker is killed", failover, "partitions", "failover_s"),
+    ]
+
+
 def explain(cost: Table, failover: Table, consumers: Table) -> Answer:
     """Build the answer, which weighs consumer parallelism against the cost of many partitions."""
     most, most_failed = cost.largest("partitions"), failover.largest("partitions")
@@ -196,18 +211,7 @@ def explain(cost: Table, failover: Table, consumers: Table) -> Answer:
             customer. Millions of partitions arise only on platforms with thousands of tenants and
             many brokers. Extrapolating from this run, a million partitions would use {each_kb} GB
             of memory before replication.""",
-        charts=[
-            Lines("Throughput of a group on six partitions", consumers, "consumers", "per_s"),
-            Lines(
-                "Throughput of one producer by partition count",
-                cost,
-                "partitions",
-                "mb_s",
-                log_x=True,
-            ),
-            Bars("Broker memory by partition count", cost, "partitions", "memory"),
-            Bars("Failover time after a broker is killed", failover, "partitions", "failover_s"),
-        ],
+        charts=_charts(cost, failover, consumers),
         claims=[
             Claim(
                 "Six consumers are faster than one. Their throughput was {} times that of one "

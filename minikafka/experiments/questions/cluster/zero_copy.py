@@ -95,6 +95,53 @@ def _charts(calls: Table) -> list[Bars]:
     ]
 
 
+def _claims(calls: Table, broker: Table) -> list[Claim]:
+    copied, _, direct = (calls.row("warm", 1_024, method) for method in METHODS)
+    small_copied, _, small_direct = (calls.row("warm", 4, method) for method in METHODS)
+    _, _, cold_direct = (calls.row("cold", 1_024, method) for method in METHODS)
+    writing, sending, encrypting = (
+        broker.row(1_024, path).broker_cpu for path in ("write", "sendfile", "TLS")
+    )
+    return [
+        Claim(
+            "For 1 MiB responses, sendfile uses less CPU than read and write. It used {} "
+            "times as much",
+            ratio(direct.client_cpu, copied.client_cpu),
+            at_most=0.8,
+        ),
+        Claim(
+            "For 4 KiB responses, sendfile saves little or no CPU. It used {} times as much "
+            "CPU as read and write",
+            ratio(small_direct.client_cpu, small_copied.client_cpu),
+            at_least=0.8,
+        ),
+        Claim(
+            "With a cold cache, the file is read from disk. In this run, {}% of the file came "
+            "from disk",
+            cold_direct.from_disk,
+            at_least=90,
+        ),
+        Claim(
+            "Sending from a cold cache is slower than sending from a warm cache. With "
+            "sendfile, the throughput was {} times as high",
+            ratio(cold_direct.mb_s, direct.mb_s),
+            at_most=1,
+        ),
+        Claim(
+            "For 1 MiB fetches, the broker uses less CPU with sendfile than with read and "
+            "write. It used {} times as much",
+            ratio(sending, writing),
+            at_most=1,
+        ),
+        Claim(
+            "The broker uses more CPU with TLS than with unencrypted read and write. It used "
+            "{} times as much",
+            ratio(encrypting, writing),
+            at_least=1,
+        ),
+    ]
+
+
 def explain(calls: Table, broker: Table) -> Answer:
     """Build the answer, which compares sendfile with copying for large and small responses."""
     copied, mapped, direct = (calls.row("warm", 1_024, method) for method in METHODS)
@@ -128,44 +175,7 @@ def explain(calls: Table, broker: Table) -> Answer:
             minikafka then reads and encrypts the data separately for each consumer. Allow for that
             CPU time before you enable TLS.""",
         charts=_charts(calls),
-        claims=[
-            Claim(
-                "For 1 MiB responses, sendfile uses less CPU than read and write. It used {} "
-                "times as much",
-                ratio(direct.client_cpu, copied.client_cpu),
-                at_most=0.8,
-            ),
-            Claim(
-                "For 4 KiB responses, sendfile saves little or no CPU. It used {} times as much "
-                "CPU as read and write",
-                ratio(small_direct.client_cpu, small_copied.client_cpu),
-                at_least=0.8,
-            ),
-            Claim(
-                "With a cold cache, the file is read from disk. In this run, {}% of the file came "
-                "from disk",
-                cold_direct.from_disk,
-                at_least=90,
-            ),
-            Claim(
-                "Sending from a cold cache is slower than sending from a warm cache. With "
-                "sendfile, the throughput was {} times as high",
-                ratio(cold_direct.mb_s, direct.mb_s),
-                at_most=1,
-            ),
-            Claim(
-                "For 1 MiB fetches, the broker uses less CPU with sendfile than with read and "
-                "write. It used {} times as much",
-                ratio(sending, writing),
-                at_most=1,
-            ),
-            Claim(
-                "The broker uses more CPU with TLS than with unencrypted read and write. It used "
-                "{} times as much",
-                ratio(encrypting, writing),
-                at_least=1,
-            ),
-        ],
+        claims=_claims(calls, broker),
     )
 
 

@@ -68,6 +68,14 @@ async def bulk(options: Options) -> AsyncIterator[Row]:
             yield {"linger": linger, "batch": batch, **figures}
 
 
+def _charts(sensors: Table, bulk: Table) -> list[Bars | Lines]:
+    return [
+        Bars("Small records: request rate by linger.ms", sensors, "linger", "requests_s", "batch"),
+        Bars("Small records: latency by linger.ms", sensors, "linger", "p50_ms", "batch"),
+        Lines("Bulk writes: throughput by batch size", bulk, "batch", "mb_s", "linger", log_x=True),
+    ]
+
+
 def explain(sensors: Table, bulk: Table) -> Answer:
     """Build the answer, which compares small, moderate and extreme values of both settings."""
     none, five, twenty, extreme = (sensors.row(ms, _HUGE_BATCH) for ms in (0, 5, 20, 100))
@@ -97,15 +105,7 @@ def explain(sensors: Table, bulk: Table) -> Answer:
             tune `linger.ms`. Otherwise tune `batch.size`, and keep it below the topic's
             `max.message.bytes`. Requests take longer over a real network, so even larger batches
             are useful there.""",
-        charts=[
-            Bars(
-                "Small records: request rate by linger.ms", sensors, "linger", "requests_s", "batch"
-            ),
-            Bars("Small records: latency by linger.ms", sensors, "linger", "p50_ms", "batch"),
-            Lines(
-                "Bulk writes: throughput by batch size", bulk, "batch", "mb_s", "linger", log_x=True
-            ),
-        ],
+        charts=_charts(sensors, bulk),
         claims=[
             Claim(
                 "A linger of 20 ms saves most of the requests that a linger of 100 ms saves. The "

@@ -87,6 +87,14 @@ def count_anomalies(stored: Sequence[int], sent: int) -> dict[str, int]:
     }
 
 
+def _charts(retries: Table) -> list[Bars]:
+    return [
+        Bars("Throughput with a round trip of 10 ms", retries, "in_flight", "mb_s", "idempotence"),
+        Bars("Records out of order after retries", retries, "in_flight", "swaps", "idempotence"),
+        Bars("Duplicate records after retries", retries, "in_flight", "duplicates", "idempotence"),
+    ]
+
+
 def explain(retries: Table) -> Answer:
     """Build the answer, which compares two ways to preserve order.
 
@@ -109,17 +117,7 @@ def explain(retries: Table) -> Answer:
             batch that arrives twice. This guarantee covers only one producer's retries to one
             partition. If your application sends a record again, the broker treats it as a new
             record.""",
-        charts=[
-            Bars(
-                "Throughput with a round trip of 10 ms", retries, "in_flight", "mb_s", "idempotence"
-            ),
-            Bars(
-                "Records out of order after retries", retries, "in_flight", "swaps", "idempotence"
-            ),
-            Bars(
-                "Duplicate records after retries", retries, "in_flight", "duplicates", "idempotence"
-            ),
-        ],
+        charts=_charts(retries),
         claims=[
             Claim(
                 "Idempotence prevents reordering and duplicates. With idempotence, {} records "
