@@ -9,7 +9,8 @@ from minikafka.experiments.table import Figure, Table
 
 @dataclass(frozen=True)
 class Claim:
-    """A statement in an answer, together with the measurement that checks it.
+    """A statement on an experiment's report page, together with the measured value that checks the
+    statement.
 
     `figure` is either a number that must lie within the inclusive bounds, or a boolean that must be
     true. If it is a number, `statement` contains "{}" where the measured value is shown.
@@ -22,7 +23,9 @@ class Claim:
 
     @property
     def holds(self) -> bool | None:
-        """Whether the measurement supports the claim, or None if the figure was not measured."""
+        """Whether the measured value supports the claim, or None if the value could not be
+        measured.
+        """
         if isinstance(self.figure, bool):
             return self.figure
         return None if math.isnan(self.figure) else self.at_least <= self.figure <= self.at_most
@@ -71,9 +74,10 @@ class Lines:
 
 @dataclass(frozen=True)
 class SequenceDiagram:
-    """A sequence diagram, drawn from a table with the `TRANSCRIPT` columns.
+    """A sequence diagram, drawn from a table with the time, sender, receiver and text of each
+    message.
 
-    A row without a receiver is drawn as a note.
+    The table has the columns in `TRANSCRIPT`. A row without a receiver is drawn as a note.
     """
 
     title: str
@@ -87,7 +91,7 @@ Chart = Bars | Lines | SequenceDiagram
 
 @dataclass(frozen=True)
 class Answer:
-    """The answer to an experiment's question.
+    """The conclusion of an experiment: the texts, charts and checked claims of its report page.
 
     The texts may contain `code` in backticks. A blank line in `finding` or `advice` starts a new
     paragraph. Other line breaks and indentation are ignored.
@@ -95,13 +99,15 @@ class Answer:
 
     summary: str
     finding: str
-    """The description of the results."""
+    """The paragraphs of the report page that describe the measured results."""
     advice: str
     """The conclusions and recommendations, which follow `finding` on the page."""
     charts: Sequence[Chart]
     claims: Sequence[Claim]
     example: str = ""
-    """Python source code that is shown below the answer."""
+    """Python source code that the report page shows as an example, below the text and the
+    charts.
+    """
 
     @property
     def refuted(self) -> list[Claim]:

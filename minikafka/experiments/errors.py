@@ -4,7 +4,7 @@ from minikafka.extras import install_hint
 
 
 class ExperimentError(Exception):
-    """An experiment or a report cannot be completed."""
+    """Raised when an experiment cannot be run to its end, or its report cannot be written."""
 
 
 def missing_extra(package: str) -> ExperimentError:

@@ -44,9 +44,10 @@ class Environment(Enum):
 
 @dataclass(frozen=True)
 class Measurement:
-    """A measurement that produces one table.
+    """One part of an experiment, which produces one table of measured values.
 
-    `measure` yields the rows, and reports print its docstring as the description of the method.
+    The generator function `measure` yields the rows. Report pages print its docstring as the
+    description of the method, so that docstring describes the setup to the reader of the page.
     """
 
     measure: Callable[[Options], Iterator[Row] | AsyncIterator[Row]]
@@ -57,11 +58,12 @@ class Measurement:
 
     @property
     def name(self) -> str:
-        """The key under which a result stores this measurement's rows."""
+        """The name of the measuring function, under which a stored result keeps the measured
+        rows.
+        """
         return self.measure.__name__
 
     def round_count(self, full: bool) -> int:
-        """Return how many times the measurement runs."""
         if not self.noisy:
             return 1
         return 5 if full else 3
@@ -93,9 +95,10 @@ class Experiment:
     quick_s: int
     full_s: int
     labels: Mapping[str, str] = field(default_factory=dict)
-    """The texts that reports show in place of stored cell values, as in `Table.relabeled`.
+    """A map from the texts in stored table cells to the texts that report pages show instead.
 
-    The stored values cannot be reworded, because results saved by older versions contain them.
+    A key also matches the start of a cell. The stored texts cannot be reworded, because results
+    saved by older versions contain them.
     """
 
     @property
@@ -104,5 +107,4 @@ class Experiment:
         return any(each.environment is Environment.ANY_CLUSTER for each in self.measurements)
 
     def duration_s(self, full: bool) -> int:
-        """Return the estimated duration of a full or a quick run."""
         return self.full_s if full else self.quick_s

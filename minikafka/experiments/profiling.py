@@ -27,7 +27,11 @@ _BOUNDED_LOG: Final = {
 
 
 class Load(NamedTuple):
-    """A load to profile. `step` is called repeatedly while the profiler is sampling."""
+    """A client workload under which brokers are profiled.
+
+    `prepare` is called once if it is given. `step` is then called repeatedly while the profiler is
+    sampling.
+    """
 
     description: str
     step: Callable[[Target, str], Awaitable[object]]

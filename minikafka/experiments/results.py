@@ -35,11 +35,12 @@ class Result:
     rows: Mapping[str, Sequence[Row]]
 
     def tables(self) -> list[Table]:
-        """Return one table for each measurement."""
         return [Table(each.columns, self.rows[each.name]) for each in self.experiment.measurements]
 
     def answer(self) -> Answer:
-        """Build the experiment's answer from the figures of this run."""
+        """Return the texts, charts and claims of the experiment's report page, filled in with the
+        values measured in this run.
+        """
         return self.experiment.explain(*self.tables())
 
     def save(self, directory: Path) -> None:
@@ -56,7 +57,8 @@ class Result:
 
 
 def load_results(experiments: Sequence[Experiment], directory: Path) -> list[Result]:
-    """Load the results that are stored in `directory`.
+    """Load the results of `experiments` from `directory`, skipping experiments that have no stored
+    result.
 
     Raises `ExperimentError` if a file is damaged or has an incompatible format.
     """

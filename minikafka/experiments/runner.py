@@ -77,7 +77,8 @@ def run_all(
 
 
 def run_experiment(experiment: Experiment, options: Options, on_row: Callable[[], None]) -> Result:
-    """Run all measurements of an experiment, calling `on_row` after each row.
+    """Run all measurements of an experiment and return the result. `on_row` is called after each
+    table row is measured.
 
     Raises `ExperimentError`, or the exception of a client or cluster that failed.
     """
@@ -138,7 +139,10 @@ def _round(measurement: Measurement, options: Options, on_row: Callable[[], None
 
 @contextmanager
 def _without_logging() -> Iterator[None]:
-    """Suppress log warnings, which brokers and clients emit for deliberately injected faults."""
+    """Suppress log messages up to level WARNING while the `with` block runs.
+
+    Brokers and clients log warnings about the faults that experiments inject on purpose.
+    """
     before = logging.root.manager.disable
     logging.disable(logging.WARNING)
     try:

@@ -32,7 +32,6 @@ def ratio(numerator: float, denominator: float) -> Figure:
 
 
 def cell_text(cell: Cell) -> str:
-    """Format a cell for display in a table or chart."""
     return cell if isinstance(cell, str) else f"{Figure(cell)}"
 
 
@@ -62,7 +61,7 @@ class Table:
         return Table(self.columns, [row for row in self.rows if cells.items() <= row.items()])
 
     def row(self, *settings: Cell) -> Figures:
-        """Return the first row whose leading cells equal `settings`.
+        """Return the first table row whose first columns hold the values in `settings`.
 
         If no row matches, return a row in which every value is NaN.
         """
@@ -89,11 +88,12 @@ class Table:
         return list(dict.fromkeys(row[column] for row in self.rows))
 
     def is_numeric(self, column: str) -> bool:
-        """Return whether a column contains only numbers."""
         return not any(isinstance(row[column], str) for row in self.rows)
 
     def largest(self, column: str) -> Figure:
-        """Return the maximum of a column, ignoring NaN."""
+        """Return the largest number in a column, ignoring NaN. Return NaN if there is no other
+        value.
+        """
         figures = (float(row[column]) for row in self.rows)
         return Figure(max((each for each in figures if not math.isnan(each)), default=math.nan))
 
@@ -104,7 +104,9 @@ def text_table(rows: Sequence[Mapping[str, str]]) -> Table:
 
 
 def median_rows(rounds: Sequence[Sequence[Row]]) -> list[Row]:
-    """Merge the rows of several rounds, using the median of each numeric cell."""
+    """Merge the tables from repeated runs of a measurement, using the median of each numeric
+    cell.
+    """
     return [
         {
             key: cell if isinstance(cell, str) else statistics.median(float(r[key]) for r in same)

@@ -1,4 +1,4 @@
-"""The command `python -m minikafka.sim`, which runs simulation seeds.
+"""The command `python -m minikafka.sim`, which runs one deterministic simulation per random seed.
 
 For each failing seed, the command prints the violated guarantees and a command line that repeats
 the run. `docs/simulation.md` describes the options and has examples.
@@ -40,10 +40,11 @@ _FAULTS = {TRANSACTIONS: transactions.FAULTS, QUEUES: queues.FAULTS, DISKS: lost
 
 
 def main() -> int:
-    """Run the seeds that the command line selects, and return the exit status.
+    """Run a simulation for each random seed that the command line selects, and return the exit
+    status.
 
-    The status is 1 if a seed fails. With `--all-branches`, it is also 1 if one of the situations
-    that the workload must reach never occurred.
+    The status is 1 if a run violates a guarantee. With `--all-branches`, it is also 1 if one of the
+    rare events that the workload is meant to cover, such as a log truncation, occurred in no run.
     """
     options = _options()
     handler = logging.StreamHandler()
@@ -83,7 +84,9 @@ def main() -> int:
 
 
 def run(seed: int, options: argparse.Namespace) -> ClusterOutcome:
-    """Run one seed with the workload and the faults that the command line selects."""
+    """Run one simulation from `seed`, with the workload and the faults that the command line
+    selects.
+    """
     known = _FAULTS.get(options.workload, CLUSTER_FAULTS)
     only_by_name: tuple[str, ...] = ()
     if options.nodes == ONE_NODE and options.workload == RECORDS:
@@ -263,7 +266,7 @@ def _print_shrunk(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
 
 
 def command(seed: int, options: argparse.Namespace) -> str:
-    """Return the command line that repeats the run of `seed`."""
+    """Return the command line that repeats the simulation run with this seed and these options."""
     flags = f"--order {options.order}"
     if options.workload != RECORDS:
         flags = f"--workload {options.workload} --nodes {options.nodes} {flags}"

@@ -37,7 +37,7 @@ It is long, because frequent empty fetches from hundreds of members would slow t
 
 @dataclass
 class Member:
-    """The state of a group member.
+    """The state of one member of a simulated consumer group.
 
     `revoke_s` is the time that the member needs to finish its work when partitions are revoked.
     """
@@ -82,7 +82,7 @@ class Group:
         await self.settle()
 
     def join(self, name: str, options: Mapping[str, Any]) -> None:
-        """Start a member on the simulated machine called `name`."""
+        """Start a consumer that joins the group, on the simulated machine called `name`."""
         self.members[name] = Member(self._revoke_s)
         machine = self._loop.machines.get(name) or self._loop.machine(name)
         self._tasks[name] = machine.start(lambda: self._consume(name, options))
@@ -111,10 +111,12 @@ class Group:
         self._account()
 
     async def settle(self) -> dict[str, float]:
-        """Wait until the group is stable, and return the disruption since the previous call.
+        """Wait until every partition has a consumer and the group's assignment has stopped
+        changing.
 
-        In the result, "moved" is the number of partition moves. "idle_s" is the time without a
-        consumer, summed over all partitions.
+        Return two totals for the time since the previous call. "moved" is the number of times that
+        a partition moved to another member. "idle_s" is the time without a consumer, summed over
+        all partitions.
         """
         self._account()
         while True:

@@ -38,7 +38,9 @@ def child_pids(parent: int) -> list[int]:
 
 
 def cpu_s(pids: Sequence[int]) -> float:
-    """Return the total user and system CPU time that the processes have used since they started."""
+    """Return the total user and system CPU seconds of the given processes, or NaN if `pids` is
+    empty.
+    """
     # These are the clock ids that clock_getcpuclockid(3) returns. /proc counts in ticks of 10 ms,
     # which is too coarse for short runs.
     clocks = [~pid << 3 | _CPUCLOCK_SCHED for pid in pids]
@@ -46,7 +48,7 @@ def cpu_s(pids: Sequence[int]) -> float:
 
 
 def resident_mb(pids: Sequence[int]) -> float:
-    """Return the total resident memory of the processes."""
+    """Return the total resident memory of the given processes in MB, or NaN if `pids` is empty."""
     pages = sum(int(Path(f"/proc/{pid}/statm").read_bytes().split()[1]) for pid in pids)
     return pages * os.sysconf("SC_PAGE_SIZE") / 1e6 if pids else math.nan
 
@@ -84,7 +86,10 @@ class Usage(NamedTuple):
 
 
 class Stopwatch:
-    """Measures the resources that this process and the brokers use after its creation."""
+    """A meter for the elapsed time and the CPU usage of this process and of the broker processes.
+
+    The measurement starts when the meter is created.
+    """
 
     def __init__(self, broker_pids: Sequence[int] = ()) -> None:
         self._pids = broker_pids
@@ -97,7 +102,6 @@ class Stopwatch:
         self._started_s = now_s()
 
     def read(self) -> Usage:
-        """Return the usage since the stopwatch was created."""
         elapsed_s = now_s() - self._started_s
         client_cpu_s = time.process_time() - self._client_cpu_s
         broker_cpu_s = cpu_s(self._pids) - self._broker_cpu_s
@@ -123,7 +127,11 @@ class OtherLoad:
         self._before_s = _others_cpu_s() if _HAS_PROC else None
 
     def cores(self) -> float | None:
-        """Return the average number of busy cores so far, or None if it is unknown."""
+        """Return the average number of cores that other programs have used since this meter was
+        created.
+
+        Return None on systems other than Linux.
+        """
         if self._before_s is None:
             return None
         return round(max(0.0, _others_cpu_s() - self._before_s) / (now_s() - self._started_s), 2)
@@ -152,7 +160,9 @@ def _read_stat(directory: Path) -> tuple[bytes, list[bytes]]:
 
 
 def _read_counters(pids: Sequence[int]) -> tuple[float, float, float]:
-    """Return the user CPU time and page faults of the processes, and the machine's CPU time."""
+    """Return the user CPU time and the minor page faults of the given processes, and the CPU time
+    of the whole machine. All three are NaN if `pids` is empty.
+    """
     if not pids:
         return math.nan, math.nan, math.nan
     stats = [_read_stat(Path(f"/proc/{pid}"))[1] for pid in pids]

@@ -19,7 +19,10 @@ recovers.
 
 
 class Probe(ABC):
-    """A client that runs on a separate simulated machine and starts as soon as it is created."""
+    """The base class of simulated clients that keep sending requests in order to measure an outage.
+
+    Each client runs on a separate simulated machine and starts as soon as it is created.
+    """
 
     def __init__(self, cluster: SimulatedCluster, host: str) -> None:
         self.host = host

@@ -25,7 +25,9 @@ _LAST_VERSION_WITH_TOPIC_NAMES: Final = 12
 
 
 class RawProducer:
-    """A producer that writes single-record batches to partition 0 of the simulated topic."""
+    """A producer that writes single-record batches, with sequence numbers that the caller chooses,
+    to partition 0 of an experiment's topic.
+    """
 
     def __init__(self, channel: Channel, producer_id: int) -> None:
         self._channel = channel

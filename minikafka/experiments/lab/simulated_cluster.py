@@ -24,7 +24,10 @@ _FLUSH_S: Final = 0.001
 
 
 class SimulatedCluster:
-    """A simulated cluster. `nodes` is keyed by node id, and broker ids start at 1."""
+    """The simulated brokers and controllers on which an experiment runs.
+
+    `nodes` is keyed by node id, and broker ids start at 1.
+    """
 
     def __init__(self, loop: SimLoop, topology: str, settings: Mapping[str, str]) -> None:
         plans = TOPOLOGIES[topology]
@@ -68,18 +71,24 @@ class SimulatedCluster:
         await asyncio.sleep(1)
 
     async def stored_values(self) -> list[bytes | None]:
-        """Consume the topic from the beginning and return the values of its records."""
+        """Consume the experiment's topic from the beginning and return the values of its
+        records.
+        """
         async with Consumer(self.bootstrap, TOPIC, start="earliest") as consumer:
             return [record.value async for record in consumer.records(3_000)]
 
     def led_by(self, broker_id: int) -> list[Partition]:
-        """Return the partitions of the topic for which the broker considers itself the leader."""
+        """Return the partitions of the experiment's topic for which a broker considers itself the
+        leader.
+        """
         broker = self.nodes[broker_id].broker
         replicas = () if broker is None else partitions_of(broker)
         return [each for each in replicas if each.topic == TOPIC and each.is_leader]
 
     def active_controller(self) -> int:
-        """Return the id of the quorum's leader. Raises `ExperimentError` if there is no leader."""
+        """Return the node id of the active controller. Raises `ExperimentError` if there is
+        none.
+        """
         for node_id, node in self.nodes.items():
             quorum = None if node.broker is None else quorum_of(node.broker)
             if quorum is not None and quorum.node.is_leader:
@@ -92,7 +101,9 @@ class SimulatedCluster:
 
     @contextmanager
     def split(self, side: Iterable[str], other_side: Iterable[str]) -> Iterator[None]:
-        """Cut all network links between two sets of machines during the block."""
+        """Cut all network links between two sets of simulated machines while the `with` block
+        runs.
+        """
         pairs = list(product(side, other_side))
         for pair in pairs:
             self.loop.network.cut(*pair)
@@ -113,7 +124,10 @@ class Transcript:
         self._started_s = 0.0
 
     def add(self, sender: str, receiver: str, message: str) -> None:
-        """Record a message, or a note if `receiver` is empty. An empty `message` is ignored."""
+        """Add a row for a message from `sender` to `receiver` to the log of exchanged messages.
+
+        If `receiver` is empty, the row is a note about the sender. An empty `message` adds no row.
+        """
         if not self.rows:
             self._started_s = self._loop.now
         if message:
@@ -127,9 +141,10 @@ def simulate(
     topology: str = "1",
     settings: Mapping[str, str] | None = None,
 ) -> T:
-    """Run `scenario(world, *arguments)` on a new simulated cluster and return its result.
+    """Start a new simulated cluster, run `scenario(cluster, *arguments)` and return its result.
 
-    The simulation is deterministic, so every run returns the same result.
+    The simulation is deterministic, so every run returns the same result. Raises `ExperimentError`
+    if a simulated process fails or the simulation does not finish.
     """
 
     async def run_scenario(cluster: SimulatedCluster) -> T:

@@ -34,7 +34,11 @@ _DELETE_FILES_IMMEDIATELY: Final = {"log.segment.delete.delay.ms": "0"}
 
 @dataclass(frozen=True)
 class Target:
-    """A running cluster to measure. `pids` is empty if its processes cannot be measured."""
+    """A running cluster on which an experiment takes measurements in real time.
+
+    `pids` holds the brokers' process ids. It is empty for an existing cluster, and on systems other
+    than Linux.
+    """
 
     bootstrap: str
     client_options: Mapping[str, Any]
@@ -60,7 +64,7 @@ class Target:
             raise failures[0]
 
     def consumer(self, topic: str, **options: Any) -> Consumer:
-        """Return an unstarted consumer that reads `topic` from the beginning."""
+        """Return an unstarted consumer of `topic`, which by default reads from the beginning."""
         options = {**self.client_options, "start": "earliest", **options}
         return Consumer(self.bootstrap, topic, **options)
 
@@ -107,7 +111,11 @@ class Target:
 async def open_target(
     options: Options, brokers: int = 1, settings: Mapping[str, str] | None = None
 ) -> AsyncIterator[Target]:
-    """Connect to the cluster in `options`, or else start local brokers with `settings`."""
+    """Yield a connection to the cluster that an experiment measures.
+
+    If `options.bootstrap` is None, start `brokers` local brokers with `settings` for the duration
+    of the `with` block. Otherwise use the existing cluster at that address.
+    """
     async with AsyncExitStack() as stack:
         bootstrap, pids = options.bootstrap, list[int]()
         if bootstrap is None:

@@ -57,7 +57,10 @@ def _series(chart: Bars | Lines) -> dict[str, Table]:
 
 
 def _draw_legend(figure: Figure, chart: Bars | Lines) -> float:
-    """Draw the legend of a chart, and return the legend's height in inches."""
+    """Draw the legend of a chart, and return the legend's height in inches.
+
+    A chart without a `series` column gets no legend, and the result is 0.
+    """
     if chart.series is None:
         return 0
     names = list(_series(chart))

@@ -17,14 +17,16 @@ from minikafka.experiments.results import Result
 
 
 def write_html(pages: Sequence[Page], path: Path) -> None:
-    """Write the pages as one self-contained HTML file."""
+    """Write the report pages of experiments to one self-contained HTML file."""
     document = document_html(pages, _to_svg)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(document, encoding="utf-8")
 
 
 def write_markdown(results: Sequence[Result], directory: Path) -> None:
-    """Write an index (README.md), and the page, the charts and the JSON data of each result."""
+    """Write a Markdown report to `directory`: an index (README.md), and the page, the charts and
+    the JSON data of each experiment result.
+    """
     (directory / "pictures").mkdir(parents=True, exist_ok=True)
     pages = [page_of(result) for result in results]
     for result, page in zip(results, pages, strict=True):

@@ -14,7 +14,7 @@ from operator import itemgetter
 from typing import Final
 
 Stacks = Counter[tuple[str, ...]]
-"""The number of samples for each stack. A stack lists its outermost frame first."""
+"""The number of profiler samples for each call stack. A stack lists its outermost frame first."""
 
 _WIDTH: Final = 1_400
 _ROW_HEIGHT: Final = 20
@@ -42,7 +42,10 @@ def broker_stacks(folded: str) -> Stacks:
 
 
 def flame_graph_svg(title: str, stacks: Stacks) -> str:
-    """Render the stacks as SVG, with callers above their callees. `stacks` must not be empty."""
+    """Render sampled call stacks as an SVG flame graph, with callers above their callees.
+
+    `stacks` must not be empty.
+    """
     total = stacks.total()
     height = _TOP + _ROW_HEIGHT * max(map(len, stacks))
     parts = [
@@ -65,7 +68,10 @@ def flame_graph_svg(title: str, stacks: Stacks) -> str:
 
 
 def _boxes(stacks: Stacks) -> Iterator[tuple[str, int, int, int]]:
-    """Yield the frame, depth, first sample and sample count of each box in the graph."""
+    """Yield the function, stack depth, left edge and width of each box in a flame graph.
+
+    The left edge and the width are counted in samples.
+    """
     ordered = sorted(stacks)
     for depth in range(max(map(len, ordered))):
         start = 0

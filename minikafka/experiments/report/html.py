@@ -1,4 +1,4 @@
-"""Renders all pages as one HTML document that does not depend on other files."""
+"""Renders the report pages of experiments as one HTML document that needs no other files."""
 
 import re
 from base64 import b64encode
@@ -32,7 +32,9 @@ th { vertical-align: bottom }
 
 
 def document_html(pages: Sequence[Page], to_svg: Callable[[Chart], str]) -> str:
-    """Return an HTML document with a list of the short answers, followed by the full pages."""
+    """Return an HTML document that lists each experiment's question and summary, followed by the
+    full report pages.
+    """
     parts = [
         '<!doctype html><html lang="en"><head><meta charset="utf-8">',
         '<meta name="viewport" content="width=device-width, initial-scale=1">',

@@ -12,7 +12,9 @@ _WIDTH: Final = 100
 
 
 def index_markdown(pages: Sequence[Page]) -> str:
-    """Return an index page that lists all questions with their short answers."""
+    """Return a Markdown index that lists each experiment's question and summary, with a link to its
+    report page.
+    """
     entries = "".join(
         f"- **[{page.title}]({page.name}.md)**\n{textwrap.indent(_fill(page.summary), '  ')}\n"
         for page in pages

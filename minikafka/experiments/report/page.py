@@ -1,6 +1,6 @@
-"""Builds the content of a report page, independent of its output format.
+"""Builds the content of an experiment's report page, independent of the output format.
 
-A page shows the answer first, followed by the measurements that support it.
+A page shows the conclusion first, followed by the measurements that support it.
 """
 
 import math
@@ -21,8 +21,6 @@ _CLAIM_STATUS: Final = {True: "Confirmed", False: "CONTRADICTED", None: "Not mea
 
 @dataclass(frozen=True)
 class Heading:
-    """A section heading."""
-
     text: str
 
 

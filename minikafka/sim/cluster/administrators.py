@@ -27,7 +27,9 @@ _EXPECTED: Final = (
 
 
 class Creator(Application):
-    """A client that creates the topics of the workload."""
+    """A simulated admin client that creates the topics which the other clients use, and then
+    exits.
+    """
 
     async def _run_once(self) -> None:
         async with Admin(
@@ -98,8 +100,10 @@ class Administrator(Application):
         self._findings.reach("records deleted")
 
     async def _reassign(self, admin: Admin) -> None:
-        """Move a random partition to other replicas, reorder its replicas, or cancel its
-        reassignment.
+        """Send a request that reassigns a random partition to randomly chosen brokers.
+
+        If `destructive_admins` is set, the request sometimes cancels the partition's reassignment
+        instead. Nothing is sent if the chosen topic does not exist yet.
         """
         topic = self._any_topic()
         known = self._metadata.image.topics.get(topic.name)

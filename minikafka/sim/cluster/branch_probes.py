@@ -1,4 +1,4 @@
-"""Probes that count events inside brokers which leave no trace in the metadata or the logs.
+"""Counts rare events inside simulated brokers that leave no trace in the metadata or the logs.
 
 While a simulation runs, some methods of the production code are wrapped. Each wrapper recognizes
 its event from the object's state before the call and from the call's result or exception.
@@ -26,7 +26,8 @@ from minikafka_client.consumer.nearest import NearestReplicas
 
 
 class _Probe(NamedTuple):
-    """A rule that counts certain calls of `method` as occurrences of the situation named `branch`.
+    """A rule that detects a rare event in a broker, such as a refused pre-vote, from the calls of
+    one method. `branch` is the name of the event.
 
     A call counts if `begins` returns true for the method's object before the call, and `ends`
     returns true for the call's outcome. The outcome is the return value or the raised `KafkaError`.
@@ -99,10 +100,10 @@ def loading_in_chunks(size_bytes: int) -> Iterator[None]:
 
 @contextmanager
 def count_branches(reach: Callable[[str], None]) -> Iterator[None]:
-    """Install the probes for the duration of the `with` block.
+    """Wrap methods of the broker code so that they report rare events while the `with` block runs.
 
-    Whenever a probe detects the situation that it watches for, `reach` is called with that
-    situation's name.
+    Whenever one of the events in `_PROBES` occurs, such as a refused pre-vote, `reach` is called
+    with the event's name.
     """
     with ExitStack() as stack:
         for probe in _PROBES:

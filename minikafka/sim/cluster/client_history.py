@@ -22,8 +22,9 @@ GROUPS: Final = "committed offsets are never lost"
 
 
 class Sent(NamedTuple):
-    """A record that a producer has sent. If `idempotent` is true, the producer also used
-    acks=all.
+    """The sender, destination and send order of a record that a simulated producer has sent.
+
+    If `idempotent` is true, the producer also used acks=all.
     """
 
     producer: str
@@ -75,7 +76,9 @@ class ClientHistory:
         self._note = note
 
     def may_be_lost(self, value: bytes, position: RecordPosition) -> bool:
-        """Return whether Kafka may lose this record without breaking a guarantee."""
+        """Return whether Kafka's guarantees allow the loss of a record, for example after a power
+        loss or an unclean leader election.
+        """
         topic = self._image.topics.get(position.topic)
         key = None if topic is None else (topic.topic_id, position.partition)
         return (key, position.offset, value) in self._partition_checker.lost
@@ -147,7 +150,9 @@ class ClientHistory:
         self._findings.require(found == value, checker, message)
 
     def created(self, topic: str) -> None:
-        """Require that a topic is in the committed metadata once CreateTopics has succeeded."""
+        """Check that a topic for which CreateTopics has just succeeded is in the committed
+        metadata.
+        """
         self.on_topic_created(topic)
         known = topic in self._image.topics
         if not known:
@@ -169,11 +174,11 @@ class ClientHistory:
     def check_log_end(
         self, partition: TopicPartition, epoch: int, end: int, before: Mapping[int, int]
     ) -> None:
-        """Check a log end offset that ListOffsets has returned.
+        """Check that a log end offset which ListOffsets has returned is not stale.
 
         A leader must not return an offset below a high watermark of its own or an earlier leader
-        epoch. `before` holds the high watermarks that the method `ends` returned just before the
-        request was sent.
+        epoch, unless the partition may have lost records. `before` maps each leader epoch to its
+        largest high watermark just before the request was sent.
         """
         self._note("end", *partition, epoch, end)
         topic = self._image.topics.get(partition[0])
@@ -209,7 +214,11 @@ class ClientHistory:
         self.offsets[key] = max(offset, self.offsets.get(key, 0))
 
     def check_final_offsets(self, group: str, found: Mapping[TopicPartition, int]) -> None:
-        """Require that the coordinator's final offsets are not below the acknowledged commits."""
+        """Check that a consumer group's offsets at the end of the run are not below its
+        acknowledged commits.
+
+        A partition is skipped if it or `__consumer_offsets` was allowed to lose records.
+        """
         for (of, partition), offset in self.offsets.items():
             if of != group or self._offsets_may_be_lost() or self._was_at_risk(*partition):
                 continue

@@ -49,7 +49,7 @@ class Application:
         self._stopped = False
 
     def stop(self) -> None:
-        """Ask the application to exit. It first completes any work that `has_more_to_do` still
+        """Ask the simulated client to exit as soon as it has done the minimum work that its class
         requires.
         """
         self._stopped = True
@@ -121,7 +121,9 @@ class Writer(Application):
         return max(pause_s, min([_IDLE_S, *ahead]))
 
     async def _burst(self, producer: Producer) -> bool:
-        """Send several records, and return whether all of them were acknowledged."""
+        """Produce a random number of records to random partitions, and return whether all of them
+        were acknowledged.
+        """
         deliveries = []
         for _ in range(1 + int(self._random() * _BURST)):
             topic = self._any_topic()
@@ -155,9 +157,9 @@ class AcksOneWriter(Writer):
 
 
 class Reader(Application):
-    """A consumer that repeatedly reads all topics from the beginning.
+    """A simulated consumer that repeatedly reads all of the workload's topics from the beginning.
 
-    In some seeds, the consumer sets `client.rack`, so that it may fetch from followers.
+    If the brokers have racks, the consumer sets `client.rack`, so that it may fetch from followers.
     """
 
     async def _run_once(self) -> None:

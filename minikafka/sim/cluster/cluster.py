@@ -27,10 +27,10 @@ from minikafka.sim.node import BrokerNode
 
 LIMIT_S: Final = 400.0
 RECOVERY_TIMEOUT_S: Final = 20.0
-"""The time within which the cluster must recover after the faults.
+"""The time limit for each stage of a simulated cluster's recovery after the last injected fault.
 
 The limit is shorter than the default timeouts of 30 s, so a needless wait for one of those timeouts
-fails the seed.
+fails the run.
 """
 _SHUTDOWN_TIMEOUT_S: Final = 60.0
 """The time limit for a broker's graceful shutdown. A shutdown may have to flush hundreds of tiny
@@ -42,7 +42,7 @@ AVAILABLE: Final = "everything is available again after the faults"
 
 
 class ClusterOutcome(NamedTuple):
-    """The result of running one seed.
+    """The result of one simulation run, including the guarantees that were violated.
 
     `digest` is a checksum of all events. It is the same whenever the same seed runs on the same
     code.
@@ -130,18 +130,24 @@ class SimCluster:
             self.loop.create_task(self.fault_injector.keep_running(node))
 
     async def recover(self) -> None:
-        """Wait until every partition has a leader, a full ISR and identical replicas."""
+        """Wait until every partition has a leader, a full ISR and replicas with equal offsets.
+
+        If the cluster does not recover in time, report a violation of the availability guarantee.
+        """
         await self.until(_SHUTDOWN_TIMEOUT_S, self._describe_stopping)
         await self.until(RECOVERY_TIMEOUT_S, self.describe_unavailable)
         await self.until(RECOVERY_TIMEOUT_S, self._describe_lagging)
 
     def connect(self, clients: list[str]) -> None:
-        """Register the client machines whose links faults may cut, and set the network jitter."""
+        """Let the fault injector cut the network links of the given client machines, and set the
+        jitter of the simulated network.
+        """
         self.fault_injector.clients = clients
         self.loop.network.jitter_s = self.parameters.jitter_s
 
     def play(self, scenario: Coroutine[Any, Any, None], *, until_violated: bool) -> None:
-        """Run `scenario` and collect the results in `findings`.
+        """Run the coroutine `scenario` on the simulated event loop, and record violated guarantees
+        and unexpected exceptions in `findings`.
 
         With `until_violated`, the run stops at the first violation.
         """
@@ -170,7 +176,6 @@ class SimCluster:
     def outcome(
         self, seed: int, schedule: list[Fault], acknowledged: int, lost: int
     ) -> ClusterOutcome:
-        """Return the result of the finished run, including the workload's record counts."""
         return ClusterOutcome(
             seed=seed,
             parameters=self.parameters,
@@ -206,8 +211,10 @@ class SimCluster:
     async def within(
         self, at_most_s: float, tasks: Sequence[asyncio.Task[None]], message: str
     ) -> None:
-        """Wait for `tasks` to finish. If they take longer than `at_most_s` seconds, report a
-        violation with the text `message`.
+        """Wait up to `at_most_s` seconds for the tasks of simulated clients to finish.
+
+        Report a violation for each task that raised an exception. If a task is still running,
+        report a violation with the text `message`.
         """
         done, late = await asyncio.wait(tasks, timeout=at_most_s)
         for task in done:

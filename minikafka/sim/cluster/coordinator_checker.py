@@ -1,4 +1,4 @@
-"""Checks that a rejected coordinator write affects only the client that requested the write."""
+"""Checks that when a coordinator cannot write a request's records, no other request is affected."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

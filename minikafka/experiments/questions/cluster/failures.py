@@ -188,7 +188,6 @@ def _claims(outages: Table, split: Table) -> list[Claim]:
 
 
 def explain(outages: Table, split: Table) -> Answer:
-    """Build the answer, which compares the effects on writes and on metadata changes."""
     stopped, killed, silent, controller_killed, controller_silent, _ = map(outages.row, _FAULTS)
     acks_one, acks_all = split.row("old side, acks=1"), split.row("old side, acks=all")
     return Answer(

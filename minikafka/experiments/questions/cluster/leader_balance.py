@@ -65,7 +65,6 @@ async def _restart(cluster: SimulatedCluster) -> list[Row]:
 
 
 def explain(leaders: Table) -> Answer:
-    """Build the answer, which says when the restarted broker is in sync and when it leads again."""
     automatic, manual = leaders.row("true", _END_S), leaders.row("false", _END_S)
 
     def first_s(**state: float) -> Figure:

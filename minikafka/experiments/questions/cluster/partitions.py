@@ -25,7 +25,7 @@ from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 _COUNTS: Final = (1, 10, 100, 1_000, 10_000)
 _TIMEOUT_S: Final = 120
 _PER_TOPIC: Final = 1_000
-"""The maximum number of partitions in one topic.
+"""The maximum number of partitions that the failover measurement puts into one topic.
 
 A controller rejects a topic whose creation needs more than 10,000 metadata records.
 """
@@ -180,7 +180,6 @@ def _charts(cost: Table, failover: Table, consumers: Table) -> list[Bars | Lines
 
 
 def explain(cost: Table, failover: Table, consumers: Table) -> Answer:
-    """Build the answer, which weighs consumer parallelism against the cost of many partitions."""
     most, most_failed = cost.largest("partitions"), failover.largest("partitions")
     few, many = cost.row(10), cost.row(most)
     fast, slow = failover.row(10).failover_s, failover.row(most_failed).failover_s

@@ -111,7 +111,6 @@ async def _commit(cluster: SimulatedCluster) -> list[Row]:
 
 
 def explain(election: Table, commit: Table) -> Answer:
-    """Build the answer, which describes a leader election and the commit of a metadata record."""
     asked, leads = _moments(election, "pre-vote"), _moments(election, "leads")
     granted = _moments(election, "granted")
     committed_ms = _moments(commit, "commits")[0]

@@ -82,7 +82,6 @@ async def _watch_isr(cluster: SimulatedCluster, load: str) -> Row:
 
 
 def explain(lag: Table) -> Answer:
-    """Build the answer, which shows the drawbacks of a short limit and of a long limit."""
     short_limit, medium_limit, _ = (lag.row("bursts", limit) for limit in _LIMITS_MS)
     short, medium, long = (lag.row("slow follower", limit).gap_s for limit in _LIMITS_MS)
     return Answer(

@@ -120,7 +120,6 @@ async def _count_bytes(cluster: SimulatedCluster, setup: _Setup) -> Row:
 
 
 def explain(cost: Table, network: Table) -> Answer:
-    """Build the answer, which compares three replicas with one and then adds each optimization."""
     one, three = cost.row(1), cost.row(3)
     single, _, triple, batched, compressed, nearby = map(network.row, _SETUPS)
     return Answer(

@@ -90,7 +90,6 @@ async def _freeze_repeatedly(cluster: SimulatedCluster, interval_ms: int) -> int
 
 
 def explain(replicas: Table, in_flight: Table, heartbeats: Table) -> Answer:
-    """Build the answer, which compares each recommended value with nearby values."""
     usual = replicas.row("3 / 2")
     safe = [row["setup"] for row in replicas.rows if row["tolerated"] and float(row["copies"]) > 1]
     window = in_flight.where(response="recognized").largest("age")

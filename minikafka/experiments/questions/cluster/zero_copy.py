@@ -143,7 +143,6 @@ def _claims(calls: Table, broker: Table) -> list[Claim]:
 
 
 def explain(calls: Table, broker: Table) -> Answer:
-    """Build the answer, which compares sendfile with copying for large and small responses."""
     copied, mapped, direct = (calls.row("warm", 1_024, method) for method in METHODS)
     small_copied, _, small_direct = (calls.row("warm", 4, method) for method in METHODS)
     cold_copied, _, cold_direct = (calls.row("cold", 1_024, method) for method in METHODS)

@@ -20,7 +20,7 @@ _MACHINES: Final = "unequal machines"
 _PARTITIONS: Final = "unequal partitions"
 
 
-# The answer prints the source of these two example assignors. Both assume that all members
+# The report page prints the source of these two example assignors. Both assume that all members
 # subscribe to the same topics.
 def by_capacity(capacity: int) -> Assignor:
     """Return an assignor that gives each member partitions in proportion to its capacity."""
@@ -157,7 +157,6 @@ def _charts(departure: Table, custom: Table) -> list[Bars]:
 
 
 def explain(departure: Table, custom: Table) -> Answer:
-    """Build the answer, which compares the assignors in the largest group."""
     ranged, robin, sticky, cooperative, modern = (departure.row(200, name) for name in PROTOCOLS)
     usual = [custom.row(case, "cooperative-sticky").overload for case in (_MACHINES, _PARTITIONS)]
     own = [custom.row(case, "custom").overload for case in (_MACHINES, _PARTITIONS)]

@@ -33,7 +33,11 @@ _SETUPS: Final = {
 
 
 class _Jobs:
-    """Produces and handles the jobs, and records their timing. A record's value is a job number."""
+    """The producer and the handler of the jobs in one simulation run, which also records how long
+    each job waits.
+
+    Each job is one record, whose value is the job's number.
+    """
 
     def __init__(self, cluster: SimulatedCluster, load: str) -> None:
         self._cluster = cluster
@@ -75,7 +79,9 @@ class _Jobs:
             raise ValueError("this job fails on purpose, for the last time")
 
     async def figures(self) -> Row:
-        """Wait until every job has finished or failed permanently, and return the results."""
+        """Wait until every job has finished or failed permanently, and return a table row with the
+        jobs' waiting times and the number of jobs that finished out of order.
+        """
         await self._all_finished.wait()
         waits_ms = sorted(1000 * each for each in self._waits_s)
         return {
@@ -146,7 +152,6 @@ async def _work(cluster: SimulatedCluster, load: str, kind: str, worker_count: i
 
 
 def explain(waits: Table) -> Answer:
-    """Build the answer, which weighs the queue's shorter delays against its loss of ordering."""
     even, slow, failing = (
         {setup: waits.row(load, setup) for setup in _SETUPS} for load in (_EVEN, _SLOW, _FAILING)
     )

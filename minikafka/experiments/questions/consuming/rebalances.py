@@ -80,7 +80,6 @@ async def _disturb(cluster: SimulatedCluster, disruption: str, setup: str) -> Ro
 
 
 def explain(troubles: Table) -> Answer:
-    """Build the answer, which names the remedy for each disruption and its drawback."""
     restart, slow, flapping, crash = (
         {setup: troubles.row(disruption, setup) for setup in _SETUPS} for disruption in _DISRUPTIONS
     )

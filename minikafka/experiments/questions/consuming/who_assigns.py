@@ -113,7 +113,6 @@ def _describe_response(response: Message) -> str:
 
 
 def explain(classic: Table, modern: Table) -> Answer:
-    """Build the answer, which shows where each protocol computes the assignment."""
     plans = classic.where(message="SyncGroup with plan").distinct("sender")
     joiners = classic.where(message="JoinGroup").distinct("sender")
     steps = [(row["sender"], row["receiver"]) for row in modern.rows if "," in str(row["message"])]

@@ -97,7 +97,6 @@ async def _kill_leader(cluster: SimulatedCluster, followers: str, min_isr: int) 
 
 
 def explain(speed: Table, loss: Table) -> Answer:
-    """Build the answer, which weighs lost records against latency and throughput."""
     one, acks_all = speed.row("1", 2), speed.row("all", 2)
     lost = {acks: loss.row(_IN_SYNC, acks, 2).lost for acks in _ACKS}
     alone, guarded = (loss.row(_CUT_OFF, "all", min_isr).lost for min_isr in (1, 2))

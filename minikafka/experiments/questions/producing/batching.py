@@ -77,7 +77,6 @@ def _charts(sensors: Table, bulk: Table) -> list[Bars | Lines]:
 
 
 def explain(sensors: Table, bulk: Table) -> Answer:
-    """Build the answer, which compares small, moderate and extreme values of both settings."""
     none, five, twenty, extreme = (sensors.row(ms, _HUGE_BATCH) for ms in (0, 5, 20, 100))
     small, large, huge = (bulk.row(0, size) for size in (_DEFAULT_BATCH, 262_144, _HUGE_BATCH))
     lingering = bulk.row(100, _HUGE_BATCH)

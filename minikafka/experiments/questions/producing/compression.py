@@ -66,9 +66,6 @@ async def codecs(options: Options) -> AsyncIterator[Row]:
 
 
 def explain(codecs: Table) -> Answer:
-    """Build the answer, which compares all codecs on JSON, and shows how well other data
-    compresses.
-    """
     none, lz4, _, zstd, gzip = (codecs.row("JSON", codec) for codec in _CODECS)
     late, noise = codecs.row("JSON", _AT_BROKER), codecs.where(data="random").largest("ratio")
     json = codecs.where(data="JSON")

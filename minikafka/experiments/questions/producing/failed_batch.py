@@ -73,9 +73,6 @@ async def outcomes(options: Options) -> AsyncIterator[Row]:
 
 
 def explain(transcript: Table, outcomes: Table) -> Answer:
-    """Build the answer, which shows the order of the batches in the log after each kind of
-    error.
-    """
     logs = {(row["error"], row["idempotence"]): row["log"] for row in outcomes.rows}
     kept, swapped, gap = logs["retriable", "on"], logs["retriable", "off"], logs["final", "on"]
     rejections = transcript.where(message="C: OUT_OF_ORDER_SEQUENCE_NUMBER").rows

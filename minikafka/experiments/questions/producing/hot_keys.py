@@ -102,7 +102,6 @@ def _percent_different(one: Sequence[int], other: Sequence[int]) -> float:
 
 
 def explain(skew: Table, growth: Table) -> Answer:
-    """Build the answer, which shows the skew of hot keys and the risk of adding partitions."""
     hot, even, null = (skew.row(keys, 48) for keys in ("Zipf", "uniform", "null"))
     one_more, doubled = growth.row("12 to 13"), growth.row("12 to 24")
     return Answer(

@@ -64,7 +64,6 @@ async def _write_compacted(target: Target, key: bytes | None) -> str:
 
 
 def explain(keys: Table) -> Answer:
-    """Build the answer, which compares null keys with empty and unique keys."""
     null, empty, unique = map(keys.row, _KEYS)
     rejections = len(keys.where(key="null", compacted="INVALID_RECORD").rows)
     return Answer(

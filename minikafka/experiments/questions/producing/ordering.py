@@ -96,10 +96,6 @@ def _charts(retries: Table) -> list[Bars]:
 
 
 def explain(retries: Table) -> Answer:
-    """Build the answer, which compares two ways to preserve order.
-
-    They are enabling idempotence and allowing only one request in flight.
-    """
     serial, unsafe, safe = retries.row(1, "off"), retries.row(5, "off"), retries.row(5, "on")
     return Answer(
         summary="""An idempotent producer preserves order and avoids duplicates at full speed.
