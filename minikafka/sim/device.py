@@ -44,7 +44,12 @@ class Fault:
         self.times = times
 
     def matches(self, operation: str, path: str) -> bool:
-        """Count a call of `operation` on `path`, and return whether the call must fail."""
+        """Return whether this injected error makes a call of the disk operation `operation` on
+        `path` fail.
+
+        Each matching call uses up one of the calls that are configured to succeed first, or else
+        one of the configured failures.
+        """
         if operation != self.operation or not path.startswith(self.path) or self.times == 0:
             return False
         if self.after > 0:
@@ -60,14 +65,15 @@ class SimDevice:
 
     Attributes:
         operations: The number of modifying operations so far.
-        write_s, read_s, bytes_per_s: The cost of reads and writes, which block the process through
-        `stall`.
+        write_s, read_s, bytes_per_s: The duration and speed of reads and writes. The device calls
+            `stall` to block the process for that time.
         flush_s: The mean duration of an fsync. Each fsync takes 0.5 to 1.5 times as long.
         loss: What a power loss does to unsynced writes.
-        on_crash: Called with `power` when a crash point is reached. It must call `crash`.
-        note: Called with every modification, for the trace.
-        pretends: True from a failed fsync until the next power loss. During that time, reads may
-            return data that is not durable and that no later fsync will make durable.
+        on_crash: Called when a scheduled crash is due, with True for a power loss and False for a
+            kill. It must call `crash`.
+        note: Called with every modification, for the simulation's trace.
+        has_failed_fsync: True from a failed fsync until the next power loss. During that time,
+            reads may return data that is not durable and that no later fsync will make durable.
     """
 
     def __init__(
@@ -131,15 +137,15 @@ class SimDevice:
         self.note("crash", power, self.used)
 
     def crash_at(self, operation: int, *, power: bool, moment: CrashTiming = "before") -> None:
-        """Schedule a crash at the n-th modifying operation from now, where 1 is the next operation.
+        """Schedule a crash at a future operation that modifies the simulated disk.
 
-        That operation raises `ProcessGone`.
+        `operation` counts those operations from now, so 1 is the next one. That operation raises
+        `ProcessGone`.
         """
         assert operation > 0, "the operation number must be at least 1"
         self._crash_point = (self.operations + operation, power, moment)
 
     def cancel_crash(self) -> None:
-        """Cancel the crash that `crash_at` has scheduled."""
         self._crash_point = None
 
     @property
@@ -158,7 +164,7 @@ class SimDevice:
         after: int = 0,
         times: int | None = 1,
     ) -> None:
-        """Make `operation` fail on paths that begin with `path`.
+        """Make calls of the disk operation `operation` fail on paths that begin with `path`.
 
         `after` is the number of calls that succeed before the failures start, and `times` is the
         number of calls that then fail. If `times` is None, calls fail until `heal` is called. The
@@ -206,9 +212,10 @@ class SimDevice:
             self._crash_if("after")
 
     def append_in_part(self, node: FileNode, position: int, data: bytes) -> None:
-        """Write a prefix of `data` and crash, if a crash is scheduled within this append.
+        """If a crash is scheduled to happen during the current append to a file, write only a
+        prefix of `data` and crash. Otherwise do nothing.
 
-        The prefix ends at a page boundary.
+        The prefix has a random length and ends at a page boundary.
         """
         if self._crash_point is not None and self._is_due("within"):
             pages = (position + len(data)) // PAGE - position // PAGE
@@ -223,7 +230,7 @@ class SimDevice:
         self.used += size
 
     def flush_latency(self) -> float:
-        """Draw the duration of one fsync, in seconds."""
+        """Return a random duration for one fsync, in seconds."""
         return self.flush_s * (0.5 + self.random.random()) if self.flush_s else 0.0
 
     def new_file(self) -> FileNode:
@@ -253,12 +260,12 @@ class SimDevice:
 
 
 def _no_time(seconds: float) -> None:
-    """Do nothing. This is the default `stall` callback, because disk operations take no time
-    outside a simulated event loop.
+    """Do nothing. This is the default callback for blocking a process during a disk operation,
+    which takes no time outside a simulated event loop.
     """
 
 
 def _no_note(*event: object) -> None:
-    """Do nothing. This is the default `note` callback, because no trace is recorded outside a
-    simulated event loop.
+    """Do nothing. This is the default callback for tracing disk operations, because no trace is
+    recorded outside a simulated event loop.
     """

@@ -11,7 +11,8 @@ from minikafka.sim.inode import DirectoryNode, FileNode
 
 
 class DiskJobs:
-    """The disk operations of one mount that consist of several steps.
+    """The operations on a simulated disk that consist of several steps, such as the atomic
+    replacement of a file.
 
     Each operation is a generator that yields the duration of its next step in seconds.
     """
@@ -24,7 +25,11 @@ class DiskJobs:
         self._mount = mount
 
     def replace_file(self, path: str, data: bytes, *, durable: bool) -> Iterator[float]:
-        """Write a temporary file and rename it to `path`."""
+        """Write `data` to a temporary file and rename it to `path`, yielding the duration of each
+        step.
+
+        If `durable` is true, the file and its directory are also flushed to disk.
+        """
         temporary = self._mount.open(f"{path}.tmp")
         temporary.truncate(0)
         temporary.append((data,))
@@ -39,9 +44,10 @@ class DiskJobs:
             yield from self.flush_names(posixpath.dirname(path), self._disk.names.changes)
 
     def flush_names(self, path: str, before: int) -> Iterator[float]:
-        """Make the changes to a directory's entries durable.
+        """Simulate an fsync of the directory `path`, yielding its duration in seconds.
 
-        Changes are numbered in order, and only those with a number below `before` become durable.
+        The changes to directory entries are numbered in order, and only those with a number below
+        `before` become durable.
         """
         directory = self._disk.names.directory(path)
         yield self._disk.flush_latency()
@@ -50,7 +56,9 @@ class DiskJobs:
         self._disk.end()
 
     def sync_paths(self, paths: tuple[str, ...]) -> Iterator[float]:
-        """Make the given files durable, and then the directories that contain them."""
+        """Flush the given files or directories and then their parent directories, yielding the
+        duration of each fsync. Paths that do not exist are skipped.
+        """
         names = self._disk.names
         for path in paths:
             node = names.find(path)
@@ -63,7 +71,9 @@ class DiskJobs:
                 yield from self.flush_names(directory, names.changes)
 
     def remove(self, paths: tuple[str, ...]) -> Iterator[float]:
-        """Remove files and whole directories, ignoring paths that do not exist."""
+        """Remove files and whole directories, yielding the duration of each removal. Paths that do
+        not exist are ignored.
+        """
         for path in paths:
             with suppress(FileNotFoundError):
                 if isinstance(self._disk.names.find(path), DirectoryNode):

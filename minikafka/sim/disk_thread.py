@@ -12,7 +12,8 @@ from minikafka.sim.errors import ProcessGone
 
 
 class Job:
-    """The steps of a disk job, and the future that completes after the last step.
+    """A job for the simulated disk thread: an iterator that performs its steps, and a future that
+    completes after the last step.
 
     If a job is marked `exclusive` and has already started, synchronous disk calls must wait until
     it has finished.
@@ -30,7 +31,9 @@ class Job:
         self.ended = False
 
     def end(self, error: BaseException | None) -> None:
-        """Mark the job as finished, and complete its future unless the future was cancelled."""
+        """Mark a disk job as finished, and complete its future with `error`, or successfully if
+        `error` is None. A cancelled future is left unchanged.
+        """
         self.ended = True
         if not self.future.done():
             if error is None:
@@ -45,13 +48,21 @@ class DiskThread:
     __slots__ = ("_jobs", "_require_alive", "_timer")
 
     def __init__(self, require_alive: Callable[[], None]) -> None:
-        """Create the thread. `require_alive` must raise `ProcessGone` once the process is dead."""
+        """Create a simulated disk thread.
+
+        The thread calls `require_alive` before each step of a job. That function must raise
+        `ProcessGone` once the thread's process is dead.
+        """
         self._require_alive = require_alive
         self._jobs: deque[Job] = deque()
         self._timer: asyncio.Handle | None = None
 
     async def run(self, steps: Iterator[float], exclusive: bool = False) -> None:
-        """Run `steps` after all earlier jobs, and propagate any error that a step raises."""
+        """Queue a disk job behind all earlier jobs, and wait until it has finished.
+
+        `steps` performs the job and yields the duration of each step. An `OSError` or `ProcessGone`
+        from a step is raised to the caller.
+        """
         loop = asyncio.get_running_loop()
         job = Job(steps, loop.create_future(), exclusive)
         self._jobs.append(job)
@@ -60,15 +71,19 @@ class DiskThread:
         await job.future
 
     def run_now(self, steps: Iterator[float], stall: Callable[[float], None]) -> None:
-        """Run the job `steps` synchronously. If a job that is marked `exclusive` is in progress,
-        finish that job first.
+        """Run a disk job synchronously, and call `stall` with each step's duration to block the
+        process.
+
+        If a background job that is marked `exclusive` is in progress, finish that job first.
         """
         self.finish_exclusive(stall)
         for seconds in steps:
             stall(seconds)
 
     def finish(self, stall: Callable[[float], None]) -> None:
-        """Run all remaining jobs synchronously."""
+        """Run all queued disk jobs synchronously, and call `stall` with each step's duration to
+        block the process.
+        """
         while self._jobs:
             stall(self._step() or 0.0)
 
@@ -93,8 +108,8 @@ class DiskThread:
                 self._timer = loop.call_soon(self._run_next_step, loop)
 
     def _step(self) -> float | None:
-        """Run one step, and return the seconds until the next step or None if the job has
-        finished.
+        """Run one step of the oldest queued disk job. Return the seconds until its next step, or
+        None if the job has finished or failed.
         """
         job = self._jobs[0]
         job.started = True

@@ -6,15 +6,19 @@ class SimulationError(Exception):
 
 
 class Deadlock(SimulationError):
-    """Tasks are still waiting, but no callback is ready and no timer is set."""
+    """Raised when a simulation is deadlocked: tasks are still waiting, but no callback is ready and
+    no timer is set.
+    """
 
 
 class Runaway(SimulationError):
-    """Callbacks keep scheduling each other, and the loop never becomes idle."""
+    """Raised when callbacks keep scheduling each other, so that the simulated event loop never
+    becomes idle.
+    """
 
 
 class VirtualTimeout(SimulationError):
-    """The scenario has exceeded its limit of virtual time."""
+    """Raised when a simulation exceeds its limit of virtual time."""
 
 
 class StopSimulation(SimulationError):

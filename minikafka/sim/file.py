@@ -11,10 +11,10 @@ from minikafka.sim.inode import FileNode, Flush
 
 
 class SimFile:
-    """The simulated implementation of `DataFile`.
+    """An open file on a simulated disk, which implements the broker's `DataFile` interface.
 
-    Like a real file, it supports pinned regions, which are byte ranges that stay readable after the
-    file is closed.
+    As with a real file, a byte range that `region` has returned stays readable after the file is
+    closed, until that range is released.
     """
 
     __slots__ = (
@@ -108,9 +108,10 @@ class SimFile:
             self.unpin()
 
     def region(self, position: int, size: int) -> FileRegion:
-        """Return a region that refers to `size` bytes starting at `position`.
+        """Return a `FileRegion`, which is a reference to `size` bytes of this file starting at
+        `position`.
 
-        The region pins the file, so the bytes stay readable even if the file is closed.
+        Until the reference is released, the bytes stay readable even if the file is closed.
         """
         self._alive()
         self._pins += 1
@@ -121,22 +122,25 @@ class SimFile:
         return None
 
     def is_intact(self, mark: int, end: int) -> bool:
-        """Return whether the bytes below position `end` have escaped all recent truncations.
+        """Return whether no truncation since an earlier moment has cut the file below position
+        `end`.
 
-        `mark` is the number of truncations that the file had at an earlier moment. Only the
-        truncations since that moment are considered.
+        `mark` identifies that moment. It is the number of truncations that had been recorded when
+        the caller obtained its reference to a byte range of the file.
         """
         return all(cut >= end for cut in self._cuts[mark:])
 
     def unpin(self) -> None:
-        """Release one of the pins with which regions keep this file readable."""
+        """Release one of the references that keep this file readable after it is closed."""
         assert self._pins > 0, "unpin() was called on a file that is not pinned"
         self._pins -= 1
         if self._pins == 0:
             self._cuts.clear()
 
     def close(self) -> None:
-        """Close the file. Regions that still pin the file stay readable."""
+        """Close the file. Byte ranges that `region` has returned stay readable until they are
+        released.
+        """
         self._ended = True
 
     def _alive(self) -> None:

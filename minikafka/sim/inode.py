@@ -98,11 +98,10 @@ class FileNode:
         self.low = min(self.low, flush.low)
 
     def surely(self) -> bytes:
-        """Return the content that would survive any power loss."""
+        """Return the part of the file's content that would survive any power loss."""
         return bytes(self.durable[: self._lowest()])
 
     def surely_size(self) -> int:
-        """Return the number of bytes that would survive any power loss."""
         return min(len(self.durable), self._lowest())
 
     def end_flushes(self) -> None:

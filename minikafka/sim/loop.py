@@ -1,5 +1,5 @@
-"""The simulated event loop, which adds tasks, futures, an executor and connections to the
-scheduler.
+"""The simulated asyncio event loop, which adds tasks, futures, an executor and connections to the
+callback scheduling in the module `scheduler`.
 
 The loop derives directly from `AbstractEventLoop`. The scheduler of `BaseEventLoop` is private, has
 a single queue for all callbacks, and cannot advance a float clock beyond 2**24 seconds.
@@ -56,9 +56,10 @@ class SimTask(asyncio.Task[Any]):
 
 
 class SimLoop(Scheduler, asyncio.AbstractEventLoop):
-    """The simulated event loop of one scenario. Use the context manager `simulation` to create it.
+    """The event loop of one simulation run, which runs all simulated machines in virtual time.
 
-    `errors` collects the exceptions that no code has handled.
+    Use the context manager `simulation` to create the loop. `errors` collects the exceptions that
+    no code has handled.
     """
 
     def __init__(
@@ -112,7 +113,9 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         self._stopping = True
 
     def interrupt(self) -> None:
-        """Make the running loop raise `StopSimulation` after the current callback."""
+        """Schedule a callback at the current virtual time that aborts the simulation by raising
+        `StopSimulation`.
+        """
         self.at(self.now, _raise_stop_simulation)
 
     def is_running(self) -> bool:
@@ -155,7 +158,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         return asyncio.Future(loop=self)
 
     def get_task_factory(self) -> None:
-        """Return None, because every task is a `SimTask`."""
+        """Return None, because the simulated event loop does not support custom task factories."""
 
     def create_task(  # type: ignore[override]  # no generators
         self,
@@ -293,7 +296,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
 def simulation(
     seed: int | str = 0, *, order: Order = "hosts", limit_s: float = math.inf
 ) -> Iterator[SimLoop]:
-    """Create a simulated loop for one scenario, and close it after the `with` block.
+    """Yield a new simulated event loop, and close it after the `with` block.
 
     The cyclic garbage collector is disabled in the block, because its timing depends on unrelated
     objects in the interpreter and would make runs differ.

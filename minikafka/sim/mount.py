@@ -19,7 +19,10 @@ from minikafka.sim.names import os_error
 
 
 class Mount:
-    """The simulated implementation of `Disk`. It becomes unusable when the disk next crashes."""
+    """One process's access to a simulated disk, through the broker's `Disk` interface.
+
+    The object becomes unusable when the process is killed or its machine loses power.
+    """
 
     __slots__ = ("_begin", "_disk", "_generation", "_jobs", "_remover", "_require_alive", "_thread")
 
@@ -92,7 +95,9 @@ class Mount:
         await self._remover.run(self._jobs.remove(tuple(paths)))
 
     def close(self) -> None:
-        """Finish all submitted background work."""
+        """Finish all background flushes and file removals synchronously. Do nothing if the process
+        has crashed.
+        """
         if self._generation == self._disk.generation:
             self._thread.finish(self._disk.stall)
             self._remover.finish(self._disk.stall)
@@ -156,7 +161,9 @@ class Mount:
         self._disk.end()
 
     def unlink(self, path: str) -> None:
-        """Remove a file. Regions of the file that are still in use (pinned) stay readable."""
+        """Remove a file. Open handles of the file, and references to its byte ranges, stay
+        readable.
+        """
         self._begin("unlink", path)
         names = self._disk.names
         self._disk.used -= len(names.file(path).data)
@@ -169,7 +176,6 @@ class Mount:
         return max(0, self._disk.capacity - self._disk.used)
 
     def total_space(self, path: str) -> int:
-        """Return the size of the disk in bytes."""
         self._require_alive()
         return self._disk.capacity
 

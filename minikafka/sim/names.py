@@ -72,8 +72,8 @@ class Names:
     # -- changing ---------------------------------------------------------------------------------
 
     def change(self, *edits: Edit) -> None:
-        """Apply `edits` as one atomic change, which is visible immediately but is not
-        durable yet.
+        """Add or remove directory entries in one atomic change, which is visible immediately but is
+        not durable yet.
         """
         for directory, name, node in edits:
             if node is None:
@@ -107,8 +107,8 @@ class Names:
 
     @property
     def changes(self) -> int:
-        """The number of directory changes so far. A caller passes this number to `sync` to select
-        the changes that were made up to now.
+        """The number of changes to directory entries so far, which is also the sequence number of
+        the next change.
         """
         return self._changes
 

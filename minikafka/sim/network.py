@@ -73,8 +73,10 @@ class SimServer(asyncio.AbstractServer):
 
 
 class Network:
-    """All links and listening ports of a simulation. `jitter_s` applies to links that are created
-    later.
+    """The network of a simulation, with all links between machines and all listening ports.
+
+    A link is created when it is first used, and takes its jitter from `jitter_s` at that moment.
+    Changing `jitter_s` therefore does not affect existing links.
     """
 
     __slots__ = ("_connections", "_links", "_loop", "_next_port", "jitter_s", "servers")
@@ -109,7 +111,11 @@ class Network:
             self.reset(source, target)
 
     def heal(self, source: str, target: str, *, both: bool = True) -> None:
-        """Undo one earlier call of `cut` for the link between two machines."""
+        """Undo one call of `cut`, which holds back the packets from machine `source` to machine
+        `target`.
+
+        If `both` is true, do the same for the opposite direction.
+        """
         self._loop.note("heal", source, target, both)
         self.link(source, target).heal()
         if both:

@@ -71,7 +71,9 @@ class BrokerNode:
         self.down.set()
 
     def configure(self, settings: dict[str, str]) -> None:
-        """Change the given settings. The new values take effect at the next start."""
+        """Change the given broker settings. The new values take effect when the broker next
+        starts.
+        """
         self._properties |= settings
         self._settings = BrokerSettings.parse(self._properties)
 
@@ -182,7 +184,11 @@ class BrokerNode:
     # -- durability checks ------------------------------------------------------------------------
 
     def partition_dir(self, log: str) -> str:
-        """Return the path of a log such as `topic-0`, by default in the first log directory."""
+        """Return the path of the directory that holds a partition's log, such as `topic-0`.
+
+        If no log directory contains the log, return the path that it would have in the first log
+        directory.
+        """
         for path in self.log_dirs[1:]:
             if self.disk.names.find(f"{path}/{log}") is not None:
                 return f"{path}/{log}"

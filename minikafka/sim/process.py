@@ -97,8 +97,8 @@ class Process:
 
     Attributes:
         ready: The callbacks that are ready to run, in order.
-        queued: Whether the scheduler may choose this process.
-        stops: The number of reasons for which the process is suspended.
+        queued: Whether the process is among those from which the scheduler picks the next callback.
+        stops: The number of pauses and blocking calls that currently suspend the process.
         busy_until: The time at which the current blocking call returns.
     """
 
@@ -123,8 +123,8 @@ class Process:
         self.loop.dequeue(self)
 
     def resume(self) -> None:
-        """Undo one call of `stop`. The process runs again once every call of `stop` has been
-        undone.
+        """Undo one suspension of a simulated process. The process runs again when no suspension is
+        left.
         """
         self.stops -= 1
         self.loop.enqueue(self)
@@ -202,7 +202,6 @@ class Machine:
         return task
 
     def wall_ms(self) -> int:
-        """Return the machine's wall clock time in milliseconds."""
         return self.wall_ns() // 1_000_000
 
     def wall_ns(self) -> int:

@@ -25,7 +25,10 @@ _MANY_BYTES: Final = 1 << 40
 
 Pair = tuple[str, str]
 WorkloadFault = Callable[[Callable[[], float]], Awaitable[None]]
-"""A coroutine function that injects a fault. Its argument is that fault's random stream."""
+"""A coroutine function that injects one fault into a simulation.
+
+Its argument is a function that returns random numbers, which is seeded separately for each fault.
+"""
 
 
 class FaultInjector:
@@ -79,7 +82,9 @@ class FaultInjector:
             node.disk.cancel_crash()
 
     def was_active_since(self, moment_s: float) -> bool:
-        """Return whether any fault has been in effect since `moment_s`."""
+        """Return whether an injected fault is in effect now, or has ended at or after the virtual
+        time `moment_s`.
+        """
         return self._active > 0 or self._last_ended_s >= moment_s
 
     async def keep_running(self, node: BrokerNode) -> None:
@@ -195,7 +200,9 @@ class FaultInjector:
         return [(machine, client) if random() < 0.5 else (client, machine)]
 
     def _around(self, machine: str) -> list[Pair]:
-        """Return the links from `machine` to all other nodes. Links to clients are not included."""
+        """Return the links from `machine` to all other nodes, or to the clients if
+        `clients_are_peers` is set.
+        """
         return [(machine, other) for other in self._others(machine)]
 
     def _split(self, random: Callable[[], float]) -> list[Pair]:

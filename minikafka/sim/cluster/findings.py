@@ -1,7 +1,7 @@
-"""The results of the checkers: the violated guarantees and the situations that occurred.
+"""Collects the violated guarantees of a simulation run, and counts the rare events that occurred.
 
-A run without violations is meaningful only if difficult situations occurred in it. `BRANCHES` lists
-the situations that a large number of seeds must reach.
+A run without violations proves little unless it has exercised difficult cases, such as a log
+truncation. `BRANCHES` names the events that must each occur at least once in a large set of runs.
 """
 
 from collections.abc import Callable, Sequence
@@ -56,8 +56,8 @@ _VIOLATIONS_MAX: Final = 200
 
 
 class Findings:
-    """The results of one seed: the violated guarantees, and how often each difficult situation
-    occurred.
+    """The results of one simulation run: the violated guarantees, and how often each rare event
+    (such as a log truncation) occurred.
 
     `timeline` has a (seconds, description) pair for each notable event.
     """
@@ -82,7 +82,9 @@ class Findings:
         self.on_violation()
 
     def require(self, holds: bool, checker: str, message: str) -> None:
-        """Report a violation unless `holds` is true."""
+        """Report a violation of the guarantee named `checker`, unless the condition `holds` is
+        true.
+        """
         if not holds:
             self.violate(checker, message)
 
@@ -91,7 +93,10 @@ class Findings:
         self.timeline.append((self._now(), message))
 
     def reach(self, branch: str) -> None:
-        """Count an occurrence of the situation named `branch`."""
+        """Count one occurrence of a rare event that the simulation is meant to cover.
+
+        `branch` is the name of the event, such as "ISR shrunk".
+        """
         assert branch in self._branches, branch
         self._note("reached", branch)
         self.reached[branch] = self.reached.get(branch, 0) + 1

@@ -20,7 +20,10 @@ class Batch(NamedTuple):
 
 
 class LogReader:
-    """Reads one log batch by batch. `next_offset` is the offset at which reading continues."""
+    """A reader of one log on a simulated disk, which returns the record batches in order.
+
+    `next_offset` is the offset at which reading continues.
+    """
 
     def __init__(self, disk: SimDisk, directory: str) -> None:
         self._disk = disk
@@ -61,8 +64,11 @@ class LogReader:
         return None
 
     def _segments(self) -> Iterator[tuple[int, FileNode]]:
-        """Yield the segment that is being read, and then every segment that may contain
-        `next_offset`.
+        """Yield (base offset, file) for the log segments in which to search for the next unread
+        batch.
+
+        The most recently read segment comes first, if it still exists. Then follow the segment that
+        contains `next_offset` and all later segments.
         """
         current = self._disk.names.find(_segment_path(self._directory, self._base))
         if isinstance(current, FileNode):
@@ -95,7 +101,9 @@ def holds(disk: SimDisk, directory: str, batch: Batch, *, surely: bool) -> bool:
 
 
 def log_end(disk: SimDisk, directory: str) -> int:
-    """Return the offset that follows the last batch of a log."""
+    """Return the offset that follows the last intact batch of a log on a simulated disk, or 0 if
+    the log has no segments.
+    """
     end = 0
     for base, node in segments(disk, directory)[-1:]:
         end = max([base, *(batch.header.next_offset for batch in _batches(node, 0))])

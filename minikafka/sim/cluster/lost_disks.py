@@ -50,8 +50,8 @@ _SHORT_LOG: Final = {
 
 
 class LostDisksScenario:
-    """A scenario in which the voters in `_affected` lose their disks, get an old backup, or join
-    the quorum with empty disks.
+    """A simulation scenario in which some voters of the controller quorum lose their disks, are
+    restored from an old backup, or join the quorum with empty disks.
     """
 
     def __init__(self, cluster: SimCluster, disk_fault: str, random: Random) -> None:
@@ -162,9 +162,11 @@ class LostDisksScenario:
         await self._start(self._affected[missing:])
 
     def _replace_disks(self) -> None:
-        """Give each affected voter a freshly formatted directory.
+        """Replace the log directory of each voter that loses its disk in this scenario with a
+        freshly formatted one.
 
-        Dynamic voters keep the directory ids under which the other voters know them.
+        In a dynamic quorum, the voters keep the directory ids under which the other voters know
+        them. In a static quorum, they get new directory ids.
         """
         meta_path = f"{LOG_DIR}/{META_PROPERTIES}"
         for node_id, files in self._formatted.items():
@@ -183,10 +185,11 @@ class LostDisksScenario:
     # -- starting and stopping nodes --------------------------------------------------------------
 
     async def _make_history(self, members: Sequence[int], prefix: str) -> set[str]:
-        """Fill the metadata log of the nodes in `members`, and return the names of the new topics.
+        """Write some records to the metadata log of the nodes in `members`, and return a set of
+        topic names.
 
-        The nodes are restarted up to two times, so that the log has several epochs. Then up to
-        eight topics are created, but only if `members` includes a broker.
+        The nodes are restarted up to two times, so that the log has several epochs. If `members`
+        includes a broker, topics with the returned names (at most eight) are then created.
         """
         for _ in range(int(3 * self._random() ** 2)):
             await self._stop(members)
@@ -267,10 +270,12 @@ def run_lost_disks(
     with_trace: bool = False,
     until_violated: bool = False,
 ) -> ClusterOutcome:
-    """Run one seed of the `disks` workload, with the same arguments as `run_cluster`.
+    """Run one simulation in which voters of the controller quorum start with empty or outdated
+    disks, and return its outcome.
 
-    The workload injects exactly one of the faults in `faults`. It has no fault schedule, so it
-    ignores `keep`.
+    The arguments have the same meaning as in `run_cluster`. The run injects a single fault, chosen
+    from `faults`. If `faults` is empty or the quorum has only one voter, a majority of the disks is
+    replaced. There is no fault schedule, so `keep` is ignored.
     """
     with simulation(f"disks {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None

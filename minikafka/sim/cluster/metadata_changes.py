@@ -12,8 +12,8 @@ _FROM_THE_ISR = "leaders come from the ISR"
 
 
 class MetadataChangeChecker:
-    """Compares the state of partitions and brokers before and after each committed metadata
-    batch.
+    """A checker of leader elections and ISR changes, which compares the state of partitions and
+    brokers before and after each committed metadata batch.
     """
 
     def __init__(
@@ -120,7 +120,12 @@ class MetadataChangeChecker:
         before: PartitionImage,
         after: PartitionImage,
     ) -> None:
-        """Check the election of a leader that was in neither the ISR nor the ELR."""
+        """Check the election of a partition leader that was neither in the ISR nor an eligible
+        leader replica.
+
+        Such an election is a violation unless the topic allows unclean elections, or the last known
+        leader was elected because no other candidate was left.
+        """
         may = image.topic_configs(name[0]).get("unclean.leader.election.enable") == "true"
         last_known = after.leader in before.last_known_elr and not (before.isr or after.elr)
         key = (image.topics[name[0]].topic_id, name[1])

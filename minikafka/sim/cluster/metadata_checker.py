@@ -102,15 +102,18 @@ class MetadataChecker:
             )
 
     def process_started(self, node_id: int) -> None:
-        """Reset the checker's position in a node's metadata log to the beginning, because the node
-        has started a new process.
+        """Note that a node has started a new process, so that its metadata log is checked again
+        from the beginning.
         """
         self.committed_at_start[node_id] = self.end_offset
         self._readers[node_id] = LogReader(self._nodes[node_id].disk, DIRECTORY)
 
     def committed(self, node_id: int, end_offset: int, epoch: int) -> None:
-        """Check the batches that a node has committed by advancing its high watermark to
-        `end_offset`.
+        """Check the metadata batches that a node has just committed by advancing its high watermark
+        to `end_offset`.
+
+        Each batch must equal the batch that other nodes committed at that offset. A batch that no
+        node has committed before must be durable on a majority of the voters.
         """
         self._committed_in[epoch] = max(self._committed_in.get(epoch, 0), end_offset)
         reader = self._readers[node_id]

@@ -1,8 +1,8 @@
-"""The parameters that a seed chooses for a cluster: settings, latencies, clocks, faults and
+"""The randomly chosen parameters of a simulated cluster: settings, latencies, clocks, faults and
 workload.
 
-Some seeds use equal latencies and clock rates, because some races need equal speeds. Each setting
-has its usual value in most seeds and an extreme value in the others, because a bug may need exactly
+Some runs use equal latencies and clock rates, because some races need equal speeds. Each setting
+has its usual value in most runs and an extreme value in the others, because a bug may need exactly
 one extreme setting.
 """
 
@@ -48,7 +48,11 @@ Random = Callable[[], float]
 
 
 class TopicPlan(NamedTuple):
-    """A topic of the workload. `durable` means that the topic has flush.messages=1."""
+    """The name, size and settings of a topic that the simulated clients use.
+
+    `durable` means that the topic has flush.messages=1, and `unclean` means that it allows unclean
+    leader elections.
+    """
 
     name: str
     partitions: int
@@ -116,7 +120,11 @@ class ClusterParameters(NamedTuple):
 def random_parameters(
     random: Random, topology: str | None, faults: Sequence[str] = FAULTS
 ) -> ClusterParameters:
-    """Draw the parameters of a seed, including a random subset of `faults`."""
+    """Return random parameters for one simulated cluster, including a random subset of the fault
+    kinds in `faults`.
+
+    If `topology` is None, the layout of the nodes is also chosen at random.
+    """
     has_equal_speeds = random() < _EQUAL_SPEEDS_SHARE
     usual = tuple(fault for fault in faults if fault != _DRAWN_SEPARATELY)
     chosen = tuple(fault for fault in usual if random() < 0.4)

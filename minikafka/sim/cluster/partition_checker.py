@@ -77,11 +77,15 @@ class CommittedLog:
 
     @property
     def safe_end(self) -> int:
-        """The offset below which Kafka is not allowed to lose any record of this partition."""
+        """The offset after the partition's last committed batch that Kafka is not allowed to lose,
+        or 0 if there is no such batch.
+        """
         return max((k.next_offset for k in self.batches.values() if not k.at_risk), default=0)
 
     def put(self, batch: Batch, values: tuple[tuple[int, bytes], ...]) -> None:
-        """Add a committed batch. `values` has an (offset, value) pair for each of its records."""
+        """Add a batch to the partition's committed records. `values` has an (offset, value) pair
+        for each record of the batch.
+        """
         header = batch.header
         known = _CommittedBatch(
             header.next_offset, header.partition_leader_epoch, header.crc, values, at_risk=False
@@ -153,7 +157,6 @@ class PartitionChecker:
         self._readers: dict[tuple[int, TopicIdPartition], LogReader] = {}
 
     def log(self, key: TopicIdPartition) -> CommittedLog:
-        """Return the committed records of a partition."""
         return self.logs.get(key) or self.logs.setdefault(key, CommittedLog())
 
     def _files(self, node_id: int, name: str) -> tuple[SimDisk, str]:
@@ -171,8 +174,8 @@ class PartitionChecker:
             reader.rewind(0)  # A new leader's whole log is checked up to the high watermark.
 
     def process_started(self, node_id: int) -> None:
-        """Reset the checker's positions in a node's partition logs to the beginning, because the
-        node has started a new process.
+        """Note that a node has started a new process, so that its partition logs are checked again
+        from the beginning.
         """
         for node_and_key in [found for found in self._readers if found[0] == node_id]:
             del self._readers[node_and_key]
@@ -183,7 +186,9 @@ class PartitionChecker:
         log.deleted_end = max(log.deleted_end, log_start_offset)
 
     def cut(self, node_id: int, key: TopicIdPartition, log_end_offset: int) -> None:
-        """Record that a node has truncated its log to `log_end_offset`."""
+        """Note that a node has truncated a partition's log to `log_end_offset`, so that the batches
+        which it writes from there on are checked again.
+        """
         reader = self._readers.get((node_id, key))
         if reader is not None and reader.next_offset > log_end_offset:
             reader.rewind(log_end_offset)
@@ -191,8 +196,11 @@ class PartitionChecker:
     def committed(
         self, node_id: int, key: TopicIdPartition, name: str, high_watermark: int, epoch: int
     ) -> None:
-        """Check the batches that a node has committed by advancing its high watermark in
-        `epoch`.
+        """Check the batches of a partition that a node has just committed by advancing its high
+        watermark.
+
+        The batches are compared with those that other nodes have committed. `epoch` is the leader
+        epoch that the node currently knows.
         """
         known = self.log(key).high_watermarks
         known[epoch] = max(known.get(epoch, 0), high_watermark)
@@ -307,7 +315,12 @@ class PartitionChecker:
         )
 
     def joined(self, key: TopicIdPartition, name: str, member: int) -> None:
-        """Require that a replica which has joined the ISR has all committed records."""
+        """Check that a replica which has just joined the ISR has all committed records that Kafka
+        must not lose.
+
+        The check is skipped if the replica's broker has shut down uncleanly and has not registered
+        since.
+        """
         if self._unclean_shutdowns.has_died(member):
             return
         safe_end, end = (

@@ -123,16 +123,16 @@ def run_cluster(
     until_violated: bool = False,
     light: bool = False,
 ) -> ClusterOutcome:
-    """Run one seed of the `records` workload and return its outcome.
+    """Run one simulation of producers, consumers and admin clients on a cluster with faults, and
+    return its outcome.
 
     Args:
-        topology: A key of `TOPOLOGIES`, or None to let the seed choose. "1" also enables the checks
+        topology: A key of `TOPOLOGIES`, or None for a random layout. "1" also enables the checks
             and faults in `single_broker`.
-        faults: The kinds of faults that the seed chooses from, by default the topology's usual
-            kinds.
+        faults: The kinds of faults that may be injected, by default the topology's usual kinds.
         durability: Whether topics flush every record. It applies only to the topology "1".
         keep: The numbers of the scheduled faults to inject, or None for all.
-        until_violated: Whether to stop at the first violation.
+        until_violated: Whether to stop at the first violated guarantee.
         light: Whether producers write less between the faults.
     """
     is_single_broker = topology == single_broker.TOPOLOGY

@@ -1,8 +1,8 @@
-"""The fault schedule of a seed: the kind, time, target and duration of each fault.
+"""The fault schedule of a simulation run: the kind, time, target and duration of each fault.
 
-The schedule is drawn before the simulation starts, so that a failing seed can be run again without
-some of its faults (`--keep`, `--shrink`). Each fault has a separate random stream, so leaving one
-out does not change the others.
+The schedule is generated before the simulation starts, so that a failing seed can be run again
+without some of its faults (`--keep`, `--shrink`). Each fault has a separate random number
+generator, so leaving one out does not change the others.
 """
 
 from collections.abc import Callable, Sequence
@@ -35,7 +35,8 @@ class Fault(NamedTuple):
 def draw_schedule(
     random: Random, parameters: ClusterParameters, keep: Sequence[int] | None = None
 ) -> list[Fault]:
-    """Draw the faults of a seed and return them in order of time. Faults may overlap.
+    """Generate the random faults of one simulation run, and return them ordered by start time.
+    Faults may overlap.
 
     `keep` lists the numbers of the faults to return, or is None for all.
     """
@@ -55,9 +56,10 @@ def draw_schedule(
 
 
 def shrink(numbers: Sequence[int], fails: Callable[[list[int]], bool]) -> list[int]:
-    """Return a subset of the faults in `numbers` that still makes the seed fail.
+    """Reduce the faults of a failed simulation run to a subset that still causes a failure, and
+    return their numbers.
 
-    `fails` runs the seed with a given list of fault numbers and returns whether it failed. The
+    `fails` repeats the run with a given list of fault numbers and returns whether it failed. The
     search tries to remove large groups of faults first, and then smaller groups.
     """
     kept = list(numbers)

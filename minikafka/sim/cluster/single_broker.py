@@ -42,7 +42,9 @@ FAULTS: Final = (
 MISSING_DISK: Final = "missing disk"
 KILL_AFTER_DELETION: Final = "kill after deletion"
 STORAGE_FAULTS: Final = (MISSING_DISK, KILL_AFTER_DELETION)
-"""The storage faults, which are injected only if `--faults` names them."""
+"""The two storage faults of a single-broker simulation: a start without the second disk, and a
+crash right after DeleteRecords. They are injected only if `--faults` names them.
+"""
 DURABLE: Final = "confirmed data survives any power loss"
 
 _METADATA_LOG: Final = "__cluster_metadata-0"
@@ -54,10 +56,10 @@ _POWER_SHARE: Final = 0.3
 
 
 def adapt_parameters(parameters: ClusterParameters, durability: Durability) -> ClusterParameters:
-    """Return the parameters of a seed, adapted to a single broker.
+    """Return a copy of the parameters of a simulated cluster that is adapted to a single broker.
 
     There is no failover to wait for, so the faults are shorter and closer together than in a
-    cluster. Values are larger, so that a power loss tears more batches.
+    cluster. Record values are larger, so that a power loss leaves more batches partly written.
     """
     # A topic that a client creates automatically would lack flush.messages=1 and its partitions.
     settings = parameters.settings | {"auto.create.topics.enable": "false"}
@@ -78,7 +80,12 @@ def adapt_parameters(parameters: ClusterParameters, durability: Durability) -> C
 
 
 class SingleBroker:
-    """Adds the storage faults and the durability check to a cluster of one node."""
+    """An extension of a one-node simulation that checks that confirmed data would survive a power
+    loss.
+
+    It also provides two more faults: a start without the second disk, and a crash right after
+    DeleteRecords.
+    """
 
     def __init__(self, cluster: SimCluster, history: ClientHistory) -> None:
         self._cluster = cluster
@@ -99,10 +106,10 @@ class SingleBroker:
         injector.workload_faults[KILL_AFTER_DELETION] = self._kill_after_deletion
 
     def crash_before_final_check(self) -> None:
-        """Crash the broker one last time, so that the final check reads the logs as crash recovery
-        has restored them.
+        """Crash the broker one last time, so that the check at the end of the simulation reads logs
+        that have been through crash recovery.
 
-        Do nothing if the seed has no faults.
+        Do nothing if the run has no faults.
         """
         if self._cluster.parameters.fault_count:
             self._node.crash(power=self._cluster.loop.stream("end").random() < 0.5)
@@ -130,7 +137,11 @@ class SingleBroker:
     # -- storage faults ---------------------------------------------------------------------------
 
     async def _start_without_second_disk(self, random: Random) -> None:
-        """Start the broker once or twice without its second disk, then mount the disk again."""
+        """Kill the broker and let it start once or twice without its second disk, then mount the
+        disk again.
+
+        If the second disk holds no partition of the clients' topics, the broker is only killed.
+        """
         # Before the first topic exists, the disk may be unformatted, and the broker cannot miss it.
         image = self._cluster.metadata.image
         await self._cluster.until(

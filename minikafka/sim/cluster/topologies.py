@@ -1,4 +1,4 @@
-"""Cluster layouts, and the creation of their nodes.
+"""Defines the layouts of simulated clusters, and creates their nodes.
 
 Each node gets its settings and a directory that is formatted as by `minikafka storage format`.
 """

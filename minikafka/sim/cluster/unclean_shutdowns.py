@@ -16,8 +16,10 @@ from minikafka.sim.node import BrokerNode
 
 
 class UncleanShutdowns:
-    """Tracks unclean shutdowns, and calls `at_risk(key, offset)` when a partition may lose its
-    records from `offset` on.
+    """A record of which simulated brokers have been killed or have lost power.
+
+    When these shutdowns allow Kafka to lose a partition's records from some offset on, the callback
+    `at_risk` is called with the partition and that offset.
     """
 
     def __init__(self, nodes: dict[int, BrokerNode], metadata: MetadataChecker) -> None:
@@ -37,7 +39,6 @@ class UncleanShutdowns:
         return self._lost_power.get(broker_id) == self._metadata.broker_epoch(broker_id)
 
     def has_ever_lost_power(self, broker_id: int) -> bool:
-        """Return whether the broker has lost power at any time in this run."""
         return broker_id in self._lost_power
 
     def before_power_loss(self, broker_id: int) -> None:
@@ -89,4 +90,4 @@ class UncleanShutdowns:
 
 
 def _ignore_risk(key: TopicIdPartition, offset: int) -> None:
-    """Do nothing. This is the default `at_risk` callback."""
+    """Do nothing. This is the default callback for reports that a partition may lose records."""

@@ -1,4 +1,5 @@
-"""Inspects a broker's state after each of its callbacks and reports the changes to the checkers.
+"""Inspects a simulated broker's state after each of its event loop callbacks, and reports changes
+to the checkers of Kafka's guarantees.
 
 This way, a guarantee is checked at the moment when a node first relies on it. The metadata and
 partition checkers do not access a broker's attributes themselves.

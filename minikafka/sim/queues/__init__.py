@@ -1,7 +1,7 @@
 """Simulation of share groups (KIP-932) and streams groups (KIP-1071) on a cluster.
 
-`scenario` runs a seed. `feeder` writes jobs, which are consumed by the SDK's clients
-(`sdk_workers`) and by workers that use the protocol directly so that they can misbehave (`worker`).
-`leader_probes` reports deliveries and acknowledgements to `queue_checker`. `task_checker` checks
-the tasks that are assigned to the members in `stream_thread`.
+`scenario` runs one simulation. `feeder` writes records, called jobs, which are consumed by the
+SDK's clients (`sdk_workers`) and by workers that use the protocol directly so that they can
+misbehave (`worker`). `leader_probes` reports deliveries and acknowledgements to `queue_checker`.
+`task_checker` checks the tasks that are assigned to the members in `stream_thread`.
 """

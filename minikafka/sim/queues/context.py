@@ -1,5 +1,5 @@
-"""The state that the clients of the `queues` workload share, and the faults injected into
-clients.
+"""The state that the clients in the simulation of share and streams groups have in common, and the
+faults that are injected into those clients.
 """
 
 import asyncio
@@ -21,11 +21,11 @@ POISON: Final = b"poison"
 
 @dataclass
 class QueueContext:
-    """The state that all clients of one seed share.
+    """The state that all clients have in common in one simulation of share and streams groups.
 
-    Once `faults_are_over` is set, clients stop misbehaving and no more jobs are written. Once
-    `is_over` is set, all clients exit. While `alterations` is above zero, the workers stay out of
-    their group so that its offsets can be altered.
+    Once `faults_are_over` is set, clients stop misbehaving and no more records are produced. Once
+    `is_over` is set, all clients exit. While `alterations` is above zero, the share consumers stay
+    out of their group so that its offsets can be altered.
     """
 
     cluster: SimCluster
@@ -37,8 +37,8 @@ class QueueContext:
     alterations: int = 0
 
     def chance(self, random: Random, share: float) -> bool:
-        """Return True with probability `share`. Once the fault phase of the run has ended, always
-        return False.
+        """Return True with probability `share` while the simulation is injecting faults, and False
+        afterwards.
         """
         return random() < share and not self.faults_are_over
 

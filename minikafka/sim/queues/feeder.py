@@ -1,4 +1,4 @@
-"""The producer that writes the jobs of the `queues` workload.
+"""The simulated producer that writes the records (jobs) which a share group consumes.
 
 It writes some jobs in non-transactional batches, and others in transactions that may abort.
 """
@@ -26,8 +26,10 @@ _TRANSACTION_TIMEOUT_MS: Final = 60_000
 
 
 class Feeder:
-    """Writes jobs to the queue. Failed writes are harmless, because the checker reads the jobs from
-    the log.
+    """A simulated producer that writes records to the topic that a share group consumes.
+
+    Failed writes are harmless, because the delivery checks take the list of records from the log,
+    not from this producer.
     """
 
     def __init__(self, context: QueueContext) -> None:
@@ -37,7 +39,7 @@ class Feeder:
         self._numbers = count()
 
     async def run(self) -> None:
-        """Write jobs until the fault phase of the run has ended. No transaction is left open
+        """Produce records until the simulation stops injecting faults. No transaction is left open
         afterwards.
         """
         producer = TransactionalProducer(self._client, "feeder", 2, _TRANSACTION_TIMEOUT_MS)

@@ -1,8 +1,9 @@
-"""Probes that report the deliveries and acknowledgements at share partition leaders to the checker.
+"""Wraps methods of the share partition leaders, so that they report each delivery and
+acknowledgement to `QueueChecker`.
 
-The workers cannot report these events, because a delivery counts even if its response is lost, and
-locks are timed by the leader's clock. The probes pass on only arguments and results, not the
-leader's internal state.
+The share consumers cannot report these events, because a delivery counts even if its response is
+lost, and locks are timed by the leader's clock. The wrappers pass on only arguments and results,
+not the leader's internal state.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -21,8 +22,8 @@ from minikafka.sim.queues.queue_checker import Leader, QueueChecker
 
 @contextmanager
 def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
-    """While the `with` block runs, report the deliveries and acknowledgements of all share
-    partition leaders to the checker.
+    """While the `with` block runs, report the deliveries, acknowledgements and closed share
+    sessions of all share partition leaders to `checker`.
     """
 
     def acquire(original: Any, fetch: DelayedShareFetch, topic_partition: Any, *rest: Any) -> Any:

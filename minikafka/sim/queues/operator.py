@@ -1,5 +1,5 @@
-"""A simulated operator that sets up the queue, deletes its records, and alters its group's
-offsets.
+"""A simulated administrator that sets up a share group and its topic, deletes records, and alters
+the group's offsets.
 """
 
 import asyncio
@@ -29,10 +29,11 @@ _ALTER_ATTEMPTS: Final = 15
 
 
 class QueueOperator:
-    """The operator of the `queues` workload.
+    """The administrator in the simulation of share and streams groups, whose actions are injected
+    like faults.
 
-    `faults` maps fault names to the operator's actions, and includes the actions from the
-    `transactions` workload.
+    `faults` maps fault names to those actions. It includes the actions from the simulation of
+    transactions, such as moving a partition's leader.
     """
 
     def __init__(self, context: QueueContext) -> None:
@@ -44,9 +45,9 @@ class QueueOperator:
         }
 
     async def set_up(self) -> None:
-        """Set the group's configs and then create the topics.
+        """Set the share group's configs, and then create the topics that the simulated clients use.
 
-        In this order, every broker that knows the topic also knows the configs.
+        In this order, every broker that knows the topics also knows the configs.
         """
         workload = self._context.workload
         isolation = "read_committed" if workload.read_committed else "read_uncommitted"
@@ -65,7 +66,10 @@ class QueueOperator:
         )
 
     async def _delete_records(self, random: Random) -> None:
-        """Delete records up to a recent offset, where records are likely to be in flight."""
+        """Send DeleteRecords for a random partition of the share group's topic, ignoring errors.
+
+        The offset is random but usually near the log end, where records are likely to be in flight.
+        """
         queue = self._context.queue
         index = int(random() * len(queue.indexes()))
         offset = int(queue.log(index).end_offset * (1 - random() ** 2))
@@ -76,7 +80,9 @@ class QueueOperator:
             await client.call_once(Call(Route(JOBS, index), request, 2, lambda _: 0))
 
     async def _alter_offsets(self, random: Random) -> None:
-        """Make the workers leave the group, and move its start offset in some partitions."""
+        """Make the consumers leave their share group, and try to move the group's start offset to a
+        random offset in some partitions.
+        """
         context = self._context
         partitions: list[alter.AlterShareGroupOffsetsRequestPartition] = []
         for index in context.queue.indexes():

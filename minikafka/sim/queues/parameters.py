@@ -1,4 +1,8 @@
-"""The random parameters of the `queues` workload, and the situations that its seeds must reach."""
+"""The random parameters for the simulation of share and streams groups (the `queues` workload).
+
+`BRANCHES` names the rare events, such as an expired record lock, that must each occur at least once
+in a large set of runs.
+"""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -17,8 +21,10 @@ LOCK_S: Final = 1.0
 SESSION_S: Final = 0.8
 HEARTBEAT_S: Final = 0.2
 WINDOW: Final = 100
-"""The limit on in-flight records per partition. The workload uses the lowest limit that Kafka
-allows, as it does for the lock duration `LOCK_S`.
+"""The limit on a share group's in-flight records per partition in the simulation. It is the lowest
+limit that Kafka allows.
+
+The record lock duration `LOCK_S` also has Kafka's lowest value.
 """
 
 RAW, CONSUMER, SERVICE = "raw", "ShareConsumer", "ShareService"
@@ -66,12 +72,12 @@ BRANCHES: Final = (
 
 
 class WorkloadParameters(NamedTuple):
-    """The parameters of the clients in the `queues` workload.
+    """The parameters of the clients in a simulation of share and streams groups.
 
-    `workers` has the kind of each worker, and `threads` has the process id of each streams group
-    member. A client dies, hangs or loses its connections about every `client_fault_interval_s`
-    seconds. A batch has up to `batch_size` jobs, and the fraction `poison_share` of the jobs always
-    fails.
+    `workers` has the client type of each share consumer, and `threads` has the process id of each
+    streams group member. A client dies, hangs or loses its connections about every
+    `client_fault_interval_s` seconds. A batch has up to `batch_size` records, and processing always
+    fails for the fraction `poison_share` of the records.
     """
 
     workers: tuple[str, ...]
@@ -86,7 +92,6 @@ class WorkloadParameters(NamedTuple):
 
 
 def random_workload(random: Random) -> WorkloadParameters:
-    """Choose at random the parameters of the clients in the `queues` workload."""
     others = (RAW, RAW, CONSUMER, SERVICE)
     return WorkloadParameters(
         workers=(RAW, *(others[int(random() * 4)] for _ in range(1 + int(random() * 2)))),
@@ -104,8 +109,9 @@ def random_workload(random: Random) -> WorkloadParameters:
 def random_cluster(
     random: Random, topology: str | None, faults: Sequence[str], workload: WorkloadParameters
 ) -> ClusterParameters:
-    """Choose at random the cluster parameters of a seed. If `topology` is None, the cluster has one
-    or three nodes.
+    """Return random cluster parameters for one simulation of share and streams groups.
+
+    If `topology` is None, the cluster has one or three nodes.
     """
     weights = {fault: _WEIGHTS[fault] for fault in faults}
     parameters = short_timeout_cluster(
