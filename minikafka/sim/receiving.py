@@ -55,7 +55,9 @@ class Receiver:
         self.read_soon()
 
     def read_soon(self) -> None:
-        """Schedule a read if data is waiting and reading is not paused."""
+        """Schedule a read from the simulated socket if input is waiting, unless reading is paused
+        or the connection is not open.
+        """
         if self._inbox and self._may_read() and not self._read_posted:
             self._read_posted = True
             self._loop.post(self._process, self._read)

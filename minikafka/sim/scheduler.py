@@ -99,7 +99,9 @@ class Scheduler:
     def call_soon(
         self, callback: Callable[..., object], *args: object, context: Context | None = None
     ) -> SimHandle:
-        """Queue a callback in the process that `context` belongs to."""
+        """Queue a callback in the simulated process that `context` belongs to, by default the
+        caller's process.
+        """
         if context is None:
             context = copy_context()
         process = context.get(PROCESS) or self.outside
@@ -120,7 +122,9 @@ class Scheduler:
         *args: object,
         context: Context | None = None,
     ) -> SimHandle:
-        """Schedule a callback after `delay` seconds on the clock of the process."""
+        """Schedule a callback to run after `delay` seconds, as measured by the clock of the
+        simulated process.
+        """
         return self.call_at(self.time() + delay, callback, *args, context=context)
 
     def call_at(
@@ -130,7 +134,9 @@ class Scheduler:
         *args: object,
         context: Context | None = None,
     ) -> SimHandle:
-        """Schedule a callback for time `when` on the clock of the process. It never runs early."""
+        """Schedule a callback for the time `when` on the clock of its simulated process. The
+        callback never runs early.
+        """
         if context is None:
             context = copy_context()
         process = context.get(PROCESS) or self.outside
@@ -145,7 +151,6 @@ class Scheduler:
         self._push(moment, SimHandle(callback, args, None, None, moment))
 
     def post(self, process: Process, callback: Callable[..., object], *args: object) -> None:
-        """Queue a callback in `process`."""
         self._put(process, SimHandle(callback, args, process.context, process))
 
     def enqueue(self, process: Process) -> None:
@@ -155,7 +160,9 @@ class Scheduler:
             self._runnable.append(process)
 
     def dequeue(self, process: Process) -> None:
-        """Remove a process from the runnable processes."""
+        """Stop the scheduler from running a process's callbacks until the process is enqueued
+        again.
+        """
         if process.queued:
             process.queued = False
             self._runnable.remove(process)

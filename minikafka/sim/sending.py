@@ -19,7 +19,9 @@ from minikafka.sim.errors import SimulationError
 from minikafka.sim.process import Process
 
 WINDOW_BYTES: Final = 256 << 10
-"""The limit on bytes that are in transit or unread. Further bytes stay in the writer's buffer."""
+"""The maximum number of bytes on a simulated connection that are in transit or that the peer has
+not read. Further bytes stay in the writer's buffer.
+"""
 _HEADER_BYTES: Final = 40
 HIGH_WATER: Final = 64 << 10
 _RETRANSMISSION_S: Final = 0.01
@@ -66,7 +68,11 @@ class Sender:
         self._paused = self._flush_posted = self._stopped = False
 
     def write(self, data: Any) -> None:
-        """Buffer `data`, and send it after the current callback."""
+        """Add `data` to the connection's write buffer, to be sent after the current event loop
+        callback.
+
+        If the buffer grows beyond its high-water mark, ask the protocol to pause writing.
+        """
         view = memoryview(data).cast("B")
         if not view:
             return
@@ -96,7 +102,9 @@ class Sender:
             self.flush_soon()
 
     def flush_soon(self) -> None:
-        """Pass the buffered data to the kernel after the current callback."""
+        """Schedule a callback that sends as much of the write buffer as the connection's send
+        window allows, unless one is already scheduled.
+        """
         if not self._flush_posted:
             self._flush_posted = True
             self._loop.post(self._process, self._flush)
@@ -148,7 +156,10 @@ class Sender:
             self._link.send(size, self._arrived)
 
     def _arrived(self) -> None:
-        """Deliver the oldest item in transit to the peer's kernel."""
+        """Deliver the oldest packet in transit on a connection to the peer's simulated kernel.
+
+        Data is dropped instead if the sending machine has lost power.
+        """
         item = self._wire.popleft()
         if self.is_silent and isinstance(item, memoryview):
             return  # The sender has lost power, so the data is lost.

@@ -12,7 +12,9 @@ from minikafka.sim.receiving import Receiver
 from minikafka.sim.sending import HIGH_WATER, Item, Sender, reset_error
 
 _REBOOT_S: Final = 30.0
-"""The time after which a machine that lost power resets its old connections."""
+"""The time after a power loss at which a simulated machine counts as rebooted and resets its old
+connections.
+"""
 
 
 class SimTransport(asyncio.Transport):
@@ -136,7 +138,11 @@ class SimTransport(asyncio.Transport):
             self.lose(None)
 
     def write(self, data: Any) -> None:
-        """Buffer `data`, and send it after the current callback."""
+        """Buffer `data`, and send it after the current event loop callback.
+
+        The data is dropped if the transport is closing. Otherwise, raises `RuntimeError` if
+        `write_eof` has been called.
+        """
         if self._closing:
             return
         if self._end_wanted:

@@ -1,7 +1,7 @@
-"""Checks a share group against an independent model of record locks and finished records.
+"""Checks a simulated share group against an independent model of record locks and finished records.
 
 The checker receives the leaders' deliveries and acknowledgements (from `leader_probes`), the
-records that applications process, and the batches that are committed to the queue's topic and to
+records that applications process, and the batches that are committed to the group's topic and to
 `__share_group_state`.
 """
 
@@ -58,7 +58,9 @@ class _Lock:
     leader: Leader
     delivery_count: int
     ends_s: float
-    """The time at which the lock expires, or 0 once its holder has released it."""
+    """The time at which a share group's lock on a record expires, or 0 once its holder has released
+    it.
+    """
 
 
 @dataclass
@@ -83,9 +85,11 @@ class _Pass:
 
 @dataclass
 class _Partition:
-    """The checker's state for one share partition.
+    """The deliveries, acknowledgements and transactions that have been observed in one share
+    partition.
 
-    `passes` is keyed by state epoch. `made` is the (state epoch, timestamp) of the last
+    `passes` holds the delivery history by state epoch, because altering the group's offset starts a
+    new history. `made` is the (state epoch, timestamp) of the share partition's last
     initialization.
     """
 
@@ -118,17 +122,21 @@ class QueueChecker:
         return sum(len(each.answered) for each in self._partitions.values())
 
     def log(self, index: int) -> CommittedLog:
-        """Return the committed records of one partition of the queue."""
+        """Return the committed records of one partition of the topic that the share group
+        consumes.
+        """
         topic = self._cluster.metadata.image.topics[JOBS]
         return self._cluster.partitions.log((topic.topic_id, index))
 
     def indexes(self) -> list[int]:
-        """Return the current partition indexes of the queue's topic."""
         return sorted(self._cluster.metadata.image.topics[JOBS].partitions)
 
     def describe_unfinished(self) -> str:
-        """Describe the partitions whose stored start offset is below the log end offset. Return an
+        """Describe the partitions that the share group has not consumed to the end, or return an
         empty string if there are none.
+
+        A partition is consumed when its start offset in `__share_group_state` has reached the log
+        end offset.
         """
         starts = {index: self._partition(index).current.stored_start for index in self.indexes()}
         return "; ".join(
@@ -147,10 +155,10 @@ class QueueChecker:
         return self._count_at_first_delivery is not None and index >= self._count_at_first_delivery
 
     def _pass(self, leader: Leader) -> _Pass:
-        """Return the state of the pass through the partition that `leader` is serving.
+        """Return the delivery history that belongs to the state epoch of a share partition leader.
 
-        Altering the group's offset starts a new pass. Leaders are not notified of that, so a leader
-        may still be serving an earlier pass.
+        Altering the group's offset starts a new history. Leaders are not notified of that, so a
+        leader may still be adding to an earlier one.
         """
         partition = self._partition(leader.partition)
         return partition.passes.get(leader.state_epoch, partition.current)
@@ -201,9 +209,11 @@ class QueueChecker:
                 findings.reach("held record delivered by the next leader")
 
     def acknowledging(self, leader: Leader, member_id: str, types: Mapping[int, int]) -> None:
-        """Record acknowledgements that a leader is about to apply.
+        """Record the acknowledgements of a share group member just before a leader applies them.
 
-        Only acknowledgements from the member that holds a record's lock count.
+        Only acknowledgements from the member that holds a record's lock count. It is a violation to
+        accept or reject a record that no application has received, unless that record is a
+        transaction marker or was deleted.
         """
         partition, current = self._partition(leader.partition), self._pass(leader)
         for offset, lock in self._locks_of(leader, member_id, types):
@@ -230,15 +240,19 @@ class QueueChecker:
                 lock.ends_s = self._cluster.loop.now + LOCK_S
 
     def answered(self, leader: Leader, types: Mapping[int, int]) -> None:
-        """Record that the leader confirms to the worker that the acknowledgements are stored."""
+        """Record that a share partition leader has confirmed to a consumer that its
+        acknowledgements are stored.
+
+        The leader and its successors must not deliver the accepted or rejected records again.
+        """
         finished = [offset for offset, kind in types.items() if kind in _FINAL]
         self._partition(leader.partition).answered.update(finished)
         for offset in finished:
             self._pass(leader).answered.setdefault(offset, leader.leader_epoch)
 
     def session_ends(self, member_id: str) -> None:
-        """Release a member's locks, because a leader is about to close the member's share
-        session.
+        """Mark all record locks of a share group member as released, because a leader is about to
+        close the member's share session.
         """
         for partition in self._partitions.values():
             for each in (partition.current, *partition.passes.values()):
@@ -257,7 +271,11 @@ class QueueChecker:
     # -- client events ----------------------------------------------------------------------------
 
     def processed(self, index: int, offset: int, value: bytes | None) -> None:
-        """Check a record that an application has received against the committed log."""
+        """Check that a record which a share consumer has received matches the committed log.
+
+        With read_committed, the record must also not belong to an open or aborted transaction.
+        Deleted records are not checked.
+        """
         partition, log = self._partition(index), self.log(index)
         partition.processed.add(offset)
         is_genuine = log.values.get(offset) == value
@@ -282,7 +300,7 @@ class QueueChecker:
             self._findings.require(offset in self._partition(index).answered, NOT_AGAIN, message)
 
     def altering(self, index: int, start_offset: int) -> None:
-        """Record that the operator is requesting a new start offset.
+        """Record that an admin client is about to request a new start offset for a share partition.
 
         A request that gets no response may still take effect at any later time.
         """
@@ -291,7 +309,10 @@ class QueueChecker:
     # -- committed batches ------------------------------------------------------------------------
 
     def on_commit(self, name: str, batch: Batch) -> None:
-        """Process a newly committed batch of the queue's topic or of `__share_group_state`."""
+        """Update the model of the share group from a newly committed batch of
+        `__share_group_state`, or a transactional batch of the group's topic. Other batches are
+        ignored.
+        """
         topic, _, index = name.rpartition("-")
         header = batch.header
         if topic == SHARE_GROUP_STATE_TOPIC:

@@ -40,8 +40,10 @@ _WORKERS: Final[dict[str, ClientMain]] = {
 
 
 async def _run(context: QueueContext, schedule: list[Fault]) -> None:
-    """Run the workload and its final checks. The times in the fault schedule count from the moment
-    when the clients start.
+    """Start the cluster and the members of the share and streams groups, inject the faults, and
+    check that both groups recover.
+
+    The times in `schedule` count from the moment when the clients start.
     """
     cluster, loop, workload = context.cluster, context.cluster.loop, context.workload
     client_mains = {f"w{slot}": _WORKERS[kind] for slot, kind in enumerate(workload.workers)}
@@ -83,7 +85,11 @@ def run_queues(
     with_trace: bool = False,
     until_violated: bool = False,
 ) -> ClusterOutcome:
-    """Run one seed of the `queues` workload, with the same arguments as `run_cluster`."""
+    """Run one simulation of a share group and a streams group on a cluster with faults, and return
+    its outcome.
+
+    The arguments have the same meaning as in `run_cluster`.
+    """
     with simulation(f"queues {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         workload = random_workload(loop.stream("workload").random)

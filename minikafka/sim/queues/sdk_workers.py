@@ -14,11 +14,17 @@ _POLL_INTERVAL_S: Final = 0.2
 
 
 class _PoisonJobError(Exception):
-    """Raised by the handler for a job that fails on every attempt."""
+    """Raised by a simulated record handler for a record whose processing must fail on every
+    attempt.
+    """
 
 
 async def run_consumer(context: QueueContext, name: str, random: Random) -> None:
-    """Run a `ShareConsumer` that commits after each batch, until it fails or must stop."""
+    """Run a `ShareConsumer` that commits after each batch.
+
+    The consumer exits after a client error, when the simulation ends, or when the group's offsets
+    are about to be altered.
+    """
     if not _may_work(context):
         return
     consumer: ShareConsumer = ShareConsumer(
@@ -54,7 +60,11 @@ async def _process_batch(
 
 
 async def run_service(context: QueueContext, name: str, random: Random) -> None:
-    """Run a `ShareService` on the queue until it fails or must stop."""
+    """Run a `ShareService` that processes the records of the share group's topic.
+
+    The service exits after a client error, when the simulation ends, or when the group's offsets
+    are about to be altered.
+    """
 
     async def handle(record: ShareRecord) -> None:
         context.queue.processed(record.partition, record.offset, record.value)
@@ -91,7 +101,9 @@ def _may_work(context: QueueContext) -> bool:
 
 
 def _work_s(context: QueueContext, random: Random) -> float:
-    """Return a random processing time for a job, in seconds. Some times exceed the duration of the
+    """Return a random time for processing a record, in seconds.
+
+    While faults are being injected, the time occasionally exceeds the duration of the share group's
     record lock.
     """
     return 1.5 * LOCK_S if context.chance(random, 0.05) else between(random, 0.002, 0.1)

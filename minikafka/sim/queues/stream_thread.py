@@ -28,7 +28,10 @@ _COORDINATOR: Final = Route(CONSUMER_OFFSETS_TOPIC, APPLICATION)
 
 
 async def run_thread(process_id: str, context: QueueContext, name: str, random: Random) -> None:
-    """Run a stream thread, which rejoins with a new member id after it leaves or is fenced."""
+    """Run a simulated Kafka Streams thread until the simulation ends.
+
+    After the thread leaves its streams group or gets an error, it rejoins with a new member id.
+    """
     with closing(ProtocolClient(context.cluster, name)) as client:
         for number in count():
             if context.is_over:
@@ -47,9 +50,10 @@ async def run_thread(process_id: str, context: QueueContext, name: str, random: 
 async def _run_membership(
     context: QueueContext, client: ProtocolClient, member_id: str, process_id: str, random: Random
 ) -> None:
-    """Join the group, send heartbeats for a while, and leave. Raises `KafkaError` on failure.
+    """Join the streams group, send heartbeats for a random time, and leave. Raises `KafkaError` on
+    failure.
 
-    Like Kafka's client, the member repeats a heartbeat that got no response.
+    Like Kafka's client, the member repeats a regular heartbeat that got no response.
     """
     joining = _heartbeat(member_id, _JOIN, [])
     joining.process_id, joining.topology = process_id, _topology()

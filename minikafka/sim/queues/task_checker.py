@@ -56,16 +56,21 @@ class TaskChecker:
         self._workload = workload
         self._processes: dict[str, str] = {}
         self._written: dict[str, list[Task]] = {}
-        """The tasks that are assigned to each member, including those that it must still revoke."""
+        """The tasks of each streams group member according to the coordinator's log, including
+        those that the member must still revoke.
+        """
         self._running: dict[str, list[Task]] = {}
         self._last_owners: dict[Task, str] = {}
 
     def joins(self, member_id: str, process_id: str) -> None:
-        """Record the process id of a member that is about to join."""
         self._processes[member_id] = process_id
 
     def runs(self, member_id: str, tasks: list[Task]) -> None:
-        """Record the tasks that a member is running now, and check for conflicts."""
+        """Record the tasks that a streams group member is running now.
+
+        Report a violation if a task is active on two members, or if one process has the same task
+        twice.
+        """
         self._running[member_id] = tasks
         self._check("the members are running", self._of_members())
         for task in tasks:
@@ -85,10 +90,11 @@ class TaskChecker:
         self._check("the coordinator has written", self._written)
 
     def describe_unconverged(self) -> str:
-        """Describe the assignment if it has not converged, or return "" if it has.
+        """Describe the streams group's task assignment if it has not converged, or return "" if it
+        has.
 
-        It has converged when exactly the live threads are members and they run all active and
-        standby tasks.
+        The assignment has converged when the group has one member for each simulated stream thread,
+        and the members run all active and standby tasks.
         """
         workload, running = self._workload, self._of_members()
         standbys = min(workload.standby_count, len(set(workload.threads)) - 1)

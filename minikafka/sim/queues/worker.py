@@ -33,11 +33,11 @@ Acknowledgements = dict[int, dict[int, AcknowledgeType]]
 
 @dataclass
 class _Session:
-    """The worker's share session with one broker.
+    """A simulated share consumer's session with one broker.
 
     `held` contains the values of the acquired records by partition index and offset. The value is
     None for an offset that has no record (a gap). `acknowledgements` contains earlier
-    acknowledgements, which the worker may send again.
+    acknowledgements, which the consumer may send again.
     """
 
     epoch: int = INITIAL_EPOCH
@@ -47,14 +47,16 @@ class _Session:
 
 
 async def run_worker(context: QueueContext, name: str, random: Random) -> None:
-    """Run a worker until the simulation run ends or the worker's process is killed."""
+    """Run a share group member that uses the protocol directly, until the simulation ends or the
+    member's process is killed.
+    """
     with closing(ProtocolClient(context.cluster, name)) as client:
         await Worker(context, name, random, client).run()
 
 
 class Worker:
-    """A share group member that keeps a session with each broker that it believes to be a
-    leader.
+    """A simulated share group member that keeps a share session with each broker that it believes
+    to lead one of its partitions.
     """
 
     def __init__(
@@ -106,10 +108,12 @@ class Worker:
             self._assigned = [index for topic in topics for index in topic.partitions]
 
     def _by_leader(self) -> dict[int, list[int]]:
-        """Group the assigned partitions by their presumed leader.
+        """Group a share consumer's assigned partitions by the broker that it believes to be their
+        leader.
 
-        The worker keeps using a leader until that broker returns an error, so deposed leaders
-        receive requests too.
+        The consumer keeps using a leader until that broker returns an error, so deposed leaders
+        receive requests too. A broker whose share session still has partitions or acquired records
+        is included even if it leads none of the assigned partitions.
         """
         found: dict[int, list[int]] = {
             broker_id: [] for broker_id, each in self._sessions.items() if each.held or each.indexes
@@ -144,9 +148,11 @@ class Worker:
                 del self._sessions[broker_id]
 
     def _decisions(self, session: _Session, *, may_renew: bool) -> Acknowledgements:
-        """Choose how to acknowledge the records that the worker has acquired.
+        """Choose at random which acquired records of a share session to acknowledge, and with which
+        type.
 
-        The worker continues to hold any record for which the result has no acknowledgement.
+        Return the types by partition index and offset. The consumer continues to hold the records
+        that the result renews or omits.
         """
         acknowledgements: Acknowledgements = {}
         for index, held in list(session.held.items()):
@@ -252,7 +258,8 @@ class Worker:
         session.epoch = INITIAL_EPOCH if closes else session.epoch + 1
 
     def _batches(self, messages: Any, types: dict[int, AcknowledgeType]) -> list[Any]:
-        """Group consecutive offsets into acknowledgement batches.
+        """Group the acknowledgements of consecutive offsets into batches, with occasional random
+        splits.
 
         If all offsets in a batch have the same acknowledgement type, the batch lists that type only
         once.

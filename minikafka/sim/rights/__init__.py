@@ -1,5 +1,5 @@
-"""Simulation of a cluster whose ACLs change while tenants write, read and alter topics.
+"""Simulation of a cluster whose ACLs change while authenticated users write, read and alter topics.
 
 `clients` sends the requests, `checker` checks each response against the ACLs that applied at the
-time, and `scenario` runs a seed.
+time, and `scenario` runs one simulation.
 """

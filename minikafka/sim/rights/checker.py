@@ -99,7 +99,8 @@ class AuthorizationChecker:
 
 
 def _permits(acls: list[AccessControlEntryRecord], attempt: Attempt) -> bool:
-    """Return whether `acls` allow the attempt, computed independently of the broker's authorizer.
+    """Return whether `acls` allow a user's operation on a topic, computed independently of the
+    broker's authorizer.
 
     This works only for operations that no other operation implies.
     """

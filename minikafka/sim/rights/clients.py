@@ -1,4 +1,6 @@
-"""An operator that keeps changing ACLs, and tenants that keep sending requests even when denied."""
+"""The clients in the simulation of ACLs: a super user that keeps changing the ACLs, and ordinary
+users that keep sending requests even when they are denied.
+"""
 
 import asyncio
 from collections.abc import Sequence
@@ -50,7 +52,9 @@ Item = TypeVar("Item")
 
 
 class _Client:
-    """A client on a separate machine that repeats `_step`, with pauses, until `stop` is called."""
+    """The base class of the clients in the simulation of ACLs, which send one request after
+    another, with random pauses, until they are stopped.
+    """
 
     def __init__(self, cluster: SimCluster, name: str, pause_s: float) -> None:
         self.name = name
@@ -75,8 +79,10 @@ class _Client:
 
 
 class Operator(_Client):
-    """A super user that creates and deletes ACLs. The checker reads the results from the metadata
-    log.
+    """A simulated super user that creates and deletes random ACLs.
+
+    It ignores the responses, because the authorization checks read the resulting ACLs from the
+    metadata log.
     """
 
     def __init__(self, cluster: SimCluster, name: str) -> None:
@@ -213,9 +219,10 @@ class Tenant(_Client):
             self._checker.allowed(attempt)
 
     def _check(self, attempt: Attempt, code: int) -> None:
-        """Report a response to the checker.
+        """Report to the authorization checker whether a request was allowed or denied, judging by
+        its error code.
 
-        Authorization is checked first, so any code other than `TOPIC_AUTHORIZATION_FAILED` means
+        Brokers check authorization first, so any code other than `TOPIC_AUTHORIZATION_FAILED` means
         that the request was allowed.
         """
         if code == _DENIED:

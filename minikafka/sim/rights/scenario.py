@@ -1,5 +1,5 @@
-"""The `rights` workload, which adds an authorizer to the clusters and faults of the `records`
-workload.
+"""The `rights` workload of the simulation, which checks authorization while ACLs change and faults
+are injected.
 """
 
 from collections.abc import Sequence
@@ -61,7 +61,10 @@ def run_rights(
     with_trace: bool = False,
     until_violated: bool = False,
 ) -> ClusterOutcome:
-    """Run one seed of the `rights` workload, with the same arguments as `run_cluster`."""
+    """Run one simulation of a cluster with faults and changing ACLs, and return its outcome.
+
+    The arguments have the same meaning as in `run_cluster`.
+    """
     with simulation(f"rights {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         drawn = random_parameters(loop.stream("climate").random, topology, faults)

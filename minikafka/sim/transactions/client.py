@@ -87,10 +87,10 @@ class ProtocolClient:
         return response
 
     async def call_at(self, broker_id: int, call: Call) -> Any:
-        """Send a request once to the given broker, and not to the broker that the request's route
-        selects.
+        """Send a request once to the broker `broker_id`, and return the response.
 
-        Raises `KafkaError` in the same cases as `call_once`.
+        Raises `KafkaError` with the response's error code, with `NETWORK_EXCEPTION` if no response
+        arrives, or with `LEADER_NOT_AVAILABLE` if `broker_id` is negative.
         """
         if broker_id < 0:
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
@@ -110,8 +110,11 @@ class ProtocolClient:
         return response
 
     def leader_of(self, route: Route | None) -> int:
-        """Return the broker id for `route` according to the committed metadata, or -1 if there is
-        none.
+        """Return the id of the broker that leads the partition which `route` selects, according to
+        the committed metadata.
+
+        If `route` is None, return the id of any unfenced broker. Return -1 if there is no such
+        broker.
         """
         image = self._cluster.metadata.image
         if route is None:
@@ -124,7 +127,6 @@ class ProtocolClient:
         return topic.partitions[index].leader
 
     def close(self) -> None:
-        """Close all connections."""
         for channel in self._channels.values():
             channel.close()
 

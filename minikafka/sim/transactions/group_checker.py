@@ -47,7 +47,9 @@ class GroupChecker:
     # -- client events ----------------------------------------------------------------------------
 
     def assigned(self, member: GroupMember) -> None:
-        """Check a member's assignment after a successful heartbeat."""
+        """After a consumer group member's heartbeat, check that no other member was assigned one of
+        its partitions in the same member epoch.
+        """
         for index in member.owned:
             owners = self._owners[index]
             other = owners.get(member.epoch, member)
@@ -76,7 +78,11 @@ class GroupChecker:
         self._acknowledged[index] = max(offset, self._acknowledged[index])
 
     def lowest_offset(self, index: int) -> int:
-        """Return the lowest offset that an OffsetFetch sent now may return for the partition."""
+        """Return the lowest committed offset that an OffsetFetch request sent now may correctly
+        return for a partition.
+
+        This is the group's highest offset that is committed in the log or was confirmed by EndTxn.
+        """
         return max(self.offsets[index], self._acknowledged[index])
 
     def pending(self, index: int) -> set[str]:
@@ -91,10 +97,11 @@ class GroupChecker:
         }
 
     def fetched(self, index: int, offset: int, lowest: int, pending: set[str]) -> None:
-        """Check the `offset` that OffsetFetch has returned.
+        """Check that an offset which OffsetFetch has returned is committed, is not stale, and was
+        not returned while an earlier transactional commit was still pending.
 
-        `lowest` and `pending` are the values that the methods `lowest_offset` and `pending`
-        returned before the request was sent.
+        `lowest` is the group's committed offset just before the request was sent. `pending`
+        identifies the partition's transactional offset commits that were undecided at that time.
         """
         message = f"OffsetFetch returned offset {offset} for partition {index}"
         self._findings.require(not pending & self.pending(index), STABLE, message)

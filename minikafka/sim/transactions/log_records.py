@@ -1,4 +1,6 @@
-"""Decodes committed batches for the checkers, and describes them for timelines and transcripts."""
+"""Decodes committed record batches for the simulation's checks, and describes them as text for the
+timeline of a run.
+"""
 
 from collections.abc import Iterator
 from typing import Any
@@ -45,7 +47,9 @@ def indexes_of(topics: list[Any]) -> list[int]:
 
 
 def describe(partition: str, batch: Batch) -> list[str]:
-    """Return one line of text for each record that concerns transactions or group assignments."""
+    """Return lines of text that describe a committed batch: its transaction marker, transaction
+    states, group changes or record values.
+    """
     header = batch.header
     if header.is_control:
         lines = ["COMMIT marker" if is_commit_marker(batch) else "ABORT marker"]

@@ -36,9 +36,10 @@ _COORDINATOR_KEY_TYPES: Final = (0, 1)
 
 
 class Operator:
-    """The operator of the `transactions` workload. `faults` maps fault names to its actions.
+    """A simulated administrator that creates topics and changes the cluster while transactions run.
 
-    An action that fails because of another fault is not retried.
+    Its actions, such as moving a leader, are injected like faults, and `faults` maps fault names to
+    them. An action that fails because of another fault is not retried.
     """
 
     def __init__(self, cluster: SimCluster, input_topic: str = INPUT) -> None:
@@ -71,7 +72,11 @@ class Operator:
                 )
 
     async def _move_leader(self, random: Random) -> None:
-        """Move a leader or a coordinator to the next replica without stopping its broker."""
+        """Move the leadership of a random replicated partition to another replica, without stopping
+        a broker.
+
+        If the partition belongs to an internal topic, this moves a coordinator.
+        """
         replicated = [each for each in self._image.partitions() if len(each[2].replicas) > 1]
         topic, index, partition = replicated[int(random() * len(replicated))]
         replicas = sorted(partition.replicas, key=lambda replica: replica == partition.leader)

@@ -1,7 +1,8 @@
-"""The random parameters of the `transactions` workload, and the situations that its seeds must
-reach.
+"""The random parameters for the simulation of transactions (the `transactions` workload).
 
 Timeouts are about a second or less, so that they expire within a run of a few virtual seconds.
+`BRANCHES` names the rare events, such as a transaction timeout, that must each occur at least once
+in a large set of runs.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -25,10 +26,10 @@ _LOSE_PAGE_CACHE: Final = (
     "failing fsync",
     "full disk",
 )
-"""Faults that lose the page cache.
+"""The faults that make a broker lose the unflushed data in its page cache.
 
-They are used only in seeds that flush every record, because Kafka gives no guarantees
-for transactions that lose records.
+They are injected only in runs that flush every record, because Kafka gives no guarantees for
+transactions that lose records.
 """
 _NEED_PEERS: Final = (
     "cut",
@@ -98,12 +99,13 @@ BRANCHES: Final = (
 
 
 class WorkloadParameters(NamedTuple):
-    """The parameters of the processors in the `transactions` workload. Durations are in seconds.
+    """The parameters of the simulated consume-transform-produce application. Durations are in
+    seconds.
 
     Attributes:
-        versions: The newest transaction protocol version that each processor supports.
-        pause_s: The longest time for which a processor works between two requests.
-        hang_share: The probability that a processor hangs or crashes between two requests.
+        versions: The newest transaction protocol version that each instance supports.
+        pause_s: The longest time for which an instance works between two requests.
+        hang_share: The probability that an instance hangs or crashes between two requests.
         stray_share: The probability that a request is delivered late or twice.
         first_epoch: The epoch with which new producers start.
     """
@@ -121,7 +123,6 @@ class WorkloadParameters(NamedTuple):
 
 
 def random_workload(random: Random) -> WorkloadParameters:
-    """Choose at random the parameters of the service instances in the `transactions` workload."""
     return WorkloadParameters(
         versions=tuple(1 + int(random() * 2) for _ in range(2 + (random() < 0.2))),
         static_members=random() < 0.3,
@@ -139,8 +140,9 @@ def random_workload(random: Random) -> WorkloadParameters:
 def random_cluster(
     random: Random, topology: str | None, faults: Sequence[str], workload: WorkloadParameters
 ) -> ClusterParameters:
-    """Choose at random the cluster parameters of a seed. If `topology` is None, the cluster has one
-    or three nodes.
+    """Return random cluster parameters for one simulation of transactions.
+
+    If `topology` is None, the cluster has one or three nodes.
     """
     weights = {fault: _WEIGHTS[fault] for fault in faults}
     return short_timeout_cluster(random, topology, weights, lambda _: _settings(random, workload))
@@ -152,10 +154,11 @@ def short_timeout_cluster(
     weights: Mapping[str, int],
     own_settings: Callable[[int], Mapping[str, float]],
 ) -> ClusterParameters:
-    """Draw the parameters of a cluster that has short timeouts and loses no committed records.
+    """Return random parameters for a simulated cluster that has short timeouts and loses no
+    committed records.
 
     `weights` gives the relative frequency of each fault. `own_settings` receives the replication
-    factor and returns the workload's additional broker settings.
+    factor and returns additional broker settings.
     """
     drawn = "3" if random() < 0.2 else "1"
     topology = topology or drawn

@@ -47,11 +47,12 @@ _ABORTED: Final = (ErrorCode.INVALID_TXN_STATE, ErrorCode.TRANSACTION_ABORTABLE)
 
 @dataclass
 class Service:
-    """The state that all instances of the service share.
+    """The state that all instances of the simulated consume-transform-produce application share.
 
-    When an instance is replaced, its successor takes over its slot. `instances` holds the newest
-    instance in each slot, and `tasks` holds the tasks that the instances have started. Once
-    `faults_are_over` is set, the instances stop misbehaving, and each exits after one more commit.
+    Each instance has a number, called its slot, which passes to the instance that replaces it.
+    `instances` holds the newest instance in each slot, and `tasks` holds the asyncio tasks that the
+    instances have started. Once `faults_are_over` is set, the instances stop misbehaving, and each
+    exits after one more commit.
     """
 
     cluster: SimCluster
@@ -67,7 +68,11 @@ class Service:
         self.tasks.append(self.cluster.loop.create_task(work))
 
     async def committed_offset(self, client: ProtocolClient, index: int) -> int:
-        """Fetch, check and return the group's committed offset for an input partition."""
+        """Fetch and return the consumer group's committed offset for an input partition.
+
+        If the response came from the current group coordinator, also check that the offset is
+        neither stale nor uncommitted.
+        """
         lowest, pending = self.group.lowest_offset(index), self.group.pending(index)
         offset = await fetch_offset(client, GROUP, INPUT, index)
         # As in Kafka, a deposed coordinator that has not noticed yet returns stale offsets, so its
@@ -78,14 +83,17 @@ class Service:
 
 
 class _Crashed(Exception):
-    """Raised to make an instance exit without sending another request."""
+    """Raised to simulate the crash of a transactional application, which exits without sending
+    another request.
+    """
 
 
 class Processor:
-    """One instance of the simulated transactional service.
+    """One instance of the simulated application that consumes, transforms and produces records in
+    transactions.
 
-    An instance that replaces another takes over its `slot`. `generation` is the number of earlier
-    instances in that slot.
+    `slot` is the instance's number, which passes to the instance that replaces it. `generation` is
+    the number of earlier instances with that number.
     """
 
     def __init__(
@@ -118,8 +126,8 @@ class Processor:
         service.instances[slot] = self
 
     async def run(self) -> None:
-        """Run transactions until a successor replaces this instance, or until the instance has
-        committed a transaction after the last fault.
+        """Run transactions until this instance of the application is replaced by a new one, or
+        until it has committed a transaction after the last injected fault.
         """
         while not self._is_zombie:
             try:
@@ -195,10 +203,11 @@ class Processor:
         return commit
 
     async def _write_all(self, transaction: Transaction, position: tuple[int, int] | None) -> bool:
-        """Write the output records of a transaction, and add the next input offset (`position`) to
+        """Write one or two output records in a transaction, and add the consumer's new offset to
         the transaction.
 
-        Return False if one of the writes was abandoned.
+        `position` is the (input partition, offset) to commit, or None if there is none. Return
+        False if a write was deliberately abandoned while in flight, and True otherwise.
         """
         producer, new_write = self._producer, self._service.transactions.new_write
         for _ in range(1 + int(self._random() * 2)):
@@ -234,8 +243,8 @@ class Processor:
         return True
 
     def _fence_stray_write(self) -> None:
-        """With transaction protocol version 1, request a new producer epoch, so that a delayed
-        write cannot become part of the next transaction.
+        """If the producer uses transaction protocol version 1, make it request a new epoch before
+        its next transaction, so that a delayed write cannot become part of that transaction.
         """
         self._needs_epoch |= self._producer.version == 1
 
@@ -276,10 +285,10 @@ class Processor:
                 self._findings.reach(f"stray {kind} accepted")
 
     async def _maybe_fail(self) -> None:
-        """At random, make this instance crash or hang.
+        """At random, make this instance of the simulated application crash or hang.
 
-        While the instance hangs, a successor may replace it, which turns the instance into a
-        zombie.
+        A new instance may be started while this one hangs, which makes this one a zombie that Kafka
+        must fence. Nothing happens to a zombie, or after the last injected fault.
         """
         workload = self._service.workload
         if self._is_zombie or not self._chance(workload.hang_share):
@@ -297,8 +306,8 @@ class Processor:
         return self._service.instances[self._slot] is not self
 
     def _start_successor(self, reason: str) -> None:
-        """Start the instance that replaces this one. The successor uses either the same
-        transactional id or a new one.
+        """Start a new instance of the simulated application to replace this one, with either the
+        same transactional id or a new one.
 
         With a new id, only the consumer group can fence the old instance (KIP-447).
         """

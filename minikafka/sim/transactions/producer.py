@@ -106,9 +106,10 @@ class TransactionalProducer:
     async def prepare_offset_commit(
         self, member: GroupMember, index: int, offset: int, metadata: str
     ) -> Call:
-        """Build a TxnOffsetCommit request on behalf of `member` (KIP-447).
+        """Build a TxnOffsetCommit request on behalf of the consumer group member `member`
+        (KIP-447).
 
-        With version 1, first add the member's group to the transaction.
+        With transaction protocol version 1, first add the member's group to the transaction.
         """
         if self.version == 1:
             addition = AddOffsetsToTxnRequest(

@@ -45,7 +45,9 @@ _POLL_S: Final = 0.15
 
 
 class TransactionScenario:
-    """The clients and checkers of one seed of the `transactions` workload."""
+    """The clients of one simulation of transactions, and the checks of the guarantees that Kafka
+    gives them.
+    """
 
     def __init__(self, cluster: SimCluster, workload: WorkloadParameters) -> None:
         self.transactions = TransactionChecker(cluster.findings)
@@ -66,8 +68,10 @@ class TransactionScenario:
         cluster.fault_injector.aim = self._aim
 
     async def run(self, schedule: list[Fault]) -> None:
-        """Run the workload and its final checks. The times in the fault schedule count from the
-        moment when the clients start.
+        """Start the cluster and the transactional clients, inject the faults, and check the final
+        records and offsets.
+
+        The times in `schedule` count from the moment when the clients start.
         """
         cluster, loop, service = self._cluster, self._cluster.loop, self._service
         machines = [f"p{slot}" for slot in range(len(service.workload.versions))]
@@ -109,8 +113,8 @@ class TransactionScenario:
         return sorted(self._cluster.metadata.image.topics[INPUT].partitions)
 
     async def _settle_group(self) -> None:
-        """Send heartbeats until the surviving members own all partitions and are in the
-        same epoch.
+        """Send heartbeats for the newest consumer group members until they own all input partitions
+        and have the same member epoch.
         """
         instances = self._service.instances.values()
         while True:
@@ -123,8 +127,10 @@ class TransactionScenario:
             await asyncio.sleep(_POLL_S)
 
     async def _read_at_random(self) -> None:
-        """Keep fetching from random existing offsets, including offsets in the middle of
-        transactions.
+        """While faults are being injected, keep fetching with read_committed from random offsets of
+        the output topic, and check each response.
+
+        The offsets may lie in the middle of transactions.
         """
         random = self._cluster.loop.stream("reader").random
         client = ProtocolClient(self._cluster, "reader")
@@ -163,7 +169,10 @@ def run_transactions(
     with_trace: bool = False,
     until_violated: bool = False,
 ) -> ClusterOutcome:
-    """Run one seed of the `transactions` workload, with the same arguments as `run_cluster`."""
+    """Run one simulation of transactional clients on a cluster with faults, and return its outcome.
+
+    The arguments have the same meaning as in `run_cluster`.
+    """
     with simulation(f"transactions {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         workload = random_workload(loop.stream("workload").random)

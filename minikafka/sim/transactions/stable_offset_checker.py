@@ -31,7 +31,9 @@ class StableOffsetChecker:
         self._recovered_s = 0.0
 
     def on_commit(self, partition: str, batch: Batch) -> None:
-        """Start tracking a newly committed batch if it is transactional."""
+        """Remember the offset and commit time of a transactional batch, in order to check later
+        that the last stable offset advances past it. Other batches are ignored.
+        """
         if batch.header.is_transactional:
             self._unstable[partition].append((batch.header.base_offset, self._cluster.loop.now))
 

@@ -68,8 +68,9 @@ class _Write:
 
 
 class TransactionChecker:
-    """Checks all transactions. `on_prepare` is called whenever a coordinator decides a
-    transaction's outcome.
+    """A checker that verifies the atomicity and isolation of all transactions in a simulation.
+
+    `on_prepare` is called whenever a coordinator decides a transaction's outcome.
     """
 
     def __init__(self, findings: Findings) -> None:
@@ -115,9 +116,11 @@ class TransactionChecker:
         return value
 
     def refused(self, producer: TransactionalProducer, code: ErrorCode) -> None:
-        """Check an error that says that a producer's transaction is in the wrong state.
+        """Check that a producer was allowed to receive `INVALID_TXN_STATE` or
+        `TRANSACTION_ABORTABLE`.
 
-        With protocol version 2, such an error is allowed only if the producer's epoch is outdated.
+        With transaction protocol version 2, these errors are allowed only if the producer's epoch
+        is outdated.
         """
         state, _ = self._states[producer.transactional_id]
         is_current = (state.producer_id, state.producer_epoch) == (
