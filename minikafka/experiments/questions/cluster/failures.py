@@ -45,12 +45,13 @@ _FAULTS: Final[Mapping[str, Callable[[SimulatedCluster], None]]] = {
     },
 )
 def outages(options: Options) -> Iterator[Row]:
-    """The cluster has three controllers and three brokers with default timeouts.
+    """This measurement shows how long writes and metadata changes pause after a node fails.
 
-    One partition has replicas on brokers 1, 2 and 3. One client writes to it every 0.1 s with
-    acks=all, and another client changes a topic setting every 0.2 s. Both have a request timeout of
-    2 s. Each fault is observed for 20 s. If the longest gap equals the interval at which a client
-    sends requests, the fault did not affect that client.
+    The cluster has three controllers and three brokers with default timeouts. One partition has
+    replicas on brokers 1, 2 and 3. One client writes to it every 0.1 s with acks=all, and another
+    client changes a topic setting every 0.2 s. Both have a request timeout of 2 s. Each fault is
+    observed for 20 s. If the longest gap equals the interval at which a client sends requests, the
+    fault did not affect that client.
     """
     for fault in _FAULTS:
         yield {"fault": fault, **simulate(_inject_fault, fault, topology="3+3")}
@@ -81,10 +82,11 @@ async def _inject_fault(cluster: SimulatedCluster, fault: str) -> Row:
     },
 )
 def split(options: Options) -> Iterator[Row]:
-    """The network is split into two parts for 20 s.
+    """This measurement shows which writes are acknowledged and lost in a network split.
 
-    The leader and two clients are on one side. All other nodes and a third client are on the other
-    side. The log is read after the network has recovered.
+    The network is split into two parts for 20 s. The leader and two clients are on one side. All
+    other nodes and a third client are on the other side. The log is read after the network has
+    recovered.
     """
     yield from simulate(_split, topology="3+3")
 

@@ -27,10 +27,11 @@ _END_S: Final = 90
     },
 )
 def leaders(options: Options) -> Iterator[Row]:
-    """Three brokers in three racks share 30 partitions.
+    """This measurement tracks how many partitions a broker leads after its restart.
 
-    Broker 1 shuts down after 10 s and restarts 5 s later. `leader.imbalance.check.interval.seconds`
-    is 60 instead of the default of 300. The table has one row for each change of state.
+    Three brokers in three racks share 30 partitions. Broker 1 shuts down after 10 s and restarts 5
+    s later. `leader.imbalance.check.interval.seconds` is 60 instead of the default of 300. The
+    table has one row for each change of state.
     """
     for automatic in ("true", "false"):
         settings = {

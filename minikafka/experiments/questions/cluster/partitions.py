@@ -43,12 +43,13 @@ A controller rejects a topic whose creation needs more than 10,000 metadata reco
     },
 )
 async def cost(options: Options) -> AsyncIterator[Row]:
-    """One producer spreads 1 KiB records evenly over a topic with one replica.
+    """This measurement shows how the partition count affects speed and broker memory.
 
-    Latency is measured afterwards, with one record at a time. The rebalance time runs from the
-    start of a second consumer until that consumer has its partitions. The group uses the range
-    assignor and sends heartbeats every 20 ms. On an existing cluster, the row for 10,000 partitions
-    is measured only with `--full`.
+    One producer spreads 1 KiB records evenly over a topic with one replica. Latency is measured
+    afterwards, with one record at a time. The rebalance time runs from the start of a second
+    consumer until that consumer has its partitions. The group uses the range assignor and sends
+    heartbeats every 20 ms. On an existing cluster, the row for 10,000 partitions is measured only
+    with `--full`.
     """
     values = random_values(1_000, 1_024)
     for count in _COUNTS if options.full or not options.bootstrap else _COUNTS[:-1]:
@@ -96,11 +97,12 @@ async def _rebalance_s(target: Target, topic: str) -> float:
 
 @measurement(Environment.TEST_KIT, {"partitions": "partitions", "failover_s": "failover (s)"})
 async def failover(options: Options) -> AsyncIterator[Row]:
-    """The cluster has three brokers, and each partition has three replicas.
+    """This measurement shows how the partition count affects the failover time.
 
-    The experiment kills a broker that leads a third of the partitions and is not the active
-    controller. The failover time runs until each of those partitions has accepted a write again.
-    With `--full`, the experiment goes up to 10,000 partitions, which creates 30,000 directories.
+    The cluster has three brokers, and each partition has three replicas. The experiment kills a
+    broker that leads a third of the partitions and is not the active controller. The failover time
+    runs until each of those partitions has accepted a write again. With `--full`, the experiment
+    goes up to 10,000 partitions, which creates 30,000 directories.
     """
     for count in _COUNTS if options.full else _COUNTS[:-1]:
         async with (
@@ -138,7 +140,10 @@ async def _write_to_each(producer: Producer, partitions: range) -> None:
     {"consumers": "consumers", "per_s": "records per second", "idle": "idle consumers"},
 )
 def consumers(options: Options) -> Iterator[Row]:
-    """A consumer group processes 100 records in each of six partitions, at 10 ms per record."""
+    """This measurement shows how a group's throughput depends on the number of consumers.
+
+    A consumer group processes 100 records in each of six partitions, at 10 ms per record.
+    """
     for count in (1, 2, 3, 4, 5, 6, 8, 12):
         yield {"consumers": count, **simulate(_consume_backlog, count)}
 

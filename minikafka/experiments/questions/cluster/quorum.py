@@ -25,10 +25,10 @@ _NO_IDLE_RECORDS: Final = {"metadata.max.idle.interval.ms": "0"}
 
 @measurement(Environment.SIMULATION, TRANSCRIPT)
 def election(options: Options) -> Iterator[Row]:
-    """The quorum has three controllers, and its leader loses power.
+    """This measurement lists the messages of a leader election in the controller quorum.
 
-    Each message is listed at the time of its arrival, so messages to the dead controller do not
-    appear.
+    The quorum has three controllers, and its leader loses power. Each message is listed at the time
+    of its arrival, so messages to the dead controller do not appear.
     """
     yield from simulate(_elect, topology="3+3", settings=_NO_IDLE_RECORDS)
 
@@ -67,10 +67,10 @@ def _election_message(event: Event) -> tuple[int, str] | None:
 
 @measurement(Environment.SIMULATION, TRANSCRIPT)
 def commit(options: Options) -> Iterator[Row]:
-    """A topic is created on a healthy quorum.
+    """This measurement lists the messages with which the controllers commit a metadata change.
 
-    The link to one follower has a latency of 5 ms, and a flush takes about 1 ms. Fetch requests
-    that carry no new information are omitted.
+    A topic is created on a healthy quorum. The link to one follower has a latency of 5 ms, and a
+    flush takes about 1 ms. Fetch requests that carry no new information are omitted.
     """
     yield from simulate(_commit, topology="3+3", settings=_NO_IDLE_RECORDS)
 

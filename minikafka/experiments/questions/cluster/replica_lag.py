@@ -45,12 +45,12 @@ _LOADS: Final = {"bursts": _bursts, "slow follower": _slow_follower}
     },
 )
 def lag(options: Options) -> Iterator[Row]:
-    """A partition has three replicas and a minimum ISR of 2.
+    """This measurement counts ISR removals and times write stalls for several replica lag limits.
 
-    A producer writes to it twice a second with acks=all. In the case "bursts", another producer
-    writes three bursts with acks=1, and the followers need 4 s to copy each burst. In the case
-    "slow follower", one follower's network link carries only a tenth of the write rate for one
-    minute.
+    A partition has three replicas and a minimum ISR of 2. A producer writes to it twice a second
+    with acks=all. In the case "bursts", another producer writes three bursts with acks=1, and the
+    followers need 4 s to copy each burst. In the case "slow follower", one follower's network link
+    carries only a tenth of the write rate for one minute.
     """
     for load, limit_ms in product(_LOADS, _LIMITS_MS):
         settings = {"replica.lag.time.max.ms": str(limit_ms)}

@@ -50,10 +50,10 @@ _SETUPS: Final = {
     noisy=True,
 )
 async def cost(options: Options) -> AsyncIterator[Row]:
-    """A producer writes 1 KiB records to one partition with acks=all.
+    """This measurement compares the disk use, CPU time and speed of one to three replicas.
 
-    Disk space and CPU time are totals over all brokers. Latency is measured with one record at a
-    time.
+    A producer writes 1 KiB records to one partition with acks=all. Disk space and CPU time are
+    totals over all brokers. Latency is measured with one record at a time.
     """
     values = random_values(1_000, 1_024)
     async with open_target(options, brokers=3) as target:
@@ -74,12 +74,13 @@ async def cost(options: Options) -> AsyncIterator[Row]:
     },
 )
 def network(options: Options) -> Iterator[Row]:
-    """A producer writes 1,000 JSON events, and a consumer reads them once.
+    """This measurement counts the network bytes that replication and its optimizations cause.
 
-    In the first three rows, each batch holds one event. Each row that starts with "+" adds one
-    optimization to the row above. Every broker is in a different rack. The producer is in the
-    leader's rack, and the consumer is in a follower's rack. The byte counts include requests and
-    packet headers, and are divided by the size of the events.
+    A producer writes 1,000 JSON events, and a consumer reads them once. In the first three rows,
+    each batch holds one event. Each row that starts with "+" adds one optimization to the row
+    above. Every broker is in a different rack. The producer is in the leader's rack, and the
+    consumer is in a follower's rack. The byte counts include requests and packet headers, and are
+    divided by the size of the events.
     """
     for name, setup in _SETUPS.items():
         yield {"setup": name, **simulate(_count_bytes, setup, topology="1+3")}

@@ -27,7 +27,10 @@ from minikafka_client import (
     },
 )
 def replicas(options: Options) -> Iterator[Row]:
-    """The brokers that host a partition are killed one at a time, until acks=all writes stop."""
+    """This measurement counts the broker failures that each replication setup tolerates.
+
+    The brokers that host a partition are killed one at a time, until acks=all writes stop.
+    """
     for count, min_isr in ((2, 1), (2, 2), (3, 1), (3, 2), (3, 3)):
         yield {
             "setup": f"{count} / {min_isr}",
@@ -52,7 +55,10 @@ async def _kill_one_by_one(cluster: SimulatedCluster, count: int, min_isr: int) 
     Environment.SIMULATION, {"age": "batch (1 is the newest)", "response": "response to the retry"}
 )
 def in_flight(options: Options) -> Iterator[Row]:
-    """An idempotent producer writes seven batches, and then sends each batch again."""
+    """This measurement shows which retried batches a broker recognizes as duplicates.
+
+    An idempotent producer writes seven batches, and then sends each batch again.
+    """
     yield from simulate(_retry_old_batches)
 
 
@@ -74,7 +80,10 @@ async def _retry_old_batches(cluster: SimulatedCluster) -> list[Row]:
     {"heartbeat": "heartbeat.interval.ms", "expelled": "removals from the group in 10 pauses"},
 )
 def heartbeats(options: Options) -> Iterator[Row]:
-    """A group member with a session timeout of 9 s is paused ten times for 5 s, at random times."""
+    """This measurement counts how often a pause removes a consumer from its group.
+
+    A group member with a session timeout of 9 s is paused ten times for 5 s, at random times.
+    """
     for interval_ms in (1_000, 3_000, 6_000, 8_000):
         yield {"heartbeat": interval_ms, "expelled": simulate(_freeze_repeatedly, interval_ms)}
 

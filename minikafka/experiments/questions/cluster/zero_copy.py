@@ -34,11 +34,11 @@ _CHUNKS_KIB: Final = (4, 64, 1_024)
     noisy=True,
 )
 def system_calls(options: Options) -> Iterator[Row]:
-    """A process sends a file to another process over a loopback socket, without a broker.
+    """This measurement compares the speed and CPU cost of read and write, mmap and sendfile.
 
-    The file is split into responses that each have a small header. For a cold cache, the file is
-    first evicted from the page cache. The disk or a hypervisor may still have the file in its own
-    cache.
+    A process sends a file to another process over a loopback socket, without a broker. The file is
+    split into responses that each have a small header. For a cold cache, the file is first evicted
+    from the page cache. The disk or a hypervisor may still have the file in its own cache.
     """
     cases = [("warm", chunk) for chunk in _CHUNKS_KIB] + [("cold", 1_024)] * CAN_EVICT
     with file_transfer(64 * options.scale) as transfer:
@@ -53,10 +53,11 @@ def system_calls(options: Options) -> Iterator[Row]:
     noisy=True,
 )
 async def broker(options: Options) -> AsyncIterator[Row]:
-    """The SDK reads a log from a broker that has the log in its page cache.
+    """This measurement compares a broker's fetch performance with and without sendfile.
 
-    The setting `minikafka.send.path` selects whether the broker uses read and write or sendfile.
-    With TLS, the broker has to read, encrypt and write the data.
+    The SDK reads a log from a broker that has the log in its page cache. The setting
+    `minikafka.send.path` selects whether the broker uses read and write or sendfile. With TLS, the
+    broker has to read, encrypt and write the data.
     """
     values = random_values(100, 15_000)
     targets = {

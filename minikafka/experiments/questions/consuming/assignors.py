@@ -65,11 +65,12 @@ def by_traffic(traffic: Mapping[TopicPartition, float]) -> Assignor:
     },
 )
 def departure(options: Options) -> Iterator[Row]:
-    """One member leaves a group that reads two topics, each with 1.5 partitions per member.
+    """This measurement compares how many partitions each assignor moves and pauses.
 
-    A member needs 1 s to finish its work when partitions are revoked. All timeouts have their
-    defaults. The member that leaves is a third of the way through the sorted member ids. With the
-    range assignor, the number of partitions that move depends on that position.
+    One member leaves a group that reads two topics, each with 1.5 partitions per member. A member
+    needs 1 s to finish its work when partitions are revoked. All timeouts have their defaults. The
+    member that leaves is a third of the way through the sorted member ids. With the range assignor,
+    the number of partitions that move depends on that position.
     """
     for size, name in product((3, 10, 20, 50, 200) if options.full else (3, 20, 200), PROTOCOLS):
         yield {"members": size, "assignor": name, **simulate(_leave, size, PROTOCOLS[name])}
@@ -101,10 +102,11 @@ async def _leave(cluster: SimulatedCluster, size: int, protocol: Mapping[str, An
     },
 )
 def custom(options: Options) -> Iterator[Row]:
-    """Three members share 12 partitions.
+    """This measurement compares how evenly built-in and custom assignors spread the load.
 
-    In the case "unequal machines", one machine is four times as fast as each of the others. In the
-    case "unequal partitions", four partitions have 10, 6, 4 and 2 times the traffic of the others.
+    Three members share 12 partitions. In the case "unequal machines", one machine is four times as
+    fast as each of the others. In the case "unequal partitions", four partitions have 10, 6, 4 and
+    2 times the traffic of the others.
     """
     for case, name in product((_MACHINES, _PARTITIONS), ("range", "cooperative-sticky", "custom")):
         yield {"case": case, "assignor": name, "overload": simulate(_overload, case, name)}

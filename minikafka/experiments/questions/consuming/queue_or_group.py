@@ -104,14 +104,14 @@ class _Jobs:
     },
 )
 def waits(options: Options) -> Iterator[Row]:
-    """400 jobs of 100 ms each arrive within 20 s, spread randomly over four partitions.
+    """This measurement compares how long jobs wait in a consumer group and in a share group.
 
-    In the case "some slow", five of the jobs take 5 s. In the case "some failing", five jobs fail
-    five times, about a second apart, and then go to a dead-letter topic. Each worker runs one job
-    at a time. A worker in the consumer group is a `Service` that preserves the order of each
-    partition, and a worker in the queue is a `ShareService`. The waiting time is measured for jobs
-    that are neither slow nor failing. It runs from when the job is written until its handler
-    starts.
+    400 jobs of 100 ms each arrive within 20 s, spread randomly over four partitions. In the case
+    "some slow", five of the jobs take 5 s. In the case "some failing", five jobs fail five times,
+    about a second apart, and then go to a dead-letter topic. Each worker runs one job at a time. A
+    worker in the consumer group is a `Service` that preserves the order of each partition, and a
+    worker in the queue is a `ShareService`. The waiting time is measured for jobs that are neither
+    slow nor failing. It runs from when the job is written until its handler starts.
     """
     # This logger would report every record that goes to the dead-letter topic.
     logger = logging.getLogger("minikafka_client.service")

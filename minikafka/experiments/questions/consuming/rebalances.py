@@ -60,13 +60,14 @@ _DISRUPTIONS: Final = {
 
 @measurement(Environment.SIMULATION, {"trouble": "disruption", "setup": "setup", **DISRUPTION})
 def troubles(options: Options) -> Iterator[Row]:
-    """Six members share 42 partitions, and each needs 1 s to give up revoked partitions.
+    """This measurement shows how restarts, pauses and crashes disrupt a consumer group.
 
-    In the rolling restart, each member in turn is down for 8 s. In the case "slow member", a
-    seventh member joins while one member needs 20 s to give up its partitions. In the case
-    "flapping member", one member pauses three times for 15 s. In the case "crash", one member is
-    killed and does not return. The eager setup uses the range assignor. The session timeout is 45 s
-    unless the table says otherwise.
+    Six members share 42 partitions, and each needs 1 s to give up revoked partitions. In the
+    rolling restart, each member in turn is down for 8 s. In the case "slow member", a seventh
+    member joins while one member needs 20 s to give up its partitions. In the case "flapping
+    member", one member pauses three times for 15 s. In the case "crash", one member is killed and
+    does not return. The eager setup uses the range assignor. The session timeout is 45 s unless the
+    table says otherwise.
     """
     for disruption, setup in product(_DISRUPTIONS, _SETUPS):
         yield {"trouble": disruption, "setup": setup, **simulate(_disturb, disruption, setup)}

@@ -36,19 +36,20 @@ _COORDINATOR: Final = "coordinator"
 
 @measurement(Environment.SIMULATION, TRANSCRIPT)
 def classic(options: Options) -> Iterator[Row]:
-    """Member A owns four partitions, and member B joins the group.
+    """This measurement lists the messages of a rebalance in the classic group protocol.
 
-    The group uses the classic protocol and the range assignor. Heartbeats that carry no new
-    information are omitted.
+    Member A owns four partitions, and member B joins the group. The group uses the classic protocol
+    and the range assignor. Heartbeats that carry no new information are omitted.
     """
     yield from simulate(_join, PROTOCOLS["range"])
 
 
 @measurement(Environment.SIMULATION, TRANSCRIPT)
 def modern(options: Options) -> Iterator[Row]:
-    """Member A owns four partitions, and member B joins a group that uses KIP-848.
+    """This measurement lists the messages of a rebalance in the KIP-848 group protocol.
 
-    Every message is a ConsumerGroupHeartbeat request or response.
+    Member A owns four partitions, and member B joins a group that uses KIP-848. Every message is a
+    ConsumerGroupHeartbeat request or response.
     """
     yield from simulate(_join, PROTOCOLS["KIP-848"])
 

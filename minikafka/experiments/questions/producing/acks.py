@@ -27,8 +27,9 @@ _CUT_OFF: Final = "cut off"
 
 @measurement(Environment.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **LATENCY}, noisy=True)
 async def speed(options: Options) -> AsyncIterator[Row]:
-    """A producer writes to one partition with three replicas (fewer if the cluster is smaller).
+    """This measurement compares the throughput and latency of each `acks` value.
 
+    A producer writes to one partition with three replicas (fewer if the cluster is smaller).
     Throughput is measured with 1 KiB records, until consumers can read the last record. Latency is
     measured with one record at a time. With acks=0, the latency ends when the record is written to
     the producer's socket.
@@ -53,12 +54,13 @@ async def speed(options: Options) -> AsyncIterator[Row]:
     },
 )
 def loss(options: Options) -> Iterator[Row]:
-    """Three producers each write 100 records a second while the leader is killed.
+    """This measurement counts the records that each `acks` value loses when a leader fails.
 
-    The leader is not restarted, and the log is read afterwards. In one case, the followers are in
-    sync over links with a latency of 50 ms. In the other case, they are cut off from the leader for
-    the last 4 s before the kill. `replica.lag.time.max.ms` is 1,000. Unclean leader election is
-    enabled, because the partition could otherwise stay offline.
+    Three producers each write 100 records a second while the leader is killed. The leader is not
+    restarted, and the log is read afterwards. In one case, the followers are in sync over links
+    with a latency of 50 ms. In the other case, they are cut off from the leader for the last 4 s
+    before the kill. `replica.lag.time.max.ms` is 1,000. Unclean leader election is enabled, because
+    the partition could otherwise stay offline.
     """
     for followers, min_isr in product((_IN_SYNC, _CUT_OFF), (1, 2)):
         settings = {"replica.lag.time.max.ms": "1000"}

@@ -33,10 +33,11 @@ _HUGE_BATCH: Final = 1_000_000
     },
 )
 async def sensors(options: Options) -> AsyncIterator[Row]:
-    """Every second, a producer writes 10,000 sensor readings of 20 bytes each to one partition.
+    """This measurement shows how batching affects the request rate and latency of small records.
 
-    The application passes readings to the producer about once per millisecond. Latency is the time
-    from `send` to the acknowledgement.
+    Every second, a producer writes 10,000 sensor readings of 20 bytes each to one partition. The
+    application passes readings to the producer about once per millisecond. Latency is the time from
+    `send` to the acknowledgement.
     """
     async with open_target(options) as target, target.topic() as topic:
         for linger, batch in product((0, 5, 20, 100), (_DEFAULT_BATCH, _HUGE_BATCH)):
@@ -54,9 +55,10 @@ async def sensors(options: Options) -> AsyncIterator[Row]:
 
 @measurement(Environment.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **BROKER_CPU}, noisy=True)
 async def bulk(options: Options) -> AsyncIterator[Row]:
-    """One producer writes uncompressed 10 KiB records to one partition as fast as it can.
+    """This measurement shows how batching affects the throughput of bulk writes.
 
-    The last batch is flushed without waiting for `linger.ms`.
+    One producer writes uncompressed 10 KiB records to one partition as fast as it can. The last
+    batch is flushed without waiting for `linger.ms`.
     """
     values = random_values(100, 10_240)
     async with open_target(options) as target:

@@ -38,11 +38,12 @@ _AT_BROKER: Final = "zstd at broker"
     noisy=True,
 )
 async def codecs(options: Options) -> AsyncIterator[Row]:
-    """Synthetic records of about 200 bytes are written in 64 KiB batches and read back.
+    """This measurement compares the compression ratio, speed and CPU cost of each codec.
 
-    The compression ratio is the size of the uncompressed log divided by the size of the compressed
-    log. MB and GB refer to the uncompressed values. In the rows "zstd at broker", the producer does
-    not compress and the topic has `compression.type=zstd`.
+    Synthetic records of about 200 bytes are written in 64 KiB batches and read back. The
+    compression ratio is the size of the uncompressed log divided by the size of the compressed log.
+    MB and GB refer to the uncompressed values. In the rows "zstd at broker", the producer does not
+    compress and the topic has `compression.type=zstd`.
     """
     async with open_target(options) as target:
         for data, make in _DATA.items():

@@ -18,10 +18,11 @@ _ERRORS: Final = {"retriable": "NOT_ENOUGH_REPLICAS", "final": "INVALID_RECORD"}
 
 @measurement(Environment.SIMULATION, TRANSCRIPT)
 def transcript(options: Options) -> Iterator[Row]:
-    """A scripted idempotent producer sends batch A, and then batches B and C together.
+    """This measurement lists a broker's responses to the batches around a rejected batch.
 
-    B is larger than the topic allows. At the end, the producer resends C in a new epoch. The
-    responses come from a real broker.
+    A scripted idempotent producer sends batch A, and then batches B and C together. B is larger
+    than the topic allows. At the end, the producer resends C in a new epoch. The responses come
+    from a real broker.
     """
     yield from simulate(_send_batches)
 
@@ -52,10 +53,10 @@ async def _send_batches(cluster: SimulatedCluster) -> list[Row]:
     },
 )
 async def outcomes(options: Options) -> AsyncIterator[Row]:
-    """The SDK sends batch A, and then batches B to E together.
+    """This measurement shows which batches reach the log after one batch is rejected.
 
-    The broker rejects B once, with NOT_ENOUGH_REPLICAS (retriable) or INVALID_RECORD
-    (non-retriable).
+    The SDK sends batch A, and then batches B to E together. The broker rejects B once, with
+    NOT_ENOUGH_REPLICAS (retriable) or INVALID_RECORD (non-retriable).
     """
     async with Cluster() as kafka:
         for (kind, code), idempotence in product(_ERRORS.items(), ("on", "off")):

@@ -33,10 +33,11 @@ async def _partitions_of(target: Target, topic: str, keys: Sequence[bytes | None
     },
 )
 async def skew(options: Options) -> AsyncIterator[Row]:
-    """A producer writes 30,000 records in 4 KiB batches.
+    """This measurement shows how evenly record keys spread the load over partitions.
 
-    Each record has one of 2,000 keys, or no key. The keys are either equally frequent or follow
-    Zipf's law, in which the k-th key is 1/k as frequent as the first.
+    A producer writes 30,000 records in 4 KiB batches. Each record has one of 2,000 keys, or no key.
+    The keys are either equally frequent or follow Zipf's law, in which the k-th key is 1/k as
+    frequent as the first.
     """
     random = Random(0)
     weights = [1 / rank for rank in range(1, len(_KEYS) + 1)]
@@ -69,9 +70,10 @@ async def skew(options: Options) -> AsyncIterator[Row]:
     },
 )
 async def growth(options: Options) -> AsyncIterator[Row]:
-    """Each of 2,000 keys is written once before and once after partitions are added to the topic.
+    """This measurement counts the keys that move or are reordered when partitions are added.
 
-    One consumer then reads the backlog, fetching up to 4 KiB per partition at a time.
+    Each of 2,000 keys is written once before and once after partitions are added to the topic. One
+    consumer then reads the backlog, fetching up to 4 KiB per partition at a time.
     """
     async with open_target(options) as target:
         for count in (13, 18, 24):

@@ -28,10 +28,10 @@ _KEYS: Final[Mapping[str, Callable[[int], bytes | None]]] = {
     },
 )
 async def keys(options: Options) -> AsyncIterator[Row]:
-    """A producer writes 2,000 records of 100 bytes to 24 partitions.
+    """This measurement compares how records with null, empty and unique keys are batched.
 
-    It sends bursts of 20 records, in batches of up to 4 KiB. It then writes one more record to a
-    topic with `cleanup.policy=compact`.
+    A producer writes 2,000 records of 100 bytes to 24 partitions. It sends bursts of 20 records, in
+    batches of up to 4 KiB. It then writes one more record to a topic with `cleanup.policy=compact`.
     """
     async with open_target(options) as target:
         for name, key_of in _KEYS.items():

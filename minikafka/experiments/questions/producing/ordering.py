@@ -31,11 +31,12 @@ _BURST_RECORDS: Final = 150
     },
 )
 async def retries(options: Options) -> AsyncIterator[Row]:
-    """A producer writes numbered 1 KiB records to one partition in 16 KiB batches.
+    """This measurement counts the records that producer retries reorder, duplicate or lose.
 
-    The link has a round trip of 10 ms. Throughput is measured first, without errors. The broker
-    then rejects three requests with a retriable error, and drops the responses to three other
-    requests after writing their records.
+    A producer writes numbered 1 KiB records to one partition in 16 KiB batches. The link has a
+    round trip of 10 ms. Throughput is measured first, without errors. The broker then rejects three
+    requests with a retriable error, and drops the responses to three other requests after writing
+    their records.
     """
     async with Cluster() as kafka:
         await kafka.aio.faults.slow(latency=0.005, peers="clients")
