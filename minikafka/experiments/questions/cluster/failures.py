@@ -45,12 +45,13 @@ _FAULTS: Final[Mapping[str, Callable[[SimulatedCluster], None]]] = {
     },
 )
 def outages(options: Options) -> Iterator[Row]:
-    """The cluster has three controllers and three brokers with default timeouts.
+    """This measurement shows how long writes and metadata changes pause after a node fails.
 
-    One partition has replicas on brokers 1, 2 and 3. One client writes to it every 0.1 s with
-    acks=all, and another client changes a topic setting every 0.2 s. Both have a request timeout of
-    2 s. Each fault is observed for 20 s. If the longest gap equals the interval at which a client
-    sends requests, the fault did not affect that client.
+    The cluster has three controllers and three brokers with default timeouts. One partition has
+    replicas on brokers 1, 2 and 3. One client writes to it every 0.1 s with acks=all, and another
+    client changes a topic setting every 0.2 s. Both have a request timeout of 2 s. Each fault is
+    observed for 20 s. If the longest gap equals the interval at which a client sends requests, the
+    fault did not affect that client.
     """
     for fault in _FAULTS:
         yield {"fault": fault, **simulate(_inject_fault, fault, topology="3+3")}
@@ -81,10 +82,11 @@ async def _inject_fault(cluster: SimulatedCluster, fault: str) -> Row:
     },
 )
 def split(options: Options) -> Iterator[Row]:
-    """The network is split into two parts for 20 s.
+    """This measurement shows which writes are acknowledged and lost in a network split.
 
-    The leader and two clients are on one side. All other nodes and a third client are on the other
-    side. The log is read after the network has recovered.
+    The network is split into two parts for 20 s. The leader and two clients are on one side. All
+    other nodes and a third client are on the other side. The log is read after the network has
+    recovered.
     """
     yield from simulate(_split, topology="3+3")
 
@@ -132,12 +134,64 @@ def _charts(outages: Table, split: Table) -> list[Bars]:
     ]
 
 
-def explain(outages: Table, split: Table) -> Answer:
-    """Build the answer, which compares the effects on writes and on metadata changes."""
-    stopped, killed, silent, *controllers = map(outages.row, _FAULTS)
-    controller_killed, controller_silent, no_quorum = controllers
+def _claims(outages: Table, split: Table) -> list[Claim]:
+    _, _, silent, *controllers = map(outages.row, _FAULTS)
+    no_quorum = controllers[-1]
     acks_one, acks_all = split.row("old side, acks=1"), split.row("old side, acks=all")
     lost = outages.largest("lost") + acks_all.lost + split.row("new side, acks=all").lost
+    return [
+        Claim(
+            "When the leader loses power, writes pause for about one broker session timeout. "
+            "The pause lasted {} s",
+            silent.writes_s,
+            7,
+            15,
+        ),
+        Claim(
+            "The next replica in the partition's replica list becomes the leader. The new "
+            "leader's broker id was {}",
+            silent.leader,
+            2,
+            2,
+        ),
+        Claim(
+            "Writes continue when controllers fail. The longest gap between writes was {} s",
+            max(each.writes_s for each in controllers),
+            at_most=0.3,
+        ),
+        Claim(
+            "Metadata changes stop when a majority of the controllers is down. The pause "
+            "lasted {} s",
+            no_quorum.changes_s,
+            at_least=19,
+        ),
+        Claim(
+            "Two brokers act as leader during the network split. This state lasted {} s",
+            acks_one.two_leaders_s,
+            at_least=1,
+        ),
+        Claim(
+            "The old leader acknowledges no acks=all writes during the network split. It "
+            "acknowledged {} records",
+            acks_all.during,
+            at_most=0,
+        ),
+        Claim(
+            "A producer with acks=1 loses records in the network split. It lost {} records",
+            acks_one.lost,
+            at_least=1,
+        ),
+        Claim(
+            "Producers with acks=all lose no records in any of these faults. They lost {} records",
+            lost,
+            at_most=0,
+        ),
+    ]
+
+
+def explain(outages: Table, split: Table) -> Answer:
+    stopped, killed, silent, controller_killed, controller_silent, _ = map(outages.row, _FAULTS)
+    acks_one, acks_all = split.row("old side, acks=1"), split.row("old side, acks=all")
     return Answer(
         summary="""When a leader fails, writes to its partitions pause until the controller detects
             the failure. When the controller fails, only metadata changes pause. After a network
@@ -166,55 +220,7 @@ def explain(outages: Table, split: Table) -> Answer:
             Use acks=all, and keep `delivery.timeout.ms` well above the sum of the broker session
             timeout and `request.timeout.ms`.""",
         charts=_charts(outages, split),
-        claims=[
-            Claim(
-                "When the leader loses power, writes pause for about one broker session timeout. "
-                "The pause lasted {} s",
-                silent.writes_s,
-                7,
-                15,
-            ),
-            Claim(
-                "The next replica in the partition's replica list becomes the leader. The new "
-                "leader's broker id was {}",
-                silent.leader,
-                2,
-                2,
-            ),
-            Claim(
-                "Writes continue when controllers fail. The longest gap between writes was {} s",
-                max(each.writes_s for each in controllers),
-                at_most=0.3,
-            ),
-            Claim(
-                "Metadata changes stop when a majority of the controllers is down. The pause "
-                "lasted {} s",
-                no_quorum.changes_s,
-                at_least=19,
-            ),
-            Claim(
-                "Two brokers act as leader during the network split. This state lasted {} s",
-                acks_one.two_leaders_s,
-                at_least=1,
-            ),
-            Claim(
-                "The old leader acknowledges no acks=all writes during the network split. It "
-                "acknowledged {} records",
-                acks_all.during,
-                at_most=0,
-            ),
-            Claim(
-                "A producer with acks=1 loses records in the network split. It lost {} records",
-                acks_one.lost,
-                at_least=1,
-            ),
-            Claim(
-                "Producers with acks=all lose no records in any of these faults. They lost {} "
-                "records",
-                lost,
-                at_most=0,
-            ),
-        ],
+        claims=_claims(outages, split),
     )
 
 

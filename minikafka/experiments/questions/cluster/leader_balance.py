@@ -27,10 +27,11 @@ _END_S: Final = 90
     },
 )
 def leaders(options: Options) -> Iterator[Row]:
-    """Three brokers in three racks share 30 partitions.
+    """This measurement tracks how many partitions a broker leads after its restart.
 
-    Broker 1 shuts down after 10 s and restarts 5 s later. `leader.imbalance.check.interval.seconds`
-    is 60 instead of the default of 300. The table has one row for each change of state.
+    Three brokers in three racks share 30 partitions. Broker 1 shuts down after 10 s and restarts 5
+    s later. `leader.imbalance.check.interval.seconds` is 60 instead of the default of 300. The
+    table has one row for each change of state.
     """
     for automatic in ("true", "false"):
         settings = {
@@ -65,7 +66,6 @@ async def _restart(cluster: SimulatedCluster) -> list[Row]:
 
 
 def explain(leaders: Table) -> Answer:
-    """Build the answer, which says when the restarted broker is in sync and when it leads again."""
     automatic, manual = leaders.row("true", _END_S), leaders.row("false", _END_S)
 
     def first_s(**state: float) -> Figure:

@@ -34,11 +34,11 @@ _CHUNKS_KIB: Final = (4, 64, 1_024)
     noisy=True,
 )
 def system_calls(options: Options) -> Iterator[Row]:
-    """A process sends a file to another process over a loopback socket, without a broker.
+    """This measurement compares the speed and CPU cost of read and write, mmap and sendfile.
 
-    The file is split into responses that each have a small header. For a cold cache, the file is
-    first evicted from the page cache. The disk or a hypervisor may still have the file in its own
-    cache.
+    A process sends a file to another process over a loopback socket, without a broker. The file is
+    split into responses that each have a small header. For a cold cache, the file is first evicted
+    from the page cache. The disk or a hypervisor may still have the file in its own cache.
     """
     cases = [("warm", chunk) for chunk in _CHUNKS_KIB] + [("cold", 1_024)] * CAN_EVICT
     with file_transfer(64 * options.scale) as transfer:
@@ -53,10 +53,11 @@ def system_calls(options: Options) -> Iterator[Row]:
     noisy=True,
 )
 async def broker(options: Options) -> AsyncIterator[Row]:
-    """The SDK reads a log from a broker that has the log in its page cache.
+    """This measurement compares a broker's fetch performance with and without sendfile.
 
-    The setting `minikafka.send.path` selects whether the broker uses read and write or sendfile.
-    With TLS, the broker has to read, encrypt and write the data.
+    The SDK reads a log from a broker that has the log in its page cache. The setting
+    `minikafka.send.path` selects whether the broker uses read and write or sendfile. With TLS, the
+    broker has to read, encrypt and write the data.
     """
     values = random_values(100, 15_000)
     targets = {
@@ -95,8 +96,54 @@ def _charts(calls: Table) -> list[Bars]:
     ]
 
 
+def _claims(calls: Table, broker: Table) -> list[Claim]:
+    copied, _, direct = (calls.row("warm", 1_024, method) for method in METHODS)
+    small_copied, _, small_direct = (calls.row("warm", 4, method) for method in METHODS)
+    _, _, cold_direct = (calls.row("cold", 1_024, method) for method in METHODS)
+    writing, sending, encrypting = (
+        broker.row(1_024, path).broker_cpu for path in ("write", "sendfile", "TLS")
+    )
+    return [
+        Claim(
+            "For 1 MiB responses, sendfile uses less CPU than read and write. It used {} "
+            "times as much",
+            ratio(direct.client_cpu, copied.client_cpu),
+            at_most=0.8,
+        ),
+        Claim(
+            "For 4 KiB responses, sendfile saves little or no CPU. It used {} times as much "
+            "CPU as read and write",
+            ratio(small_direct.client_cpu, small_copied.client_cpu),
+            at_least=0.8,
+        ),
+        Claim(
+            "With a cold cache, the file is read from disk. In this run, {}% of the file came "
+            "from disk",
+            cold_direct.from_disk,
+            at_least=90,
+        ),
+        Claim(
+            "Sending from a cold cache is slower than sending from a warm cache. With "
+            "sendfile, the throughput was {} times as high",
+            ratio(cold_direct.mb_s, direct.mb_s),
+            at_most=1,
+        ),
+        Claim(
+            "For 1 MiB fetches, the broker uses less CPU with sendfile than with read and "
+            "write. It used {} times as much",
+            ratio(sending, writing),
+            at_most=1,
+        ),
+        Claim(
+            "The broker uses more CPU with TLS than with unencrypted read and write. It used "
+            "{} times as much",
+            ratio(encrypting, writing),
+            at_least=1,
+        ),
+    ]
+
+
 def explain(calls: Table, broker: Table) -> Answer:
-    """Build the answer, which compares sendfile with copying for large and small responses."""
     copied, mapped, direct = (calls.row("warm", 1_024, method) for method in METHODS)
     small_copied, _, small_direct = (calls.row("warm", 4, method) for method in METHODS)
     cold_copied, _, cold_direct = (calls.row("cold", 1_024, method) for method in METHODS)
@@ -128,44 +175,7 @@ def explain(calls: Table, broker: Table) -> Answer:
             minikafka then reads and encrypts the data separately for each consumer. Allow for that
             CPU time before you enable TLS.""",
         charts=_charts(calls),
-        claims=[
-            Claim(
-                "For 1 MiB responses, sendfile uses less CPU than read and write. It used {} "
-                "times as much",
-                ratio(direct.client_cpu, copied.client_cpu),
-                at_most=0.8,
-            ),
-            Claim(
-                "For 4 KiB responses, sendfile saves little or no CPU. It used {} times as much "
-                "CPU as read and write",
-                ratio(small_direct.client_cpu, small_copied.client_cpu),
-                at_least=0.8,
-            ),
-            Claim(
-                "With a cold cache, the file is read from disk. In this run, {}% of the file came "
-                "from disk",
-                cold_direct.from_disk,
-                at_least=90,
-            ),
-            Claim(
-                "Sending from a cold cache is slower than sending from a warm cache. With "
-                "sendfile, the throughput was {} times as high",
-                ratio(cold_direct.mb_s, direct.mb_s),
-                at_most=1,
-            ),
-            Claim(
-                "For 1 MiB fetches, the broker uses less CPU with sendfile than with read and "
-                "write. It used {} times as much",
-                ratio(sending, writing),
-                at_most=1,
-            ),
-            Claim(
-                "The broker uses more CPU with TLS than with unencrypted read and write. It used "
-                "{} times as much",
-                ratio(encrypting, writing),
-                at_least=1,
-            ),
-        ],
+        claims=_claims(calls, broker),
     )
 
 

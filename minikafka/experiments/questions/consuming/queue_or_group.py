@@ -33,7 +33,11 @@ _SETUPS: Final = {
 
 
 class _Jobs:
-    """Produces and handles the jobs, and records their timing. A record's value is a job number."""
+    """The producer and the handler of the jobs in one simulation run, which also records how long
+    each job waits.
+
+    Each job is one record, whose value is the job's number.
+    """
 
     def __init__(self, cluster: SimulatedCluster, load: str) -> None:
         self._cluster = cluster
@@ -75,7 +79,9 @@ class _Jobs:
             raise ValueError("this job fails on purpose, for the last time")
 
     async def figures(self) -> Row:
-        """Wait until every job has finished or failed permanently, and return the results."""
+        """Wait until every job has finished or failed permanently, and return a table row with the
+        jobs' waiting times and the number of jobs that finished out of order.
+        """
         await self._all_finished.wait()
         waits_ms = sorted(1000 * each for each in self._waits_s)
         return {
@@ -98,14 +104,14 @@ class _Jobs:
     },
 )
 def waits(options: Options) -> Iterator[Row]:
-    """400 jobs of 100 ms each arrive within 20 s, spread randomly over four partitions.
+    """This measurement compares how long jobs wait in a consumer group and in a share group.
 
-    In the case "some slow", five of the jobs take 5 s. In the case "some failing", five jobs fail
-    five times, about a second apart, and then go to a dead-letter topic. Each worker runs one job
-    at a time. A worker in the consumer group is a `Service` that preserves the order of each
-    partition, and a worker in the queue is a `ShareService`. The waiting time is measured for jobs
-    that are neither slow nor failing. It runs from when the job is written until its handler
-    starts.
+    400 jobs of 100 ms each arrive within 20 s, spread randomly over four partitions. In the case
+    "some slow", five of the jobs take 5 s. In the case "some failing", five jobs fail five times,
+    about a second apart, and then go to a dead-letter topic. Each worker runs one job at a time. A
+    worker in the consumer group is a `Service` that preserves the order of each partition, and a
+    worker in the queue is a `ShareService`. The waiting time is measured for jobs that are neither
+    slow nor failing. It runs from when the job is written until its handler starts.
     """
     # This logger would report every record that goes to the dead-letter topic.
     logger = logging.getLogger("minikafka_client.service")
@@ -146,7 +152,6 @@ async def _work(cluster: SimulatedCluster, load: str, kind: str, worker_count: i
 
 
 def explain(waits: Table) -> Answer:
-    """Build the answer, which weighs the queue's shorter delays against its loss of ordering."""
     even, slow, failing = (
         {setup: waits.row(load, setup) for setup in _SETUPS} for load in (_EVEN, _SLOW, _FAILING)
     )

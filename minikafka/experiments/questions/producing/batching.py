@@ -33,10 +33,11 @@ _HUGE_BATCH: Final = 1_000_000
     },
 )
 async def sensors(options: Options) -> AsyncIterator[Row]:
-    """Every second, a producer writes 10,000 sensor readings of 20 bytes each to one partition.
+    """This measurement shows how batching affects the request rate and latency of small records.
 
-    The application passes readings to the producer about once per millisecond. Latency is the time
-    from `send` to the acknowledgement.
+    Every second, a producer writes 10,000 sensor readings of 20 bytes each to one partition. The
+    application passes readings to the producer about once per millisecond. Latency is the time from
+    `send` to the acknowledgement.
     """
     async with open_target(options) as target, target.topic() as topic:
         for linger, batch in product((0, 5, 20, 100), (_DEFAULT_BATCH, _HUGE_BATCH)):
@@ -54,9 +55,10 @@ async def sensors(options: Options) -> AsyncIterator[Row]:
 
 @measurement(Environment.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **BROKER_CPU}, noisy=True)
 async def bulk(options: Options) -> AsyncIterator[Row]:
-    """One producer writes uncompressed 10 KiB records to one partition as fast as it can.
+    """This measurement shows how batching affects the throughput of bulk writes.
 
-    The last batch is flushed without waiting for `linger.ms`.
+    One producer writes uncompressed 10 KiB records to one partition as fast as it can. The last
+    batch is flushed without waiting for `linger.ms`.
     """
     values = random_values(100, 10_240)
     async with open_target(options) as target:
@@ -68,8 +70,15 @@ async def bulk(options: Options) -> AsyncIterator[Row]:
             yield {"linger": linger, "batch": batch, **figures}
 
 
+def _charts(sensors: Table, bulk: Table) -> list[Bars | Lines]:
+    return [
+        Bars("Small records: request rate by linger.ms", sensors, "linger", "requests_s", "batch"),
+        Bars("Small records: latency by linger.ms", sensors, "linger", "p50_ms", "batch"),
+        Lines("Bulk writes: throughput by batch size", bulk, "batch", "mb_s", "linger", log_x=True),
+    ]
+
+
 def explain(sensors: Table, bulk: Table) -> Answer:
-    """Build the answer, which compares small, moderate and extreme values of both settings."""
     none, five, twenty, extreme = (sensors.row(ms, _HUGE_BATCH) for ms in (0, 5, 20, 100))
     small, large, huge = (bulk.row(0, size) for size in (_DEFAULT_BATCH, 262_144, _HUGE_BATCH))
     lingering = bulk.row(100, _HUGE_BATCH)
@@ -97,15 +106,7 @@ def explain(sensors: Table, bulk: Table) -> Answer:
             tune `linger.ms`. Otherwise tune `batch.size`, and keep it below the topic's
             `max.message.bytes`. Requests take longer over a real network, so even larger batches
             are useful there.""",
-        charts=[
-            Bars(
-                "Small records: request rate by linger.ms", sensors, "linger", "requests_s", "batch"
-            ),
-            Bars("Small records: latency by linger.ms", sensors, "linger", "p50_ms", "batch"),
-            Lines(
-                "Bulk writes: throughput by batch size", bulk, "batch", "mb_s", "linger", log_x=True
-            ),
-        ],
+        charts=_charts(sensors, bulk),
         claims=[
             Claim(
                 "A linger of 20 ms saves most of the requests that a linger of 100 ms saves. The "

@@ -28,10 +28,10 @@ _KEYS: Final[Mapping[str, Callable[[int], bytes | None]]] = {
     },
 )
 async def keys(options: Options) -> AsyncIterator[Row]:
-    """A producer writes 2,000 records of 100 bytes to 24 partitions.
+    """This measurement compares how records with null, empty and unique keys are batched.
 
-    It sends bursts of 20 records, in batches of up to 4 KiB. It then writes one more record to a
-    topic with `cleanup.policy=compact`.
+    A producer writes 2,000 records of 100 bytes to 24 partitions. It sends bursts of 20 records, in
+    batches of up to 4 KiB. It then writes one more record to a topic with `cleanup.policy=compact`.
     """
     async with open_target(options) as target:
         for name, key_of in _KEYS.items():
@@ -64,7 +64,6 @@ async def _write_compacted(target: Target, key: bytes | None) -> str:
 
 
 def explain(keys: Table) -> Answer:
-    """Build the answer, which compares null keys with empty and unique keys."""
     null, empty, unique = map(keys.row, _KEYS)
     rejections = len(keys.where(key="null", compacted="INVALID_RECORD").rows)
     return Answer(

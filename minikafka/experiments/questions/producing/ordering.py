@@ -31,11 +31,12 @@ _BURST_RECORDS: Final = 150
     },
 )
 async def retries(options: Options) -> AsyncIterator[Row]:
-    """A producer writes numbered 1 KiB records to one partition in 16 KiB batches.
+    """This measurement counts the records that producer retries reorder, duplicate or lose.
 
-    The link has a round trip of 10 ms. Throughput is measured first, without errors. The broker
-    then rejects three requests with a retriable error, and drops the responses to three other
-    requests after writing their records.
+    A producer writes numbered 1 KiB records to one partition in 16 KiB batches. The link has a
+    round trip of 10 ms. Throughput is measured first, without errors. The broker then rejects three
+    requests with a retriable error, and drops the responses to three other requests after writing
+    their records.
     """
     async with Cluster() as kafka:
         await kafka.aio.faults.slow(latency=0.005, peers="clients")
@@ -87,11 +88,15 @@ def count_anomalies(stored: Sequence[int], sent: int) -> dict[str, int]:
     }
 
 
-def explain(retries: Table) -> Answer:
-    """Build the answer, which compares two ways to preserve order.
+def _charts(retries: Table) -> list[Bars]:
+    return [
+        Bars("Throughput with a round trip of 10 ms", retries, "in_flight", "mb_s", "idempotence"),
+        Bars("Records out of order after retries", retries, "in_flight", "swaps", "idempotence"),
+        Bars("Duplicate records after retries", retries, "in_flight", "duplicates", "idempotence"),
+    ]
 
-    They are enabling idempotence and allowing only one request in flight.
-    """
+
+def explain(retries: Table) -> Answer:
     serial, unsafe, safe = retries.row(1, "off"), retries.row(5, "off"), retries.row(5, "on")
     return Answer(
         summary="""An idempotent producer preserves order and avoids duplicates at full speed.
@@ -109,17 +114,7 @@ def explain(retries: Table) -> Answer:
             batch that arrives twice. This guarantee covers only one producer's retries to one
             partition. If your application sends a record again, the broker treats it as a new
             record.""",
-        charts=[
-            Bars(
-                "Throughput with a round trip of 10 ms", retries, "in_flight", "mb_s", "idempotence"
-            ),
-            Bars(
-                "Records out of order after retries", retries, "in_flight", "swaps", "idempotence"
-            ),
-            Bars(
-                "Duplicate records after retries", retries, "in_flight", "duplicates", "idempotence"
-            ),
-        ],
+        charts=_charts(retries),
         claims=[
             Claim(
                 "Idempotence prevents reordering and duplicates. With idempotence, {} records "
