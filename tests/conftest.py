@@ -1,4 +1,4 @@
-"""Keeps a whole run short and steady: both cores busy, little garbage collection, no deadlines."""
+"""Tunes the test run: it keeps both cores busy, limits garbage collection and removes deadlines."""
 
 import gc
 from itertools import chain, zip_longest
@@ -6,10 +6,10 @@ from itertools import chain, zip_longest
 
 def pytest_configure(config):
     gc.set_threshold(20_000, 10, 10)
-    if config.pluginmanager.has_plugin("hypothesispytest"):  # `make sdk-pythons` has none
+    if config.pluginmanager.has_plugin("hypothesispytest"):  # Not in `make sdk-pythons`.
         from hypothesis import HealthCheck, settings
 
-        # Both go by wall time, of which a busy machine has little.
+        # The deadline and this health check measure wall time, so they fail on a busy machine.
         settings.register_profile(
             "unhurried",
             settings.default,
@@ -20,7 +20,7 @@ def pytest_configure(config):
 
 
 def pytest_collection_modifyitems(items):
-    """Files that mostly wait for broker processes take turns with files that compute."""
+    """Alternate the files that mostly wait for broker processes with the files that compute."""
     waiting, computing = {}, {}
     for item in items:
         files = waiting if item.nodeid.startswith("tests/cluster/") else computing
@@ -29,7 +29,13 @@ def pytest_collection_modifyitems(items):
     items[:] = chain.from_iterable(chain.from_iterable(pairs))
 
 
-def pytest_collection_finish():
-    """Collected tests live to the end; without this every full collection walks them again."""
+def pytest_collection_finish(session):
+    """Freeze the collected tests, which every full garbage collection would otherwise scan."""
+    if session.config.pluginmanager.has_plugin("hypothesispytest"):
+        from hypothesis import find, settings, strategies
+
+        # On its first use, Hypothesis checks with `gc.get_referrers` that its random generator is
+        # referenced. That check cannot see frozen objects, so it must run before the freeze.
+        find(strategies.booleans(), bool, settings=settings(database=None))
     gc.collect()
     gc.freeze()

@@ -20,7 +20,7 @@ Order = tuple[bytes, bytes, bytes]
 
 
 class Workload(NamedTuple):
-    """The topic and the records of one measurement. A consumer reads `len(orders)` records."""
+    """The topic and the records of one measurement. Each item of `orders` is one record."""
 
     bootstrap: str
     topic: str

@@ -77,7 +77,10 @@ class FrameReceiver(asyncio.BufferedProtocol):
             if not 0 < size <= self.frame_max_bytes:
                 kind = UnexpectedTls if size >> 16 == _TLS_ALERT else MalformedMessage
                 self.receiving_failed(
-                    kind(f"a response of {size} bytes was announced, which is not Kafka's protocol")
+                    kind(
+                        f"the server announced a response of {size} bytes, so it does not seem to "
+                        "speak Kafka's protocol"
+                    )
                 )
                 return
             start = position + _PREFIX_BYTES

@@ -19,7 +19,7 @@ _MIN_SESSION_S: Final = 1.0
 
 
 class SaslNotOffered(AuthenticationFailed):
-    """The listener does not use SASL."""
+    """Raised when a client tries SASL authentication on a listener that does not use SASL."""
 
 
 class MechanismNotEnabled(AuthenticationFailed):

@@ -31,8 +31,8 @@ class Health(NamedTuple):
     """The result of a cluster health check.
 
     A partition without a leader is listed in `offline` and not as under-replicated. `not_preferred`
-    lists partitions that are not led by their first replica. Neither those nor `reassigning`
-    partitions count as faults. `failed_log_dirs` holds (broker id, path) pairs.
+    lists partitions that are not led by their first replica. The partitions in `not_preferred`
+    and `reassigning` do not count as faults. `failed_log_dirs` holds (broker id, path) pairs.
     """
 
     overview: ClusterOverview

@@ -84,7 +84,7 @@ def _quorum(quorum: QuorumDescription) -> Json:
 
 
 async def rates(session: Session, _: Arguments) -> Json:
-    """Return the cluster's record and byte rates, computed from log end offsets and log sizes."""
+    """Return the history of the cluster's record and byte rates, and the size of each broker."""
     sizes = await session.cache.get(sizes_query(session))
     return {
         "records": list(session.history.records.series.points),

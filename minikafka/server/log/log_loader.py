@@ -213,8 +213,9 @@ def _ends_with_whole_batch(active: Segment, loaded: LoadedLog, may_have_gaps: bo
 def _end_offset(segment: Segment, may_have_gaps: bool) -> int:
     """Return the segment's end offset, using the last index entry and the headers after it.
 
-    Raises `CorruptLogError` if the file does not end with a complete batch, or if it has offset
-    gaps that are not allowed.
+    If the last index entry does not point at a batch, rebuild the segment's indexes first. Raises
+    `CorruptLogError` if the file does not end with a complete batch, or if it has offset gaps that
+    are not allowed.
     """
     relative, position = segment.index.lookup(MAX_RELATIVE_OFFSET)
     expected = segment.base_offset + relative if relative >= 0 else -1

@@ -112,7 +112,7 @@ class MetricsEndpoint:
         and otherwise all nodes would be taken out of service at the same time.
         """
         quorum = self._status.quorum
-        assert quorum is not None, "a running node must have a quorum"
+        assert quorum is not None, "a running node must have started its Raft manager"
         if not quorum.has_caught_up():
             return "waiting for a leader of the quorum and for the cluster metadata"
         registered = quorum.image.brokers.get(self._settings.node_id)

@@ -92,8 +92,8 @@ class ClientHistory:
 
     @property
     def all_may_be_gone(self) -> bool:
-        """Whether at least one record was acknowledged, and every acknowledged record may since
-        have been lost or deleted.
+        """Whether at least one record was acknowledged, and the faults and deletions of the run
+        permit every acknowledged record to be missing.
         """
         acknowledged = self.acknowledged
         return bool(acknowledged) and all(

@@ -137,8 +137,8 @@ def increment(counter: str) -> int:
 
 
 def count_of(counter: str) -> int:
-    """Return the value of the counter file at the path `counter`, or 0 if the file
-    does not exist.
+    """Return a counter's value, which is the size of the file at the path `counter`, or 0 if that
+    file does not exist.
     """
     try:
         return real_os.stat(counter).st_size

@@ -118,7 +118,7 @@ class SessionCheck:
 
     def require_one_cluster(self, item: pytest.Item) -> None:
         """Fail a test if the `kafka` marker of its module or class selects a separate cluster,
-        while one of the test's fixtures at that scope uses `kafka_session`.
+        but a fixture with the scope of that module or class uses `kafka_session`.
 
         Users would expect the marker to apply to that fixture. However, `kafka_session` always
         provides the cluster of the whole pytest run, which markers do not affect.

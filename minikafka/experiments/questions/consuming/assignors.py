@@ -199,7 +199,7 @@ def explain(departure: Table, custom: Table) -> Answer:
             ),
             Claim(
                 "The range and round-robin assignors move many more partitions than the sticky "
-                "assignors. The better of the two moved {} partitions",
+                "assignors. The better of range and round-robin moved {} partitions",
                 min(ranged.moved, robin.moved),
                 at_least=20,
             ),

@@ -24,7 +24,9 @@ _MAPPED_IPV4 = "::ffff:"
 def endpoint_for(context: RequestContext, broker: BrokerImage) -> Address | None:
     """Return the address of `broker` for the listener to which the client connected.
 
-    Return None if the broker has no listener of that name.
+    Return None if the broker has no listener of that name. For this broker itself, return the
+    connection's local address if the listener was added dynamically, or if it listens on all
+    interfaces and `advertised.listeners` is not set.
     """
     if broker.broker_id == context.services.node_id and _names_no_host(context):
         return _without_ipv4_mapping(context.local_address)

@@ -25,14 +25,18 @@ NOTHING = record("Nothing", a="null", b={"type": "fixed", "name": "Zero", "size"
 TWO_TO_THE_41 = b"\x80" * 6 + b"\1"
 
 REFUSED: dict[str, tuple[Any, bytes, str]] = {
-    "branch -1": (OPTIONAL, b"\1\2", "no branch -1"),
-    "branch -2": (OPTIONAL, b"\3", "no branch -2"),
-    "branch 2": (OPTIONAL, b"\4", "no branch 2"),
+    "branch -1": (OPTIONAL, b"\1\2", "union branch -1"),
+    "branch -2": (OPTIONAL, b"\3", "union branch -2"),
+    "branch 2": (OPTIONAL, b"\4", "union branch 2"),
     "a branch in a map": ({"type": "map", "values": array(OPTIONAL)}, b"\2\0\2\3\0\0", "branch"),
     "a branch in a named type": (record("R", a=record("A", x=OPTIONAL), b="A"), b"\0\3", "branch"),
-    "a branch in a recursion": (CHAIN, b"\2\3", "no branch -2"),
+    "a branch in a recursion": (CHAIN, b"\2\3", "union branch -2"),
     "symbol -1": ({"type": "enum", "name": "E", "symbols": ["A"]}, b"\1", "no symbol -1"),
-    "empty items": (record("R", a=NOTHING, b=array("Nothing")), TWO_TO_THE_41, "take no bytes"),
+    "empty items": (
+        record("R", a=NOTHING, b=array("Nothing")),
+        TWO_TO_THE_41,
+        "encoded in zero bytes",
+    ),
     "a long chain": (CHAIN, b"\2" * 500_000 + b"\0", "nested"),
     "a deep tree": (record("Tree", children=array("Tree")), b"\2" * 500_000, "nested"),
     "a type without end": (record("Loop", again="Loop"), b"", "nested"),
