@@ -26,7 +26,7 @@ run: $(VENV)/.run  ## start a broker on 127.0.0.1:9092, with its data in ./data
 		--override listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:0
 
 quick: $(VENV)/.test  ## run the fast unit tests, for the edit loop; under a minute
-	$(PYTEST) -p no:anyio -n 2 --dist loadfile -m 'not slow' tests/unit $(PYTEST_ARGS)
+	$(PYTEST) -p no:anyio -n 3 --dist loadfile -m 'not slow' tests/unit $(PYTEST_ARGS)
 
 test: $(VENV)/.test  ## run the tests, except for the slowest; about five minutes
 	$(PARALLEL_PYTEST) -m 'not slow' $(PYTEST_ARGS)

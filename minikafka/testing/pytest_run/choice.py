@@ -131,8 +131,7 @@ class SessionCheck:
             if names and chosen_arguments(run, node) is not run:
                 pytest.fail(
                     f"the fixture {min(names)} uses kafka_session, which is shared by the whole "
-                    "run "
-                    f"and is not affected by the kafka marker of {node.name}. {_ADVICE}",
+                    f"run and is not affected by the kafka marker of {node.name}. {_ADVICE}",
                     pytrace=False,
                 )
 
