@@ -9,6 +9,9 @@ PYTEST := $(BIN)/python -m pytest --quiet
 # Many tests wait for broker processes, so four workers keep two cores busy.
 PARALLEL_PYTEST := $(PYTEST) -p no:anyio -n 4 --dist loadfile --no-loadscope-reorder
 LONG_PYTEST := $(PYTEST) --timeout=3600
+# These unit tests start processes, or try every version of every API or every codec.
+NOT_QUICK := node/test_main_process.py node/test_process_logging.py api/test_every_version.py \
+	controller_runtime/test_controller_listener.py records/test_compression.py
 
 # The tests start many processes, which are much faster with cached bytecode.
 unexport PYTHONDONTWRITEBYTECODE
@@ -26,7 +29,8 @@ run: $(VENV)/.run  ## start a broker on 127.0.0.1:9092, with its data in ./data
 		--override listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:0
 
 quick: $(VENV)/.test  ## run the fast unit tests, for the edit loop; under a minute
-	$(PYTEST) -p no:anyio -n 3 --dist loadfile -m 'not slow' tests/unit $(PYTEST_ARGS)
+	$(PYTEST) -p no:anyio -n 3 --dist loadfile -m 'not slow' tests/unit \
+		$(addprefix --ignore=tests/unit/,$(NOT_QUICK)) $(PYTEST_ARGS)
 
 test: $(VENV)/.test  ## run the tests, except for the slowest; about five minutes
 	$(PARALLEL_PYTEST) -m 'not slow' $(PYTEST_ARGS)

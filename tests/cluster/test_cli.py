@@ -136,6 +136,7 @@ def test_consume_exits_silently_when_stdout_is_closed(tools: Tools) -> None:
 # --- groups
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_consume_commits_and_leaves_the_group_on_a_signal(
     tools: Tools, number: signal.Signals
@@ -238,6 +239,7 @@ def test_configs_are_altered_and_described(tools: Tools) -> None:
     assert broker["configs"][0]["value"] == "168"
 
 
+@pytest.mark.slow
 def test_cluster_actions_describe_the_broker(tools: Tools, shared_broker: RunningBroker) -> None:
     described = tools.json("cluster", "describe")
     assert [(each["id"], each["port"]) for each in described["brokers"]] == [

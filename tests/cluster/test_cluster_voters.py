@@ -103,6 +103,7 @@ def test_static_quorum_is_upgraded_to_a_dynamic_quorum(tmp_path: Path) -> None:
         assert cluster.until("the quorum", lambda: voters(cluster)) == stayed
 
 
+@pytest.mark.slow
 def test_quorum_leader_can_be_removed_and_added_again(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, first_id=1, dynamic=True) as cluster:
         leader = cluster.controller()

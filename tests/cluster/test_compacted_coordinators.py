@@ -7,6 +7,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness import contents
 from harness.cluster import RunningCluster
@@ -61,6 +62,7 @@ def subscribe_and_balance(cluster: RunningCluster, *members: Consumer) -> None:
     cluster.until("equal shares", is_shared)
 
 
+@pytest.mark.slow
 def test_open_transaction_and_migrating_group_survive_compaction(tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path, 1, SETTINGS)
     where = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}

@@ -110,6 +110,7 @@ def test_partitions_are_reassigned_when_members_leave_or_die(members: Members) -
     wait_for_balanced_assignment([first], PARTITIONS)
 
 
+@pytest.mark.slow
 @each_library
 def test_a_static_member_returns_without_a_rebalance(members: Members) -> None:
     # The first member is the leader. A restarted leader may trigger a rebalance when its metadata

@@ -157,6 +157,7 @@ def test_broker_exits_when_the_metadata_log_directory_fails(
     assert broker.process.wait(TIMEOUT_S) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("left", ["empty mount point", "nothing"])
 def test_partitions_of_an_unmounted_disk_are_offline_until_it_returns(
     broker: RunningBroker, peer: Peer, left: str

@@ -3,6 +3,7 @@
 import shutil
 from pathlib import Path
 
+import pytest
 from harness.cluster import RunningCluster
 from harness.cluster_client import wait_for_leaders_to_serve, wait_for_preferred_leaders
 from harness.peer import Topic, batch_of
@@ -12,6 +13,7 @@ from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, Delet
 from minikafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 
 
+@pytest.mark.slow
 def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, first_id=1) as cluster:
         cluster.create_topic("events", assignment=[[3, 2, 1]])
@@ -47,6 +49,7 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
             assert Topic(peer, "alone").produce(batch_of(b"z")).base_offset == 0
 
 
+@pytest.mark.slow
 def test_topic_deleted_while_a_node_was_down_becomes_a_stray(tmp_path: Path) -> None:
     """A restarted node checks its replicas against the current metadata, not its old copy."""
     with RunningCluster(tmp_path, first_id=1) as cluster:

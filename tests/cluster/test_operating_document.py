@@ -9,6 +9,7 @@ from harness.machines import assert_orders, block, machines, write_orders
 pytestmark = pytest.mark.own_broker
 
 
+@pytest.mark.slow
 async def test_node_run_by_systemd_is_backed_up_and_restored() -> None:
     with machines(1) as (machine,):
         machine.set_up()

@@ -157,6 +157,7 @@ async def test_a_record_does_not_expire_with_the_send_many_that_timed_out_before
     assert failed == [1, 10, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sign", [signal.SIGKILL, signal.SIGSTOP])
 async def test_calls_time_out_when_the_broker_is_killed_or_stopped(
     own_broker: RunningBroker, sign: signal.Signals

@@ -184,6 +184,7 @@ def test_the_acls_command(secured: Secured) -> None:
     assert secured.run("acls remove --topic cli- --resource-pattern-type any") == denied
 
 
+@pytest.mark.slow
 def test_the_quotas_command(secured: Secured) -> None:
     whose, entity = "--user gil --client-id-defaults", {"user": "gil", "client-id": None}
     secured.run(f"quotas alter {whose} --set producer_byte_rate=1e6 --set request_percentage=2.5")

@@ -28,6 +28,7 @@ def free_stem() -> str:
             return str(port // 10)
 
 
+@pytest.mark.slow
 def test_ten_commands_lead_to_three_secured_nodes(tmp_path: Path) -> None:
     (script,) = re.findall(
         r"```bash\n(.*?)```", (PROJECT / "docs/security.md").read_text(), re.DOTALL

@@ -43,6 +43,7 @@ def secure(cluster: RunningCluster, directory: Path) -> list[int]:
     return ports
 
 
+@pytest.mark.slow
 async def test_replication_transactions_and_key_renewal_over_mutual_tls(tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path, software=Software.MINIKAFKA)
     port = secure(cluster, tmp_path)[0]

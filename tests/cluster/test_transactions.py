@@ -208,6 +208,7 @@ def test_feature_levels_survive_a_restart_and_upgrades_are_suggested(
 # --- the `transactions` command
 
 
+@pytest.mark.slow
 def test_transactions_are_listed_and_described(shared_broker: RunningBroker) -> None:
     tools = Tools(shared_broker)
     topic = create(shared_broker, "txn-shown")
@@ -228,6 +229,7 @@ def test_transactions_are_listed_and_described(shared_broker: RunningBroker) -> 
     assert b"TRANSACTIONAL_ID_NOT_FOUND" in done.stderr
 
 
+@pytest.mark.slow
 def test_hanging_transaction_is_found_and_aborted(own_broker: RunningBroker) -> None:
     tools = Tools(own_broker)
     unverified = "transaction.partition.verification.enable=false"

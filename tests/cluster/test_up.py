@@ -100,6 +100,7 @@ def in_sync(address: str, topic: str) -> list[int]:
     return sorted(described.partitions[0].isr_nodes) if described.partitions else []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("brokers", [1, 3])
 def test_killed_broker_is_restarted_and_keeps_its_data(
     brokers: int, start: Callable[..., Up], tmp_path: Path

@@ -51,6 +51,7 @@ def broker(tmp_path: Path, installed: Path) -> Iterator[RunningBroker]:
         yield running
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("upgrade", [replace, shutil.rmtree])
 def test_broker_serves_every_api_after_its_files_are_replaced(
     broker: RunningBroker, installed: Path, upgrade: Callable[[Path], None]

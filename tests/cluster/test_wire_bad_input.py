@@ -133,6 +133,7 @@ def test_announcing_a_large_request_allocates_little_memory(warm_broker: Running
         assert rss(warm_broker) - before < 4 * MIB
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("send_path", ["write", "sendfile"])
 def test_consumer_that_does_not_read_uses_little_memory(tmp_path: Path, send_path: str) -> None:
     count = 6

@@ -87,6 +87,7 @@ async def storm(port: int, seed: int, rounds: int) -> None:
                     peer.reset()
 
 
+@pytest.mark.slow
 @needs_proc
 @pytest.mark.parametrize("loop_name", list(LOOPS))
 @pytest.mark.parametrize("send_path", ["write", "sendfile", "auto"])

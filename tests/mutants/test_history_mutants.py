@@ -25,6 +25,7 @@ MUTANTS: dict[str, tuple[object, str, int]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", MUTANTS)
 def test_planted_bug_is_found(name: str) -> None:
     owner, function, first_seed = MUTANTS[name]

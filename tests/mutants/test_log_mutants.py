@@ -19,6 +19,7 @@ _SEEDS = {
 """The first seed to try for each mutant, chosen so that the bug is triggered quickly."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CRASHES)
 async def test_planted_bug_is_found_by_crash_tests(name: str) -> None:
     first = _SEEDS.get(name, 1)
@@ -31,6 +32,7 @@ async def _crash_all(seeds: range) -> None:
         await every_crash(seed, scenario(seed), every_append=seed % 2 == 0, stride=2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FLIPS)
 async def test_a_planted_bug_is_found_by_flipped_bits(name: str) -> None:
     with FLIPS[name]():

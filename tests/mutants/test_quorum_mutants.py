@@ -66,6 +66,7 @@ def name_of(value: object) -> str:
     return value if isinstance(value, str) else getattr(value, "__name__", type(value).__name__)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("owner", "name", "mutant"), MUTANTS, ids=name_of)
 def test_injected_bug_is_detected(
     owner: type, name: str, mutant: Any, monkeypatch: pytest.MonkeyPatch

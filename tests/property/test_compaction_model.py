@@ -33,12 +33,14 @@ def without_log_lines() -> Iterator[None]:
     log.disabled = False
 
 
+@pytest.mark.slow
 @settings(max_examples=STORIES, suppress_health_check=list(HealthCheck))
 @given(st.randoms(use_true_random=False))
 def test_readers_see_the_newest_of_each_key_whatever_happens(random: Random) -> None:
     asyncio.run(story(random))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("power", [False, True], ids=["kill", "power"])
 @pytest.mark.parametrize("moment", ["before", "within", "after"])
 def test_a_crash_at_every_file_operation_of_a_pass(power: bool, moment: CrashTiming) -> None:

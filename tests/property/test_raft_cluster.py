@@ -9,6 +9,7 @@ from harness.raft_voter_storm import storm_over_an_upgrade, storm_with_changes
 SEEDS = 60
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_random_faults(seed: int) -> None:
     cluster = storm(seed)

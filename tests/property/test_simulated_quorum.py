@@ -232,6 +232,7 @@ def test_invariants_hold_under_random_faults(seed: int) -> None:
     assert simulate(seed, storm, observers=1).acknowledged
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8, 13))
 def test_invariants_hold_under_random_faults_with_frequent_snapshots(seed: int) -> None:
     assert simulate(seed, storm, observers=1, **SHORT_LOGS).acknowledged

@@ -74,6 +74,7 @@ def test_settings_take_effect_when_altered(name):
     Trial(PROBES[name], altered=True).simulate()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", BY_SETTING)
 def test_probe_fails_without_its_setting(key):
     with pytest.raises(ExceptionGroup) as failures:

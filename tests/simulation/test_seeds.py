@@ -23,6 +23,7 @@ run_seed = partial(run_cluster, topology="1")
 run = cache(run_seed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("durability", ["page-cache", "fsync"])
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_smoke_seeds_violate_no_guarantee(seed: int, durability: Durability) -> None:
@@ -31,6 +32,7 @@ def test_smoke_seeds_violate_no_guarantee(seed: int, durability: Durability) -> 
     assert outcome.acknowledged > 0
 
 
+@pytest.mark.slow
 def test_guarantees_do_not_depend_on_callback_order() -> None:
     for seed in range(6):
         outcome = run_seed(seed, order="shuffle", durability="fsync")
@@ -63,6 +65,7 @@ def test_seeds_inject_every_kind_of_fault() -> None:
     assert any(run_seed(seed, faults=("power",)).lost for seed in range(20))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("order", ["hosts", "shuffle"])
 def test_seed_is_reproducible(order: Order) -> None:
     first = run_seed(5, order=order, with_trace=True)

@@ -22,6 +22,7 @@ def run(nodes: str, seed: int) -> ClusterOutcome:
     return outcome
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "seed"), SEEDS)
 def test_smoke_seeds_violate_no_guarantee(nodes: str, seed: int) -> None:
     assert run(nodes, seed).acknowledged > 0

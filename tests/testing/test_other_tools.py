@@ -159,6 +159,7 @@ def test_clocks_fake_files_and_blockbuster(project):
     assert project.leftovers() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flags", [(), ("--minikafka-env=STARTED_BEFORE_THE_PATCH",)])
 def test_gevent(project, flags):
     project.write("conftest.py", "from gevent import monkey\nmonkey.patch_all()")

@@ -84,6 +84,7 @@ def test_fault_15_reset_commits_the_planned_offsets(console, topic, admin, produ
     assert admin.list_group_offsets(name) == {here: 5}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_timeline_shows_each_step_of_a_rebalance(console, topic, shared_broker, protocol):
     name = topic(2)

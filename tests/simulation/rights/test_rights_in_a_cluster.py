@@ -115,6 +115,7 @@ def test_invalid_authorizer_settings_fail_at_startup(settings, named):
     start()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("quiet")
 def test_smoke_seeds_violate_no_authorization_guarantee():
     outcomes = [run_rights(seed) for seed in range(3)]
