@@ -549,7 +549,9 @@ async def streams_work() -> None:
 CASES: tuple[Case, ...] = tuple(
     found
     for name, found in list(globals().items())
-    if inspect.iscoroutinefunction(found) and name not in ("eventually", "connect", "pair")
+    if inspect.isfunction(found)
+    and inspect.iscoroutinefunction(found)
+    and name not in ("eventually", "connect", "pair")
 )
 
 

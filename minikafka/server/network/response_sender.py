@@ -97,6 +97,10 @@ class ResponseSender:
                 self.flush()
             # This sends all parts with one system call and without joining them.
             self.transport.writelines((_pack_size(size) + parts[0], *parts[1:]))  # type: ignore[arg-type,operator]
+            if type(self.transport).__module__ == "asyncio.selector_events":
+                # In Python 3.12.0 to 3.12.8, 3.13.0 and 3.13.1, `writelines` never pauses the
+                # protocol (CVE-2024-12254). Setting the limits makes asyncio check them.
+                self.transport.set_write_buffer_limits()
         elif (collected := self.collected) is not None:
             collected.append(_pack_size(size))
             collected += parts  # type: ignore[arg-type]
