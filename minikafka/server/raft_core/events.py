@@ -112,8 +112,8 @@ class SnapshotInstalled:
 
 
 class SnapshotRejected:
-    """Notifies the Raft state machine that the snapshot fetched from the leader is invalid. The
-    local metadata log is unchanged.
+    """Notifies the Raft state machine that the snapshot fetched from the leader is invalid or
+    is not needed. The local metadata log is unchanged.
     """
 
     __slots__ = ()

@@ -333,7 +333,7 @@ class Follower:
 
     def handle_snapshot_outcome(self, event: SnapshotInstalled | SnapshotRejected) -> None:
         """Update this follower after a snapshot from the leader has been installed or has been
-        rejected as invalid. Fetching then resumes.
+        rejected. Fetching then resumes.
         """
         quorum = self._quorum
         self._is_installing_snapshot = False

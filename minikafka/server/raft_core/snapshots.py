@@ -20,7 +20,7 @@ from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRec
 from minikafka.protocol.records.raft.snapshot_footer_record import SnapshotFooterRecord
 from minikafka.protocol.records.raft.snapshot_header_record import SnapshotHeaderRecord
 from minikafka.protocol.records.raft.voters_record import VotersRecord
-from minikafka.records.batch import has_valid_crc, walk
+from minikafka.records.batch import HEADER_BYTES, has_valid_crc, read_header, walk
 from minikafka.records.builder import build_batch
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.record import decode_records
@@ -143,6 +143,23 @@ class Snapshot:
         elif isinstance(message, VotersRecord):
             self.voters = voter_set_of(message)
         return isinstance(message, SnapshotFooterRecord)
+
+
+def read_last_contained_ms(start: bytes) -> int | None:
+    """Return the timestamp of the last log batch that a snapshot contains, given the first bytes of
+    the snapshot file. Return None if those bytes do not hold the timestamp.
+    """
+    try:
+        size_bytes = read_header(start).size_bytes if len(start) >= HEADER_BYTES else 0
+        if not 0 < size_bytes <= len(start) or not has_valid_crc(start[:size_bytes]):
+            return None
+        record = next(iter(decode_records(start[:size_bytes])))
+    except CorruptRecordError:
+        return None
+    control = decode_control_record(record.key or b"", record.value or b"")
+    if control is None or not isinstance(control[1], SnapshotHeaderRecord):
+        return None
+    return control[1].last_contained_log_timestamp
 
 
 def control_batch(

@@ -46,6 +46,37 @@ class MetadataBatch(NamedTuple):
     voters: VoterSet | None = None
 
 
+class BatchIdentity(NamedTuple):
+    """The properties that distinguish a metadata batch from the batches of an unrelated log.
+
+    `offset` is an offset in the batch. A snapshot records the timestamp of the last batch that it
+    contains, but not the CRC, so `crc` is None for that batch.
+    """
+
+    offset: int
+    end_offset: int
+    epoch: int
+    wall_ms: int
+    crc: int | None
+
+    @classmethod
+    def of(cls, header: BatchHeader) -> BatchIdentity:
+        epoch, wall_ms = header.partition_leader_epoch, header.max_timestamp
+        return cls(header.base_offset, header.next_offset, epoch, wall_ms, header.crc)
+
+    @classmethod
+    def last_of_snapshot(cls, end_offset: int, epoch: int, wall_ms: int) -> BatchIdentity:
+        return cls(end_offset - 1, end_offset, epoch, wall_ms, None)
+
+    def is_same_batch(self, other: BatchIdentity) -> bool:
+        return (
+            self.end_offset == other.end_offset
+            and self.epoch == other.epoch
+            and self.wall_ms == other.wall_ms
+            and (self.crc == other.crc or self.crc is None or other.crc is None)
+        )
+
+
 def open_metadata_log(
     settings: BrokerSettings, disk: Disk, directory: str, wall_ms: int, keep_below: int = 0
 ) -> PartitionLog:

@@ -369,15 +369,17 @@ class RaftDriver:
     async def _install(self, chunk: SnapshotChunk) -> None:
         end_offset, epoch = chunk.end_offset, chunk.epoch
 
-        def check(fetched: Snapshot) -> None:
+        def is_needed(fetched: Snapshot) -> bool:
             image = image_of_snapshot(end_offset, epoch, fetched)
-            self._history.check_snapshot(image, self._replay.image_at)
+            return self._history.check_snapshot(image, self._replay.image_at)
 
         try:
             with self._failing_on_conflict():
-                snapshot = await self._log.install_snapshot(end_offset, epoch, check)
+                snapshot = await self._log.install_snapshot(end_offset, epoch, is_needed)
         except ValueError as error:
             _LOG.error("the leader's snapshot up to offset %d is corrupt: %s", end_offset, error)
+            snapshot = None
+        if snapshot is None:
             self.step(SnapshotRejected())
             return
         delta = self._replay.load(end_offset, epoch, snapshot)

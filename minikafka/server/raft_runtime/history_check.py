@@ -9,10 +9,12 @@ detects that in four ways:
 - The leader has a different batch at the last committed offset. Two histories can have equal
   offsets and epochs, so that batch is fetched and compared before the first fetch from each leader.
 - A majority follows a leader whose epoch is older than that of a committed record.
-- The leader has trimmed its log, and its snapshot has nothing in common with this node's image.
+- The leader has trimmed the batches that could be compared. Its snapshot is then fetched instead,
+  and either ends with a different batch or has nothing in common with this node's image.
 
-The check sits between the Raft state machine and the network, so the state machine never sees such
-a response.
+This node therefore never appends a leader's records to a log that it has not compared with the
+leader's log. The check sits between the Raft state machine and the network, so the state machine
+never sees a conflicting response.
 """
 
 from __future__ import annotations
@@ -24,15 +26,15 @@ from minikafka.records.batch import HEADER_BYTES, read_header
 from minikafka.server.raft_core.events import RequestFailed, ResponseReceived
 from minikafka.server.raft_core.fetch_messages import fetch_request
 from minikafka.server.raft_core.voters import NO_DIRECTORY
+from minikafka.server.raft_runtime.batches import BatchIdentity
 from minikafka.server.raft_runtime.committed import LogPosition
+from minikafka.server.raft_runtime.snapshot_ancestry import find_unrelated_history
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from uuid import UUID
 
     from minikafka.protocol.messages.fetch import PartitionData
     from minikafka.protocol.types import Message
-    from minikafka.records.batch import BatchHeader
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.raft_core.node import RaftNode
     from minikafka.server.raft_runtime.log import RaftLog
@@ -54,13 +56,17 @@ class _Fetch(NamedTuple):
     """A Raft Fetch request in progress, and the position up to which this node knew the metadata
     log to be committed when the request was created.
 
-    The leader must have all records up to that position. If `compared` holds the header of a local
-    batch, the request is delayed while the leader's copy of that batch is fetched for comparison.
+    The leader must have all records up to that position. If `compared` identifies a local batch,
+    the request is delayed while the leader's copy of that batch is fetched for comparison.
+    `snapshot_offer` is the leader's response to an earlier comparison, for which it no longer had
+    the batch. `must_diverge` means that the leader lacks this node's last, uncommitted batch.
     """
 
     request: FetchRequest
     committed: LogPosition
-    compared: BatchHeader | None = None
+    compared: BatchIdentity | None = None
+    snapshot_offer: FetchResponse | None = None
+    must_diverge: bool = False
 
     @property
     def epoch(self) -> int:
@@ -77,6 +83,8 @@ class HistoryCheck:
         self._log = log
         self._send = send
         self._in_flight: dict[int, _Fetch] = {}  # Keyed by the `id()` of the request that was sent.
+        # A leader is identified by its node id and its epoch.
+        self._fetching_from: tuple[int, int] | None = None
         self._checked_leader: tuple[int, int] | None = None
         self._leaders_of_past_epochs: dict[int, tuple[int, int]] = {}
 
@@ -102,28 +110,29 @@ class HistoryCheck:
             self._send(node_id, request)
             return
         fetch = _Fetch(request, self.committed)
-        if self._checked_leader != (node_id, fetch.epoch):
-            header = self._log.header_before(fetch.committed.end_offset)
-            fetch = fetch._replace(compared=header or self._last_header())
+        self._fetching_from = node_id, fetch.epoch
+        if self._checked_leader != self._fetching_from:
+            batch = self._log.batch_before(fetch.committed.end_offset)
+            fetch = fetch._replace(compared=batch or self._last_batch())
         self._send_fetch(node_id, fetch)
 
-    def _last_header(self) -> BatchHeader | None:
-        return self._log.header_before(self._log.log_end_offset)
+    def _last_batch(self) -> BatchIdentity | None:
+        return self._log.batch_before(self._log.log_end_offset)
 
     def _send_fetch(self, node_id: int, fetch: _Fetch) -> None:
-        request, header = fetch.request, fetch.compared
-        if header is not None:
+        request = fetch.request
+        if fetch.compared is not None:
             request = fetch_request(
                 request.cluster_id,
                 _NO_REPLICA,
                 epoch=fetch.epoch,
-                offset=header.base_offset,
+                offset=fetch.compared.offset,
                 # Use the leader's epoch. If the epoch is older than its oldest snapshot, Apache
                 # Kafka responds with a snapshot even though it has the batch.
                 last_epoch=fetch.epoch,
                 high_watermark=-1,
                 max_wait_ms=0,
-                max_bytes=header.size_bytes,
+                max_bytes=HEADER_BYTES,  # The leader always returns at least one batch.
             )
         self._in_flight[id(request)] = fetch
         self._send(node_id, request)
@@ -151,10 +160,12 @@ class HistoryCheck:
             if data.error_code:
                 self._check_epoch(node_id, data, fetch.committed)
             elif fetch.compared is None:
-                self._check_position(node_id, data, fetch.committed)
-            else:
-                self._send_fetch(node_id, self._compare(node_id, data, fetch))
+                self._check_position(node_id, data, fetch)
+            elif isinstance(result := self._compare(node_id, response, fetch), _Fetch):
+                self._send_fetch(node_id, result)
                 return None
+            else:
+                response = result
         return ResponseReceived(node_id, fetch.request, response)
 
     def _check_epoch(self, node_id: int, data: PartitionData, committed: LogPosition) -> None:
@@ -176,114 +187,114 @@ class HistoryCheck:
                 f"although records of epoch {committed.epoch} are committed"
             )
 
-    def _check_position(self, node_id: int, data: PartitionData, committed: LogPosition) -> None:
+    def _check_position(self, node_id: int, data: PartitionData, fetch: _Fetch) -> None:
+        """Raise `HistoryConflictError` if the response to a regular fetch would remove committed
+        records, or would continue a log that the leader does not have.
+        """
         self._leaders_of_past_epochs.clear()
-        for named in (data.diverging_epoch, data.snapshot_id):
-            if named is None or named.end_offset < 0 or not committed.end_offset:
-                continue
-            if named.end_offset < committed.end_offset or named.epoch < committed.epoch:
+        committed = fetch.committed
+        positions = [
+            named
+            for named in (data.diverging_epoch, data.snapshot_id)
+            if named is not None and named.end_offset >= 0
+        ]
+        if committed.end_offset and any(
+            named.end_offset < committed.end_offset or named.epoch < committed.epoch
+            for named in positions
+        ):
+            raise HistoryConflictError(
+                f"node {node_id} became the leader without the records up to offset "
+                f"{committed.end_offset - 1} of epoch {committed.epoch}"
+            )
+        if not positions:
+            if fetch.must_diverge:
                 raise HistoryConflictError(
-                    f"node {node_id} became the leader without the records up to offset "
-                    f"{committed.end_offset - 1} of epoch {committed.epoch}"
+                    f"node {node_id} became the leader without the batch that ends this node's log"
                 )
+            self._checked_leader = node_id, fetch.epoch
 
-    def _compare(self, node_id: int, data: PartitionData, fetch: _Fetch) -> _Fetch:
+    def _compare(
+        self, node_id: int, response: FetchResponse, fetch: _Fetch
+    ) -> _Fetch | FetchResponse:
         """Compare a batch of this node's metadata log with the leader's batch at the same offset,
         and raise `HistoryConflictError` if the logs conflict.
 
-        Return the fetch to send next. That is the delayed regular fetch, or a fetch of a later
-        batch to compare if the leader has deleted this batch.
+        Return the fetch to send next, which is the delayed regular fetch or a fetch of another
+        batch to compare. If no batch can decide the question, return the response in which the
+        leader offered its snapshot. The state machine then fetches that for `check_snapshot`.
         """
+        data = response.responses[0].partitions[0]
         ours, records = fetch.compared, data.records or b""
         assert ours is not None
         assert isinstance(records, (bytes, bytearray, memoryview)), (
             "the data in a received response must be bytes, not a file region"
         )
-        theirs = read_header(records) if len(records) >= HEADER_BYTES else None
-        names_snapshot = data.snapshot_id is not None and data.snapshot_id.end_offset >= 0
-        if names_snapshot and ours.base_offset <= data.log_start_offset:
+        offers_snapshot = data.snapshot_id is not None and data.snapshot_id.end_offset >= 0
+        if offers_snapshot and ours.offset <= data.log_start_offset:
             # The leader has trimmed this batch, but may still have the last batch.
-            last = self._last_header()
-            if last is not None and last.base_offset > data.log_start_offset:
-                return fetch._replace(compared=last)
-        elif theirs != ours and (
-            ours.base_offset < fetch.committed.end_offset
-            # Uncommitted batches may differ, but not within one epoch, because a leader writes each
-            # offset only once.
-            or (theirs is not None and theirs.partition_leader_epoch == ours.partition_leader_epoch)
-        ):
+            last = self._last_batch()
+            if last is not None and last.offset > data.log_start_offset:
+                return fetch._replace(compared=last, snapshot_offer=response)
+            return response
+        theirs = BatchIdentity.of(read_header(records)) if len(records) >= HEADER_BYTES else None
+        if theirs is not None and theirs.is_same_batch(ours):
+            self._checked_leader = node_id, fetch.epoch
+            return fetch._replace(compared=None)
+        if _is_conflict(ours, theirs, fetch.committed):
             raise HistoryConflictError(
                 f"node {node_id} became the leader without the batch that this node has at offset "
-                f"{ours.base_offset} in epoch {ours.partition_leader_epoch}"
+                f"{ours.offset} in epoch {ours.epoch}"
             )
-        self._checked_leader = node_id, fetch.epoch
-        return fetch._replace(compared=None)
+        return fetch.snapshot_offer or fetch._replace(compared=None, must_diverge=True)
 
     def check_snapshot(
         self, snapshot: MetadataImage, image_at: Callable[[int], MetadataImage]
-    ) -> None:
-        """Raise `HistoryConflictError` if the leader's snapshot cannot derive from this node's log.
+    ) -> bool:
+        """Check a snapshot from the leader, and return whether it must replace this node's log.
 
-        `image_at` returns this node's metadata at a given end offset. A snapshot does not identify
-        its ancestors, so the check uses indirect evidence. A broker's epoch is the offset of its
-        registration. Topic, directory and incarnation ids are random, so a shared id shows a common
-        history. The directory ids of other dynamic voters are excluded, because a replacement disk
-        may have been formatted with the same id.
+        A snapshot that was fetched only for comparison is not needed if the log already contains
+        its last batch. Installing it would discard later records that this node has acknowledged.
+        `image_at` returns this node's metadata at a given end offset.
+
+        Raises `HistoryConflictError` if the snapshot cannot derive from this node's log.
         """
-        node, end_offset = self._node, self.committed.end_offset
-        if not end_offset:
-            return
-        if header := self._log.header_before(end_offset):
-            end_offset = header.next_offset  # A batch is always committed as a whole.
-        registered = {broker.incarnation_id for broker in image_at(end_offset).brokers.values()}
-        for broker in snapshot.brokers.values():
-            if broker.epoch < end_offset and broker.incarnation_id not in registered:
-                raise HistoryConflictError(
-                    f"the leader's snapshot has a different record at offset {broker.epoch}"
-                )
-        own = image_at(self._log.log_end_offset)  # More may be committed than this node knows.
-        if _has_same_registration(own, snapshot, node.node_id):
-            return
-        reused = {voter.directory_id for voter in node.voters} - {node.directory_id}
-        directories = {each for broker in own.brokers.values() for each in broker.log_dirs} - reused
-        has_much_to_lose = own.topics or own.acls or own.scram_credentials or own.client_quotas
-        if (
-            has_much_to_lose
-            and directories
-            and not _have_common_history(own, snapshot, directories)
-        ):
+        is_for_comparison = self._checked_leader != self._fetching_from
+        self._checked_leader = self._fetching_from
+        committed, log = self.committed, self._log
+        theirs = BatchIdentity.last_of_snapshot(
+            snapshot.offset + 1, snapshot.epoch, snapshot.wall_ms
+        )
+        ours = log.batch_before(theirs.end_offset)
+        if ours is not None and ours.is_same_batch(theirs):
+            return not is_for_comparison
+        if ours is not None and _is_conflict(ours, theirs, committed):
             raise HistoryConflictError(
-                "the leader's snapshot contains none of this node's topics or log directories"
+                f"the leader's snapshot has a different record at offset {snapshot.offset}"
             )
+        if is_for_comparison and theirs.end_offset <= committed.end_offset:
+            return False
+        if committed.end_offset:
+            last = log.batch_before(committed.end_offset)  # A batch is committed as a whole.
+            evidence = find_unrelated_history(
+                snapshot,
+                committed=image_at(committed.end_offset if last is None else last.end_offset),
+                latest=image_at(log.log_end_offset),
+                node_id=self._node.node_id,
+                reusable_directories={voter.directory_id for voter in self._node.voters}
+                - {self._node.directory_id},
+            )
+            if evidence is not None:
+                raise HistoryConflictError(evidence)
+        return True
 
 
-def _has_same_registration(own: MetadataImage, snapshot: MetadataImage, node_id: int) -> bool:
-    """Return whether two metadata images both contain a registration of controller `node_id` with
-    the same incarnation id.
+def _is_conflict(ours: BatchIdentity, theirs: BatchIdentity | None, committed: LogPosition) -> bool:
+    """Return whether two different batches at one offset prove that their logs are unrelated.
 
-    A controller process registers only once, so a match proves that the images have a common
-    history.
+    Uncommitted batches may differ, but not within one epoch, because a leader writes each offset
+    only once.
     """
-    ours, theirs = own.controllers.get(node_id), snapshot.controllers.get(node_id)
-    return ours is not None and theirs is not None and ours.incarnation_id == theirs.incarnation_id
-
-
-def _have_common_history(
-    own: MetadataImage, snapshot: MetadataImage, directories: set[UUID]
-) -> bool:
-    """Return whether the snapshot contains one of this node's topics or one of the given
-    `directories`.
-
-    The directories of a broker process that has registered a second time are ignored. A running
-    broker registers with any controller that does not know it, so that registration does not prove
-    a common history.
-    """
-    epochs = {broker.incarnation_id: broker.epoch for broker in own.brokers.values()}
-    return not own.topics_by_id.keys().isdisjoint(snapshot.topics_by_id) or any(
-        not directories.isdisjoint(broker.log_dirs)
-        for broker in snapshot.brokers.values()
-        if epochs.get(broker.incarnation_id, broker.epoch) == broker.epoch
-    )
+    return ours.offset < committed.end_offset or (theirs is not None and theirs.epoch == ours.epoch)
 
 
 def explain_conflict(evidence: str, image: MetadataImage) -> str:

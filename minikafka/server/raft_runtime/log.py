@@ -21,9 +21,11 @@ from minikafka.server.raft_core.snapshots import (
     Snapshot,
     control_batch,
     parse_snapshot_name,
+    read_last_contained_ms,
     snapshot_name,
 )
 from minikafka.server.raft_runtime.batches import (
+    BatchIdentity,
     MetadataBatch,
     decode_batches,
     newest_snapshot,
@@ -37,7 +39,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from minikafka.protocol.types import Buffer
-    from minikafka.records.batch import BatchHeader
     from minikafka.runtime.clock import WallClock
     from minikafka.runtime.disk import DataFile, Disk
     from minikafka.server.log.partition_log import PartitionLog
@@ -54,6 +55,7 @@ MIN_FREE_BYTES = 64 << 10
 The space is checked in advance, because a batch that the Raft state machine has accepted must be
 written.
 """
+_SNAPSHOT_HEADER_MAX_BYTES = 64 << 10
 
 
 class RaftLog:
@@ -247,14 +249,22 @@ class RaftLog:
             end = position + header.size_bytes
         return data[:end]
 
-    def header_before(self, end_offset: int) -> BatchHeader | None:
-        """Return the header of the metadata log batch that contains the offset `end_offset - 1`, or
-        None if that offset is not in the log.
+    def batch_before(self, end_offset: int) -> BatchIdentity | None:
+        """Identify the batch that contains the offset `end_offset - 1`.
+
+        The batch is either in the log, or it is the last one in the snapshot at which the log
+        starts. Return None if it is neither.
         """
-        if not self.log_start_offset < end_offset <= self.log_end_offset:
+        if self.log_start_offset < end_offset <= self.log_end_offset:
+            segment = self.log.segments.at(end_offset - 1)
+            position = segment.find(end_offset - 1)[0]
+            return BatchIdentity.of(read_header(segment.file.pread(HEADER_BYTES, position)))
+        base = self._base_snapshot
+        if base is None or not 0 < end_offset == base[0]:
             return None
-        segment = self.log.segments.at(end_offset - 1)
-        return read_header(segment.file.pread(HEADER_BYTES, segment.find(end_offset - 1)[0]))
+        found = self.read_snapshot(*base, 0, _SNAPSHOT_HEADER_MAX_BYTES)
+        wall_ms = None if found is None else read_last_contained_ms(found[1])
+        return None if wall_ms is None else BatchIdentity.last_of_snapshot(*base, wall_ms)
 
     def truncate(self, end_offset: int) -> None:
         """Truncate the log to `end_offset` to remove records that the leader does not have."""
@@ -316,13 +326,14 @@ class RaftLog:
             self._partial_snapshot.append([chunk.data])
 
     async def install_snapshot(
-        self, end_offset: int, epoch: int, check: Callable[[Snapshot], None]
-    ) -> Snapshot:
+        self, end_offset: int, epoch: int, is_needed: Callable[[Snapshot], bool]
+    ) -> Snapshot | None:
         """Replace the metadata log with the snapshot that was fetched from the leader, and return
         the decoded snapshot. The log then starts at the snapshot's end offset.
 
-        The function `check` is first called with the snapshot. If it raises an exception, or if the
-        snapshot is corrupt (`ValueError`), the log is unchanged.
+        If `is_needed` returns False for the snapshot, discard the snapshot and return None. The log
+        is then unchanged, as it is if that function raises an exception or if the snapshot is
+        corrupt (`ValueError`).
         """
         part, self._partial_snapshot = self._partial_snapshot, None
         assert part is not None, "the snapshot's chunks must be written first"
@@ -331,7 +342,9 @@ class RaftLog:
         finally:
             part.close()
         snapshot = Snapshot.decode(self._disk.read_bytes(part.path))
-        check(snapshot)
+        if not is_needed(snapshot):
+            self._disk.unlink(part.path)
+            return None
         self._disk.rename(part.path, self.snapshot_path(end_offset, epoch))
         await self._disk.fsync_dir(self.directory)
         self.log.truncate_fully_and_start_at(end_offset)
