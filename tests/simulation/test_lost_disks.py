@@ -15,6 +15,7 @@ from minikafka.server.raft_runtime.committed import COMMITTED_FILE
 from minikafka.sim.cluster.lost_disks import DISK_FAULTS, run_lost_disks
 from minikafka.sim.cluster.metadata_checker import DIRECTORY
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
+from minikafka.sim.cluster.watcher import quorum_of
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import LOG_DIR, BrokerNode
 from minikafka_client import Admin, NewTopic
@@ -25,12 +26,6 @@ from minikafka_client import Admin, NewTopic
 @pytest.mark.parametrize("disk_fault", DISK_FAULTS)
 def test_disk_loss_never_discards_committed_metadata(disk_fault: str, seed: int) -> None:
     assert run_lost_disks(seed, faults=[disk_fault]).violations == []
-
-
-@pytest.mark.usefixtures("quiet")
-def test_running_brokers_register_with_an_empty_controller() -> None:
-    """The new controller's snapshot then contains the brokers' directory ids."""
-    assert run_lost_disks(66).violations == []
 
 
 def play(topology: str, scenario: Callable[[list[BrokerNode]], Awaitable[None]]) -> None:
@@ -204,5 +199,28 @@ def test_broker_with_only_quotas_rejects_a_foreign_snapshot() -> None:
             await asyncio.sleep(15)
         assert not await recovers_from_snapshot(old)
         assert "contains none of this node's" in str(old.failure)
+
+    play("1+3", scenario)
+
+
+@pytest.mark.usefixtures("quiet")
+def test_running_broker_does_not_register_with_an_empty_controller() -> None:
+    """The broker cannot fetch from the new controller, so only its heartbeats arrive there."""
+
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        controller, broker = nodes[:2]
+        empty = controller.copy_files()
+        for node in (controller, broker):
+            node.start()
+        await asyncio.sleep(2)
+        quorum_of(broker.broker)._driver._history.send = lambda *_: None
+        await asyncio.sleep(1)
+        controller.crash(power=False)
+        controller.replace_files(empty)
+        controller.start()
+        await asyncio.sleep(10)
+        assert controller.is_serving
+        assert broker.is_serving
+        assert not quorum_of(controller.broker).image.brokers
 
     play("1+3", scenario)

@@ -183,7 +183,7 @@ class BrokerLifecycleManager:
                 if not answer.is_fenced:
                     break
             except KafkaError as error:
-                if error.code in _UNKNOWN_TO_CONTROLLER:
+                if self._must_register_again(error):
                     await self._until_registered()
                 elif error.code in _FATAL:
                     raise
@@ -232,8 +232,19 @@ class BrokerLifecycleManager:
                     self.send_heartbeat_now()
             except KafkaError as error:
                 logger.warning("heartbeat to the controller failed: %s", error)
-                if error.code in _UNKNOWN_TO_CONTROLLER:
+                if self._must_register_again(error):
                     await self._register_again()
+
+    def _must_register_again(self, error: KafkaError) -> bool:
+        """Return whether the controller and this broker's own metadata agree that the broker's
+        registration is gone.
+
+        If only the controller says so, it may belong to an unrelated metadata log. A registration
+        in that log would make the log look like a continuation of this broker's metadata (ADR 39).
+        """
+        known = self._image.brokers.get(self._settings.node_id)
+        is_registered = known is not None and known.epoch == self.broker_epoch
+        return error.code in _UNKNOWN_TO_CONTROLLER and not is_registered
 
     async def _register_again(self) -> None:
         try:

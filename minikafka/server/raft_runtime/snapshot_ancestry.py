@@ -65,8 +65,8 @@ def _have_common_history(
     `directories`.
 
     The directories of a broker process that has registered a second time are ignored. A running
-    broker registers with any controller that does not know it, so that registration does not prove
-    a common history.
+    broker of version 0.3 or earlier registers with any controller that does not know it, so that
+    registration does not prove a common history.
     """
     epochs = {broker.incarnation_id: broker.epoch for broker in own.brokers.values()}
     return not own.topics_by_id.keys().isdisjoint(snapshot.topics_by_id) or any(

@@ -117,6 +117,15 @@ class LostDisksScenario:
             self._require_conflict()
             await self._stop(self._survivors)
 
+    def _conflicts(self) -> dict[int, str]:
+        """Return the error message of each node that has stopped because of a metadata conflict."""
+        return {
+            node_id: str(node.failure)
+            for node_id, node in self._nodes.items()
+            if "Stop all nodes" in str(node.failure)
+            and node.disk.mount().exists(f"{DIRECTORY}/{CONFLICT_FILE}")
+        }
+
     def _require_conflict(self) -> None:
         """Require that all nodes on one side of a metadata conflict have stopped and reported the
         conflict.
@@ -125,12 +134,7 @@ class LostDisksScenario:
         the nodes that started with empty disks. Usually the old nodes stop. If an old node wins the
         election, the new nodes stop instead.
         """
-        stopped = {
-            node_id: str(node.failure)
-            for node_id, node in self._nodes.items()
-            if "Stop all nodes" in str(node.failure)
-            and node.disk.mount().exists(f"{DIRECTORY}/{CONFLICT_FILE}")
-        }
+        stopped = self._conflicts()
         has_side_stopped = any(
             stopped.keys() >= set(side) for side in (self._survivors, self._affected)
         )
@@ -151,15 +155,34 @@ class LostDisksScenario:
 
     async def _recover_as_documented(self) -> None:
         """Recover the cluster with the procedure in docs/durability.md."""
-        await self._stop(self._nodes)
-        self._replace_disks()
         missing = self._majority - (len(self._voters) - len(self._affected))
-        if self._affected == self._voters:  # Only the brokers still have the metadata.
-            controller, broker = self._nodes[self._affected[0]], self._nodes[self._survivors[0]]
-            log = {path: data for path, data in broker.copy_files().items() if DIRECTORY in path}
-            controller.replace_files(controller.copy_files() | log)
-        await self._start([*self._survivors, *self._affected[:missing]])
-        await self._start(self._affected[missing:])
+        first = [*self._survivors, *self._affected[:missing]]
+        # If every voter has lost its disk, only the brokers still have the metadata.
+        has_no_controller = self._affected == self._voters
+        holders = first if has_no_controller else self._survivors
+        source = self._survivors[0] if has_no_controller else None
+        for _ in self._survivors:
+            await self._stop(self._nodes)
+            self._replace_disks()
+            if source is not None:
+                self._copy_metadata_log(source, holders)
+            self._start_soon(first)
+            await self._cluster.until(
+                RECOVERY_TIMEOUT_S, lambda: "" if self._conflicts() else self._starting(first)
+            )
+            if not (conflicts := self._conflicts()):
+                break
+            source = min(conflicts)
+            for node_id in conflicts:
+                self._nodes[node_id].refusals.clear()
+        await self._start(self._nodes)
+
+    def _copy_metadata_log(self, source: int, targets: Collection[int]) -> None:
+        files = self._nodes[source].copy_files()
+        log = {path: data for path, data in files.items() if DIRECTORY in path}
+        for node in (self._nodes[node_id] for node_id in targets):
+            kept = {path: data for path, data in node.copy_files().items() if DIRECTORY not in path}
+            node.replace_files(kept | log)
 
     def _replace_disks(self) -> None:
         """Replace the log directory of each voter that loses its disk in this scenario with a
@@ -216,12 +239,12 @@ class LostDisksScenario:
                 self._nodes[node_id].start()
 
     async def _start(self, node_ids: Collection[int]) -> None:
-        def describe_starting() -> str:
-            waiting = [each for each in node_ids if self._known_topics(each) is None]
-            return f"nodes {waiting} have not started" if waiting else ""
-
         self._start_soon(node_ids)
-        await self._cluster.until(RECOVERY_TIMEOUT_S, describe_starting)
+        await self._cluster.until(RECOVERY_TIMEOUT_S, lambda: self._starting(node_ids))
+
+    def _starting(self, node_ids: Collection[int]) -> str:
+        waiting = [each for each in node_ids if self._known_topics(each) is None]
+        return f"nodes {waiting} have not started" if waiting else ""
 
     async def _stop(self, node_ids: Collection[int]) -> None:
         """Stop each node by a randomly chosen method: graceful shutdown, kill or power loss."""
