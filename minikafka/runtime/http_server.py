@@ -17,6 +17,7 @@ from contextlib import suppress
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple, TypeVar
 
+from minikafka.runtime.connection_table import ConnectionTable
 from minikafka.runtime.tasks import Scope
 
 T = TypeVar("T")
@@ -73,9 +74,8 @@ class HttpServer:
         self.port: int = self._listener.getsockname()[1]
         self._loop = asyncio.SelectorEventLoop()
         self._closing = asyncio.Event()
-        self._awaiting_request: dict[socket.socket, asyncio.Task[None]] = {}
-        """The connections that have not sent a complete request yet, oldest first."""
-        self._connections = Scope("http", _log_failure)
+        self._table = ConnectionTable[asyncio.Task[None]](CONNECTIONS_MAX)
+        self._connections = Scope("http", log_failure)
         self._thread = threading.Thread(target=self._run, name="http server", daemon=True)
         self._thread.start()
 
@@ -98,46 +98,31 @@ class HttpServer:
             runner.run(self._until_closed())
 
     async def _until_closed(self) -> None:
-        acceptor = Scope("http", _log_failure)
-        acceptor.spawn(self._accept(), "accept")
+        acceptor = Scope("http", log_failure)
+        acceptor.spawn(accept_connections(self._listener, self._admit), "accept")
         await self._closing.wait()
         await acceptor.close()
         await self._connections.close()
 
-    async def _accept(self) -> None:
-        while True:
-            try:
-                connection, _ = await self._loop.sock_accept(self._listener)
-            except OSError as error:  # Descriptors ran out, or the client disconnected.
-                _LOG.debug("failed to accept an HTTP connection: %s", error)
-                await asyncio.sleep(_ACCEPT_RETRY_S)
-                continue
-            self._admit(connection)
-            await asyncio.sleep(_ACCEPT_PAUSE_S)
-
     def _admit(self, connection: socket.socket) -> None:
-        """Start serving a new connection.
+        """Start serving a new connection, and close a connection if there are too many."""
 
-        If the connection limit has been reached, close the oldest connection that has not sent a
-        request yet. If all open connections have sent their requests, close the new connection
-        instead.
-        """
-        if len(self._connections) >= CONNECTIONS_MAX:
-            if not self._awaiting_request:
-                connection.close()
-                return
-            self._awaiting_request.pop(next(iter(self._awaiting_request))).cancel()
+        def release(task: asyncio.Task[None]) -> None:
+            self._table.remove(task)
+            connection.close()
+
         task = self._connections.spawn(self._exchange(connection), "request")
-        task.add_done_callback(lambda _: connection.close())
-        self._awaiting_request[connection] = task
+        task.add_done_callback(release)
+        if (surplus := self._table.admit(task)) is not None:
+            surplus.cancel()
 
     async def _exchange(self, connection: socket.socket) -> None:
         with suppress(ConnectionError, TimeoutError):  # The client disconnected or is too slow.
-            try:
-                async with asyncio.timeout(_HEAD_TIMEOUT_S):
-                    head = await self._read_head(connection)
-            finally:
-                self._awaiting_request.pop(connection, None)
+            async with asyncio.timeout(_HEAD_TIMEOUT_S):
+                head = await self._read_head(connection)
+            task = asyncio.current_task()
+            assert task is not None, "a connection must be served by a task"
+            self._table.mark_busy(task)
             async with asyncio.timeout(_RESPONSE_TIMEOUT_S):
                 await self._respond(connection, head)
 
@@ -179,6 +164,22 @@ class HttpServer:
             await self._serve(words[1].partition("?")[0], send)
 
 
+async def accept_connections(
+    listener: socket.socket, admit: Callable[[socket.socket], None]
+) -> None:
+    """Pass each new connection of a non-blocking `listener` to `admit`, until cancelled."""
+    loop = asyncio.get_running_loop()
+    while True:
+        try:
+            connection, _ = await loop.sock_accept(listener)
+        except OSError as error:  # Descriptors ran out, or the client disconnected.
+            _LOG.debug("failed to accept an HTTP connection: %s", error)
+            await asyncio.sleep(_ACCEPT_RETRY_S)
+            continue
+        admit(connection)
+        await asyncio.sleep(_ACCEPT_PAUSE_S)
+
+
 def _listen(host: str, port: int) -> socket.socket:
     if host in ("", "::") and socket.has_dualstack_ipv6():
         listener = socket.create_server(("", port), family=socket.AF_INET6, dualstack_ipv6=True)
@@ -200,5 +201,6 @@ def _head_of(response: Response) -> bytes:
     ).encode()
 
 
-def _log_failure(name: str, error: BaseException) -> None:
+def log_failure(name: str, error: BaseException) -> None:
+    """Log the failure of one of an HTTP server's tasks."""
     _LOG.error("%s failed", name, exc_info=error)

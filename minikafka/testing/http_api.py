@@ -5,13 +5,23 @@
 from __future__ import annotations
 
 import json
+import socket
+import threading
+import time
 from base64 import b64encode
+from contextlib import suppress
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
+from io import BufferedReader, RawIOBase
 from itertools import count
 from socketserver import ThreadingTCPServer
 from typing import Any, Final, TypeVar
 
+from minikafka.runtime.connection_table import (
+    IDLE_TIMEOUT_S,
+    ConnectionTable,
+    default_connections_max,
+)
 from minikafka.testing.active_faults import Fault
 from minikafka.testing.cluster import AsyncCluster, Cluster
 from minikafka.testing.errors import ClusterError
@@ -37,19 +47,68 @@ class _Refused(Exception):
         self.status = status
 
 
-class HttpApi(ThreadingTCPServer):
+class _LimitedServer(ThreadingTCPServer):
+    """A server with one thread per connection. At the connection limit, a new connection replaces
+    the oldest one that has not sent a complete request.
+    """
+
+    allow_reuse_address = True
+    daemon_threads = True
+    request_queue_size = 512
+
+    def __init__(self, port: int) -> None:
+        super().__init__((HOST, port), _Handler)
+        self._table = ConnectionTable[socket.socket](default_connections_max())
+        self._table_lock = threading.Lock()
+
+    def verify_request(self, request: Any, client_address: Any) -> bool:
+        with self._table_lock:
+            surplus = self._table.admit(request)
+            if surplus is not None:
+                with suppress(OSError):  # The client has already disconnected.
+                    surplus.shutdown(socket.SHUT_RDWR)  # This wakes the connection's thread.
+        return surplus is not request
+
+    def mark_busy(self, connection: socket.socket) -> None:
+        with self._table_lock:
+            self._table.mark_busy(connection)
+
+    def shutdown_request(self, request: Any) -> None:
+        with self._table_lock:
+            self._table.remove(request)
+        super().shutdown_request(request)
+
+
+class _RequestReader(RawIOBase):
+    """Reads a request that must be complete within `IDLE_TIMEOUT_S`, however slowly it arrives."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        self._connection = connection
+        self._deadline = time.monotonic() + IDLE_TIMEOUT_S
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        left_s = self._deadline - time.monotonic()
+        if left_s <= 0:
+            raise TimeoutError
+        self._connection.settimeout(left_s)
+        count = self._connection.recv_into(buffer)
+        if not count:  # Otherwise, the part that has arrived would be executed as a request.
+            raise ConnectionAbortedError
+        return count
+
+
+class HttpApi(_LimitedServer):
     """An HTTP server on the loopback address that controls one cluster.
 
     The server assigns ids to faults and snapshots, so that later requests can refer to them. The
     constructor raises OSError if it cannot bind the port.
     """
 
-    allow_reuse_address = True
-    daemon_threads = True
-    request_queue_size = 128
-
     def __init__(self, cluster: Cluster, port: int) -> None:
-        super().__init__((HOST, port), _Handler)
+        super().__init__(port)
         self._cluster = cluster
         self._ids = count(1)
         self._faults: dict[str, Fault] = {}
@@ -121,7 +180,12 @@ class HttpApi(ThreadingTCPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     server: HttpApi
-    timeout = 30
+
+    def handle(self) -> None:
+        self.rfile.close()
+        self.rfile = BufferedReader(_RequestReader(self.connection))
+        with suppress(ConnectionError):  # The client disconnected, or its connection was replaced.
+            super().handle()
 
     def do_POST(self) -> None:
         status, result = self._outcome()
@@ -140,6 +204,7 @@ class _Handler(BaseHTTPRequestHandler):
     def _outcome(self) -> tuple[HTTPStatus, object]:
         try:
             body = self._read_body()
+            self.server.mark_busy(self.connection)
             self._refuse_web_pages()
             arguments = json.loads(body or "{}")
             if not isinstance(arguments, dict):

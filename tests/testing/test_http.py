@@ -1,14 +1,15 @@
 """The HTTP API through which tests in other languages control a cluster."""
 
 import json
+import socket
 import threading
-from contextlib import closing
+from contextlib import closing, suppress
 from http.client import HTTPConnection
 
 import pytest
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.testing import connect
+from minikafka.testing import connect, http_api
 from minikafka.testing.http_api import HttpApi
 from minikafka_client import ShareConsumer
 
@@ -93,3 +94,20 @@ def test_bad_requests_get_a_status_and_a_message(one, ask):
         found, body = ask(*request)
         assert (found, bool(body["error"])) == (status, True), request
     assert ask("POST /faults/observe", {"api": "Fetch"})[0] == 200
+
+
+@pytest.mark.parametrize("sent", [b"", b"POST /faults/kill HTTP/1.0\r\nHost: localhost\r\n"])
+@pytest.mark.parametrize("limit", ["connections", "time"])
+def test_connections_without_a_complete_request_are_closed(one, monkeypatch, limit, sent):
+    monkeypatch.setattr(http_api, "default_connections_max", lambda: 1)
+    monkeypatch.setattr(http_api, "IDLE_TIMEOUT_S", 0.05 if limit == "time" else 3600)
+    with HttpApi(one, 0) as api, socket.create_connection(api.server_address) as idle:
+        idle.sendall(sent)
+        api.handle_request()
+        if limit == "connections":
+            with closing(HTTPConnection(*api.server_address)) as connection:
+                connection.request("GET", "/")
+                api.handle_request()
+                assert connection.getresponse().status == 200
+        with suppress(ConnectionResetError):
+            assert idle.recv(1) == b""
