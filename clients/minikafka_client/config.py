@@ -85,6 +85,7 @@ class ClientConfig(NamedTuple):
     security: Security = Security()
     connections_max_idle_ms: float | None = 540_000
     socket_keepalive_enable: bool = True
+    to_controllers: bool = False
 
     @classmethod
     def of(cls, bootstrap: str | Iterable[str], options: Mapping[str, Any]) -> ClientConfig:

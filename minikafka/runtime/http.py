@@ -16,7 +16,11 @@ from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
+from minikafka import __version__
+
 _BODY_MAX_BYTES: Final = 1 << 20
+_USER_AGENT: Final = {"User-Agent": f"minikafka/{__version__}"}
+"""Web application firewalls commonly reject requests without this header."""
 
 
 class HttpRequest(NamedTuple):
@@ -70,7 +74,7 @@ def _exchange(request: HttpRequest) -> tuple[int, bytes]:
     with closing(connection):
         target = url._replace(scheme="", netloc="", fragment="").geturl() or "/"
         method = "GET" if request.body is None else "POST"
-        connection.request(method, target, request.body, request.headers)
+        connection.request(method, target, request.body, {**_USER_AGENT, **request.headers})
         with connection.getresponse() as response:
             body = b""
             while piece := response.read1(_BODY_MAX_BYTES):

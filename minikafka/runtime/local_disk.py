@@ -181,10 +181,12 @@ class LocalDisk:
         return found
 
     def mkdir(self, path: str, parents: bool = False) -> None:
+        # Log directories and the metadata log, which holds credentials, are created with `parents`.
+        # A partition keeps the group's access, which its log directory can grant or withhold.
         if parents:
-            os.makedirs(path, exist_ok=True)
+            os.makedirs(path, 0o700, exist_ok=True)
         else:
-            os.mkdir(path)
+            os.mkdir(path, 0o750)
 
     def rmdir(self, path: str) -> None:
         os.rmdir(path)
@@ -299,7 +301,7 @@ def _replace_file_locked(lock: ThreadLock, path: str, data: bytes, *, durable: b
 
 def _replace_file(path: str, data: bytes, *, durable: bool) -> None:
     temporary = f"{path}.tmp"
-    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)
+    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o640)
     try:
         rest = memoryview(data)
         while rest:

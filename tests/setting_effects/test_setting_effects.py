@@ -47,6 +47,7 @@ NOT_IN_KAFKA = {
     "minikafka.metrics.host": "cluster/test_probes.py",
     "minikafka.metrics.port": "cluster/test_metrics.py",
     "minikafka.send.path": "cluster/test_wire_bad_input.py",
+    "minikafka.ssl.crl.location": "unit/security/tls/test_revocation.py",
     "minikafka.uvloop.enable": "unit/node/test_main_process.py",
 }
 """The settings that only minikafka has, and the file that tests each."""

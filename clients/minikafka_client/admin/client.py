@@ -55,6 +55,9 @@ class Admin(
     Args:
         bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a
             list. A mapping of options such as `{"bootstrap.servers": ...}` is accepted too.
+        to_controllers: Whether `bootstrap` names controller listeners instead of brokers (KIP-919).
+            Use this to describe and alter the configs of a controller-only node. Controllers do
+            not serve the requests about topic metadata, records and groups.
         **options: The connection, security and timeout options in `CallOptions`. The admin client
             never creates topics implicitly, so `allow_auto_create_topics` is ignored.
 
@@ -63,9 +66,16 @@ class Admin(
     """
 
     @accepts_aliases("admin")
-    def __init__(self, bootstrap: str | Iterable[str], **options: Unpack[CallOptions]) -> None:
+    def __init__(
+        self,
+        bootstrap: str | Iterable[str],
+        *,
+        to_controllers: bool = False,
+        **options: Unpack[CallOptions],
+    ) -> None:
         named: CallOptions = {"client_id": "minikafka-admin", **options}
-        self._config = ClientConfig.of(bootstrap, {**named, "allow_auto_create_topics": False})
+        fixed = {"allow_auto_create_topics": False, "to_controllers": to_controllers}
+        self._config = ClientConfig.of(bootstrap, {**named, **fixed})
         self._metrics = Metrics()
         super().__init__()
 

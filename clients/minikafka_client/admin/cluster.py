@@ -32,6 +32,7 @@ from minikafka_client.admin.types import (
 )
 from minikafka_client.cluster import Node
 from minikafka_client.cluster.dialer import SOFTWARE
+from minikafka_client.cluster.updater import CONTROLLER_ENDPOINTS
 from minikafka_client.errors import BrokerError
 from minikafka_client.fetched import TopicPartition
 
@@ -76,6 +77,8 @@ class ClusterAdmin(AdminCalls):
 
         deadline = self._deadline(timeout_ms)
         request = DescribeClusterRequest(include_fenced_brokers=include_fenced)
+        if self._cluster.config.to_controllers:
+            request = DescribeClusterRequest(endpoint_type=CONTROLLER_ENDPOINTS)
         try:
             return await self._ask(request, DescribeClusterResponse, read, deadline, node=node_id)
         except BrokerError as error:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import (
     alter_client_quotas,
     describe_client_quotas,
@@ -139,8 +140,17 @@ class ConfigAdmin(AdminCalls):
             (result,) = answer.responses
             check(result.error_code, f"{kind.name} {name}", result.error_message)
 
+        def read_trial(answer: IncrementalAlterConfigsResponse) -> None:
+            if answer.responses[0].error_code != ErrorCode.NOT_CONTROLLER:
+                read(answer)
+
         deadline = self._deadline(timeout_ms)
         node = _broker_of(kind, str(name))
+        if node is not None and kind is ResourceType.BROKER and self._cluster.config.to_controllers:
+            # Only the affected node can validate the change, and only the active one can store it.
+            trial = IncrementalAlterConfigsRequest(resources=[resource], validate_only=True)
+            await self._ask(trial, IncrementalAlterConfigsResponse, read_trial, deadline, node=node)
+            node = None
         await self._ask(request, IncrementalAlterConfigsResponse, read, deadline, node=node)
 
     async def list_config_resources(

@@ -10,14 +10,19 @@ import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from random import Random
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from minikafka.channel.backoff import Backoff
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.describe_cluster import (
+    DescribeClusterRequest,
+    DescribeClusterResponse,
+)
 from minikafka.protocol.messages.metadata import (
     MetadataRequest,
     MetadataRequestTopic,
     MetadataResponse,
+    MetadataResponseBroker,
 )
 from minikafka_client.cluster.connections import Connections
 from minikafka_client.cluster.lifetime import Lifetime, shared_result
@@ -32,6 +37,8 @@ _ALL_TOPICS_MAX_AGE_S: Final = 5.0
 """The interval between metadata refreshes for a consumer that subscribes to a pattern. Such a
 consumer finds new topics only by refreshing the metadata.
 """
+CONTROLLER_ENDPOINTS: Final = 2
+"""The `endpoint_type` with which DescribeCluster lists the controllers (KIP-919)."""
 _PROBLEM_LOGGED_AFTER_S: Final = 1.0
 _RELIABLE_EPOCHS_SINCE: Final = 9
 """The first Metadata version with reliable leader epochs. Brokers before Kafka 2.4 report
@@ -39,7 +46,7 @@ outdated epochs during a reassignment (KAFKA-9212).
 """
 
 Topics = frozenset[str] | None
-Ask = Callable[[int | None, Request, type[MetadataResponse], float], Awaitable[MetadataResponse]]
+Ask = Callable[[int | None, Request, type[Any], float], Awaitable[Any]]
 
 
 class Watcher(NamedTuple):
@@ -135,7 +142,10 @@ class MetadataUpdater:
             has_epochs = version >= _RELIABLE_EPOCHS_SINCE
             return MetadataRequest(topics=asked, allow_auto_topic_creation=create)
 
-        response = await self._ask(node_id, request, MetadataResponse, deadline)
+        if self._config.to_controllers:
+            response = await self._describe_controllers(node_id, deadline)
+        else:
+            response = await self._ask(node_id, request, MetadataResponse, deadline)
         for topic in () if has_epochs else response.topics:
             for partition in topic.partitions:
                 partition.leader_epoch = -1
@@ -146,6 +156,20 @@ class MetadataUpdater:
             self._connections.rebootstrap()
             raise NotConnected("the broker that answered is not part of a running cluster")
         self._apply(response, all_topics=topics is None)
+
+    async def _describe_controllers(self, node_id: int | None, deadline: float) -> MetadataResponse:
+        """Fetch the list of controllers, and return it as if the controllers were brokers."""
+        request = DescribeClusterRequest(endpoint_type=CONTROLLER_ENDPOINTS)
+        found = await self._ask(node_id, request, DescribeClusterResponse, deadline)
+        if found.error_code:
+            raise BrokerError(found.error_code, "DescribeCluster", found.error_message)
+        nodes = [
+            MetadataResponseBroker(node_id=each.broker_id, host=each.host, port=each.port)
+            for each in found.brokers
+        ]
+        return MetadataResponse(
+            brokers=nodes, cluster_id=found.cluster_id, controller_id=found.controller_id
+        )
 
     def _apply(self, response: MetadataResponse, *, all_topics: bool) -> None:
         metadata = self._metadata

@@ -75,9 +75,9 @@ CONVERTED: Final[Mapping[str, Callable[[Any], Mapping[str, Any]]]] = {
     "partition_assignment_strategy": lambda value: {"assignors": values.assignors(value)},
     "queue_buffering_max_kbytes": lambda value: {"buffer_bytes": values.number(value) * 1024},
     "sasl_jaas_config": values.jaas_credentials,
-    "ssl_endpoint_identification_algorithm": lambda value: {
-        "ssl_check_hostname": str(value).lower() not in ("", "none")
-    },
+    "ssl_endpoint_identification_algorithm": lambda value: (
+        {} if value is None else {"ssl_check_hostname": str(value).lower() not in ("", "none")}
+    ),
     "ssl_truststore_type": _pem_only,
     "ssl_keystore_type": _pem_only,
 }

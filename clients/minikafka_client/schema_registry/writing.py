@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, ClassVar, NamedTuple, TypedDict, Unpack
 
+from minikafka_client.checks import is_enabled
 from minikafka_client.errors import ConfigError, SchemaRegistryError, UnknownOption
 from minikafka_client.schema_registry.client import SchemaRegistry
 from minikafka_client.schema_registry.reading import T
@@ -137,7 +138,7 @@ class DocumentSerializer(Serializer[T]):
         **options: Unpack[SerializerOptions],
     ) -> None:
         self._registration = Registration(registry, self._schema_type, options)
-        self._validate = validate
+        self._validate = is_enabled(validate)
         self._to_dict = to_dict
         self._schema = None if schema is None else as_schema(schema, self._schema_type)
         if self._schema is None and not self._registration.uses_latest:

@@ -16,6 +16,7 @@ from ssl import (
 )
 from typing import TYPE_CHECKING, Final, NamedTuple, TypedDict
 
+from minikafka_client.checks import is_enabled
 from minikafka_client.errors import ConfigError
 from minikafka_client.security.credentials import SaslCredentials, TokenProvider
 
@@ -44,8 +45,8 @@ class TlsOptions(TypedDict, total=False):
         ssl_keyfile: A PEM file with the client's private key. By default the key is read from
             `ssl_certfile`.
         ssl_password: The password of an encrypted private key.
-        ssl_check_hostname: Whether the server's certificate must match its host name. Defaults to
-            True.
+        ssl_check_hostname: Whether the server's certificate must match its host name. Only
+            False turns the check off. Defaults to True.
     """
 
     ssl: SSLContext | None
@@ -54,7 +55,7 @@ class TlsOptions(TypedDict, total=False):
     ssl_certfile: str | PathLike[str] | None
     ssl_keyfile: str | PathLike[str] | None
     ssl_password: str | None
-    ssl_check_hostname: bool
+    ssl_check_hostname: bool | None
 
 
 class SecurityOptions(TlsOptions, total=False):
@@ -135,14 +136,21 @@ def tls_context(options: TlsOptions) -> SSLContext:
     """
     ready: object = options.get("ssl")
     if not isinstance(ready, SSLContext | bool | None):
-        raise ConfigError(f"ssl is {ready!r}: pass an SSLContext, or a file as ssl_cafile")
+        raise ConfigError(
+            f"ssl is a {type(ready).__name__}: pass an SSLContext, or a file as ssl_cafile"
+        )
     if isinstance(ready, SSLContext):
         if any(map(options.get, _TLS_FILES)):
             raise ConfigError(
                 "pass either an SSLContext as ssl, or the files ssl_cafile, ssl_certfile and "
                 "ssl_keyfile, but not both"
             )
+        if options.get("ssl_check_hostname") and not ready.check_hostname:
+            raise ConfigError("ssl_check_hostname is true, but the SSLContext does not check names")
         return ready
+    for name in ("ssl_cafile", "ssl_certfile", "ssl_keyfile"):
+        if "-----BEGIN " in str(options.get(name)):  # Later messages would quote a private key.
+            raise ConfigError(f"{name} must be the path of a file, but holds PEM text")
     certfile, keyfile = options.get("ssl_certfile"), options.get("ssl_keyfile")
     if keyfile and not certfile:
         raise ConfigError("ssl_keyfile needs ssl_certfile")
@@ -151,7 +159,7 @@ def tls_context(options: TlsOptions) -> SSLContext:
     # trust anchor, even if it is not a root. A chain need not have the key identifiers and key
     # usages that RFC 5280 requires of public CAs.
     context.verify_flags = context.verify_flags & ~VERIFY_X509_STRICT | VERIFY_X509_PARTIAL_CHAIN
-    context.check_hostname = options.get("ssl_check_hostname", True)
+    context.check_hostname = is_enabled(options.get("ssl_check_hostname"))
     if certfile:
         try:
             # Without any password, OpenSSL would prompt on the terminal for an encrypted key.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from minikafka.runtime.entropy import random_uuid
@@ -12,6 +13,7 @@ from minikafka.server.controller_runtime.liveness import BrokerLiveness
 from minikafka.server.controller_runtime.quorum_controller import QuorumController
 from minikafka.server.controller_runtime.registration import register_controller
 from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka.server.dispatch.unauthenticated import illegal_sasl_state_response
 from minikafka.server.network.listeners import Listeners
 from minikafka.server.raft_runtime.waiting import ELECTION_S
 
@@ -72,7 +74,8 @@ class ControllerServer:
         endpoints = self.listeners.of_controller()
         await self._quorum.start([endpoint[:3] for endpoint in endpoints])
         self._liveness.begin(self._quorum.image)
-        await self.listeners.accept(Dispatcher(services, SERVED_BY_CONTROLLER).serve)
+        refuse = partial(illegal_sasl_state_response, services, SERVED_BY_CONTROLLER)
+        await self.listeners.accept(Dispatcher(services, SERVED_BY_CONTROLLER).serve, refuse)
         registration = register_controller(
             channel, self._settings.node_id, random_uuid(random), endpoints
         )

@@ -87,10 +87,10 @@ def parse_command_line(args: Sequence[str]) -> CommandLine:
                 value = rest.pop()
             _take(line, option, value)
         elif arg.startswith("-"):
-            raise UsageError(f"unknown option {arg}")
+            raise UsageError(f"unknown option {option}")
         elif line.file is not None:
             raise UsageError(
-                f"expected at most one configuration file, but got {line.file} and {arg}"
+                f"expected at most one configuration file, but got {line.file} and {option}"
             )
         else:
             line.file = arg

@@ -9,21 +9,24 @@ from minikafka.server.node.image_secrets import image_secrets
 from minikafka.server.settings.broker import BrokerSettings, unknown_keys
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.environment import from_environment
-from minikafka.server.settings.properties import PropertiesError
+from minikafka.server.settings.properties import PropertiesError, printable_argument, printable_keys
 
 
 class LoadedConfig(NamedTuple):
     """A node's raw setting values, before they are validated.
 
     Attributes:
-        unknown: Each unknown key, paired with a similar known key or None.
+        unknown: Each unknown key, paired with a similar known key or None. A key that may be part
+            of a secret is replaced with its position.
         references: The original text of each value that a config provider resolved. The resolved
             values must never appear in messages.
+        missing_files: The files that image variables name but that do not exist, by key.
     """
 
     values: dict[str, str]
     unknown: list[tuple[str, str | None]]
     references: dict[str, str]
+    missing_files: dict[str, str]
 
     def settings(self, system_properties: Mapping[str, str] | None = None) -> BrokerSettings:
         """Parse and validate the node's raw setting values, and return them as `BrokerSettings`.
@@ -32,7 +35,7 @@ class LoadedConfig(NamedTuple):
         message shows the `${...}` reference instead.
         """
         try:
-            return BrokerSettings.parse(self.values, system_properties)
+            return BrokerSettings.parse(self.values, system_properties, self.missing_files)
         except SettingError as error:
             if error.key not in self.references:
                 raise
@@ -45,7 +48,9 @@ def parse_overrides(overrides: Iterable[str]) -> dict[str, str]:
     for override in overrides:
         key, equals, value = override.partition("=")
         if not equals or not key.strip():
-            raise PropertiesError(f"--override must have the form key=value, not {override!r}")
+            raise PropertiesError(
+                f"--override must have the form key=value, not {printable_argument(override)}"
+            )
         values[key.strip()] = value
     return values
 
@@ -66,12 +71,14 @@ def load(
     """
     from_overrides = parse_overrides(overrides)
     overlay, misspelt = from_environment(environ or {})
-    given = {**(from_file or {}), **overlay, **image_secrets(environ or {}), **from_overrides}
+    secrets = image_secrets(environ or {})
+    missing = {key: text for key, text in secrets.missing.items() if key not in from_overrides}
+    given = {**(from_file or {}), **overlay, **secrets.values, **from_overrides}
     if from_file is not None:
         _require_settings(given)
     values = {**(defaults or {}), **given}
     resolved, references = _without_references(values, environ or {})
-    return LoadedConfig(resolved, unknown_keys(values) + misspelt, references)
+    return LoadedConfig(resolved, _unknown(values) + misspelt, references, missing)
 
 
 def load_file(path: str, environ: Mapping[str, str]) -> LoadedConfig:
@@ -81,7 +88,12 @@ def load_file(path: str, environ: Mapping[str, str]) -> LoadedConfig:
     from_file = read_properties(path)
     _require_settings(from_file)
     resolved, references = _without_references(from_file, environ)
-    return LoadedConfig(resolved, unknown_keys(from_file), references)
+    return LoadedConfig(resolved, _unknown(from_file), references, {})
+
+
+def _unknown(values: Mapping[str, str]) -> list[tuple[str, str | None]]:
+    shown = printable_keys(values)
+    return [(shown[key], meant) for key, meant in unknown_keys(values)]
 
 
 def _require_settings(given: Mapping[str, str]) -> None:

@@ -7,7 +7,7 @@ script converts the variables to settings.
 
 import os
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from minikafka.server.node.configuration_files import read_text
 from minikafka.server.settings.environment import STORE_VARIABLES, key_of
@@ -15,26 +15,45 @@ from minikafka.server.settings.environment import STORE_VARIABLES, key_of
 SECRETS: Final = "/etc/kafka/secrets"
 
 
-def image_secrets(environ: Mapping[str, str], directory: str = SECRETS) -> dict[str, str]:
+class ImageSecrets(NamedTuple):
+    """The settings that the store variables define.
+
+    If a variable names a file that does not exist, its key is in `missing` instead of `values`,
+    with the text `VARIABLE=PATH`. The node fails at startup if a listener needs such a file.
+    """
+
+    values: dict[str, str]
+    missing: dict[str, str]
+
+
+def image_secrets(environ: Mapping[str, str], directory: str = SECRETS) -> ImageSecrets:
     """Convert the key store and trust store environment variables of the Kafka container images,
     such as `KAFKA_SSL_KEYSTORE_FILENAME`, to broker settings.
 
     The startup script of the container images reads these variables only if an advertised
     listener's name ends in `SSL`. It reads the trust store variables only if client certificates
-    are requested. In the cases that the script ignores, this function uses a variable only if the
-    file that it names exists and no other variable defines the same setting. Raises `OSError` or
-    `TextFileError` if a password file cannot be read.
+    are requested. In the cases that the script ignores, this function uses a variable only if no
+    other variable defines the same setting. Raises `OSError` or `TextFileError` if a password file
+    exists but cannot be read.
     """
     has_tls = "SSL://" in environ.get("KAFKA_ADVERTISED_LISTENERS", "")
     asks_clients = environ.get("KAFKA_SSL_CLIENT_AUTH") in ("required", "requested")
-    found = {}
+    found = ImageSecrets({}, {})
     for variable, key in STORE_VARIABLES.items():
-        if not environ.get(variable):
-            continue
-        path = _path(directory, environ[variable])
         is_binding = has_tls and (asks_clients or "truststore" not in key)
-        if is_binding or (os.access(path, os.F_OK) and key not in map(key_of, environ)):
-            found[key] = path if key.endswith(".location") else read_text(path).rstrip("\r\n")
+        if not environ.get(variable) or (not is_binding and key in map(key_of, environ)):
+            continue
+        path, is_store = _path(directory, environ[variable]), key.endswith(".location")
+        if os.access(path, os.F_OK):
+            found.values[key] = path if is_store else read_text(path).rstrip("\r\n")
+        else:
+            # A password may have been given instead of its file, so show only an absolute path.
+            is_shown = is_store or environ[variable].startswith("/")
+            found.missing[key] = f"{variable}={path if is_shown else f'{directory}/[hidden]'}"
+    # Without its store, a password would only cause another error.
+    for store in ("ssl.keystore", "ssl.truststore"):
+        if f"{store}.location" in found.missing:
+            found.values.pop(f"{store}.password", None)
     return found
 
 

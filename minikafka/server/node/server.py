@@ -12,6 +12,7 @@ from minikafka.runtime.tasks import Scope
 from minikafka.server.api.served_apis import SERVED
 from minikafka.server.broker_services.node_services import BrokerServices
 from minikafka.server.dispatch.dispatcher import BrokerDispatcher, Interceptor
+from minikafka.server.dispatch.unauthenticated import illegal_sasl_state_response
 from minikafka.server.metadata.features import available_upgrades
 from minikafka.server.metadata.image import NO_LEADER
 from minikafka.server.metrics.status import Phase
@@ -167,7 +168,8 @@ class BrokerServer:
             each.start()
         if self._intercept is not None:
             dispatcher.interceptor = self._intercept(dispatcher)
-        await self.listeners.accept(dispatcher.serve)
+        refuse = partial(illegal_sasl_state_response, services, SERVED)
+        await self.listeners.accept(dispatcher.serve, refuse)
         services.producer_ids.start()
         _log_available_upgrades(quorum.image)
         self._logs.start_background_tasks(self._dynamic_config)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.listener import ListenerSecurity
+from minikafka.server.security.unused import unused_options
 from minikafka.server.settings.derived import security_protocols
 
 if TYPE_CHECKING:
@@ -56,6 +57,8 @@ class NodeSecurity:
         self.to_brokers = self.to_controllers  # A controller-only node never connects to brokers.
         if settings.is_broker:
             self.to_brokers = self._channel_builder(settings.inter_broker_listener_name)
+        self._unused: list[str] = []
+        self._warn_of_unused(settings)
 
     def of_listener(self, listener: Listener) -> ListenerSecurity:
         """Return a listener's security configuration, creating it if the listener is new.
@@ -122,6 +125,16 @@ class NodeSecurity:
         except SecurityConfigError as error:
             logger.error(
                 "failed to apply the new SASL settings, keeping the previous settings: %s", error
+            )
+        self._warn_of_unused(settings)
+
+    def _warn_of_unused(self, settings: BrokerSettings) -> None:
+        before, self._unused = self._unused, unused_options(settings)
+        if names := [name for name in self._unused if name not in before]:
+            logger.warning(
+                "these security options have no effect, because no listener or connection of this "
+                "node uses them: %s",
+                ", ".join(names),
             )
 
     def _node_sasl(self) -> NodeSasl:

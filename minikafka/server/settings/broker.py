@@ -13,7 +13,7 @@ from minikafka.server.settings.keys.accepted import accepted_settings
 from minikafka.server.settings.keys.listeners import Listener
 from minikafka.server.settings.keys.node import NodeSettings
 from minikafka.server.settings.keys.quorum import Voter
-from minikafka.server.settings.keys.sasl import require_known_class
+from minikafka.server.settings.keys.sasl import PRINCIPAL_BUILDER, require_known_class
 from minikafka.server.settings.keys.ssl import require_whole_pem
 
 __all__ = ["BrokerSettings", "Listener", "Voter", "find_setting", "unknown_keys"]
@@ -44,7 +44,10 @@ class BrokerSettings(NodeSettings):
 
     @classmethod
     def parse(
-        cls, values: Mapping[str, str], system_properties: Mapping[str, str] | None = None
+        cls,
+        values: Mapping[str, str],
+        system_properties: Mapping[str, str] | None = None,
+        missing_files: Mapping[str, str] | None = None,
     ) -> "BrokerSettings":
         """Parse and validate settings from their string values. Unknown keys are ignored.
 
@@ -61,13 +64,15 @@ class BrokerSettings(NodeSettings):
         settings = cls()
         settings.originals = given
         settings.system_properties = system_properties or {}
+        settings.missing_files = missing_files or {}
         held: dict[str, Any] = {s.attribute: s.default for s in cls.declarations.values()}
         for key, text in given.items():
             declared = find_setting(unprefixed(key))
             if declared is None:
                 continue
             value = declared.parse(text)
-            require_known_class(key, declared.key, value)
+            if declared.key == PRINCIPAL_BUILDER:  # Every listener uses it.
+                require_known_class(key, declared.key, value)
             if key in cls.declarations:
                 held[declared.attribute] = value
         settings._assign(held)
@@ -83,7 +88,7 @@ class BrokerSettings(NodeSettings):
         values.
         """
         values = {**self.originals, **cluster_dynamic, **broker_dynamic}
-        return BrokerSettings.parse(values, self.system_properties)
+        return BrokerSettings.parse(values, self.system_properties, self.missing_files)
 
     def value(self, key: str, dynamic: DynamicConfigs | None = None) -> Any:
         """Return the value of any known broker setting, including settings that minikafka accepts

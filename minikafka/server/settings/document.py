@@ -90,9 +90,9 @@ underscore and `___` for a hyphen. The following variables are exceptions to thi
 not given. |
 | `KAFKA_SSL_…_FILENAME`, `KAFKA_SSL_…_CREDENTIALS` | The files of the [key store, the trust store \
 and their passwords](security.md#key-stores-and-trust-stores). |
-| `KAFKA_OPTS` | The node uses only the `-D` options [for SASL](security.md#sasl-authentication) \
-from this variable. |
-| `KAFKA_HOME`, `KAFKA_CLUSTER_ID`, `KAFKA_*_OPTS` and other variables of Kafka's scripts | The \
+| `KAFKA_OPTS` and the other `KAFKA_*_OPTS` | The node reads only the [security \
+options](security.md#jvm-options) from these variables. |
+| `KAFKA_HOME`, `KAFKA_CLUSTER_ID` and other variables of Kafka's scripts | The \
 node ignores these variables. |
 
 ## Unknown keys and invalid values

@@ -152,6 +152,8 @@ LONG: Final = Kind[int]("long", 5, _integer_parser("LONG", LONG_MIN, LONG_MAX), 
 DOUBLE: Final = Kind[float]("double", 6, parse_double, double_text)
 LIST: Final = Kind[tuple[str, ...]]("list", 7, parse_list, ",".join)
 CLASS: Final = Kind[str]("class", 8, parse_class, str)
+#: A class name that is checked only when a listener needs the class.
+PLUGIN: Final = Kind[str]("class", 8, _strip, str)
 PASSWORD: Final = Kind[str]("password", 9, _strip, str)
 
 #: The `config_type` of an unknown key.

@@ -6,10 +6,11 @@ whitespace is part of the value. A backslash at the end of a line continues the 
 next line's leading whitespace. Anywhere else, a backslash starts an escape sequence.
 """
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Mapping
 from typing import Final
 
-from minikafka.server.settings.broker import find_setting
+from minikafka.server.settings.broker import find_setting, unprefixed
 from minikafka.server.settings.text_file import TextFileError
 
 _BLANKS: Final = " \t\f"
@@ -17,6 +18,10 @@ _SEPARATORS: Final = "=:"
 _ESCAPES: Final = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 #: Control characters, which usually indicate that a file was decoded with the wrong encoding.
 _CONTROLS: Final = frozenset(map(chr, (*range(0x20), *range(0x7F, 0xA0)))) - set(_BLANKS)
+# These patterns are compiled on first use, because a correct file rarely needs them.
+_SETTING_NAME: Final = r"[a-z]+(?:\.[a-z]+)+"
+_PLAUSIBLE_KEY: Final = r"[a-z_-]+|(?a:[\w-]+(?:\.[\w-]+)+)|KAFKA_[A-Z_]+"
+_SECRET_KEY: Final = r"\.(?:password|passphrase|secret|key|key\.pem|jaas\.config|user\.info)\b"
 
 
 class PropertiesError(TextFileError):
@@ -27,23 +32,62 @@ def parse_properties(text: str) -> dict[str, str]:
     """Parse the text of a properties file into a dict. If a key is repeated, its last value is
     used.
 
-    Raises PropertiesError for an incomplete Unicode escape, for control characters, and for a known
-    key with stray characters such as quotes, braces or non-breaking spaces.
+    Raises PropertiesError for an incomplete Unicode escape, for control characters, for a known key
+    with stray characters such as quotes, braces or non-breaking spaces, and for a value that has
+    swallowed the line of a secret. The message gives a line number, but never quotes the line.
     """
     pairs = {}
-    for line in _logical_lines(text):
-        controls = _CONTROLS.intersection(line)
-        if controls:
-            shown = "".join(letter for letter in line if letter not in controls)
-            raise PropertiesError(
-                f"{shown!r} contains the control character U+{ord(min(controls)):04X}: save the "
-                "file "
-                "as UTF-8"
-            )
-        key, value = _split(line)
-        _require_bare(key)
+    for number, line in _logical_lines(text):
+        try:
+            key, value = _parse_line(line)
+        except PropertiesError as error:
+            named = re.match(_SETTING_NAME, line)
+            is_known = named is not None and find_setting(unprefixed(named[0])) is not None
+            where = f"line {number} ({named[0]})" if named and is_known else f"line {number}"
+            raise PropertiesError(f"{where} {error}") from None
         pairs[key] = value
     return pairs
+
+
+def printable_keys(pairs: Mapping[str, str]) -> dict[str, str]:
+    """Return the text with which messages may refer to each key of a properties file.
+
+    If a line break has strayed into a secret, the rest of that secret is parsed as a key. A key that
+    does not look like a setting is therefore described by its position.
+    """
+    shown, position = {}, "at the start"
+    for key, value in pairs.items():
+        has_value = bool(value.strip(" \t="))
+        if re.fullmatch(_SETTING_NAME, key) or (has_value and re.fullmatch(_PLAUSIBLE_KEY, key)):
+            shown[key], position = key, f"after {key}"
+        else:
+            shown[key] = f"[hidden, {position}]"
+    return shown
+
+
+def printable_argument(word: str) -> str:
+    """Quote a malformed `key=value` argument for a message, unless it may contain a secret."""
+    return repr(word) if re.fullmatch(r"[a-z.]*", word) else "[hidden]"
+
+
+def _parse_line(line: str) -> tuple[str, str]:
+    if controls := _CONTROLS.intersection(line):
+        raise PropertiesError(
+            f"contains the control character U+{ord(min(controls)):04X}: save the file as UTF-8"
+        )
+    key, value = _split(line)
+    _require_bare(key)
+    # Messages quote the values of ordinary settings, such as a path that cannot be opened.
+    if (
+        "=" in value
+        and re.search(_SECRET_KEY + r"\s*=", value)
+        and not re.search(_SECRET_KEY + "$", key)
+    ):
+        raise PropertiesError(
+            "contains another setting in its value: put each setting on its own line, and write a "
+            "backslash at the end of a value as two backslashes"
+        )
+    return key, value
 
 
 def _require_bare(key: str) -> None:
@@ -51,29 +95,34 @@ def _require_bare(key: str) -> None:
         return
     bare = "".join(c for c in key if c.isascii() and (c.isalnum() or c in "._-"))
     if bare != key and find_setting(bare) is not None:
+        stray = next(letter for letter in key if letter not in bare)
         raise PropertiesError(
-            f"{key!r} is not a valid key: write {bare} without any other characters"
+            f"has the character U+{ord(stray):04X} in its key: write {bare} without any other "
+            "characters"
         )
 
 
-def _logical_lines(text: str) -> Iterator[str]:
-    """Yield the lines of a properties file, skipping comments and blank lines. A line that ends
-    with a backslash is joined with the next line. Other escape sequences are not decoded.
+def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
+    """Yield the lines of a properties file with their numbers, skipping comments and blank lines. A
+    line that ends with a backslash is joined with the next line. Other escape sequences are not
+    decoded.
     """
-    joined = ""
+    joined, first = "", 0
     continuing = False
-    for natural in text.replace("\r\n", "\n").replace("\r", "\n").split("\n"):
+    for number, natural in enumerate(text.replace("\r\n", "\n").replace("\r", "\n").split("\n"), 1):
         line = natural.lstrip(_BLANKS)
-        if not continuing and (not line or line[0] in "#!"):
-            continue
+        if not continuing:
+            first = number
+            if not line or line[0] in "#!":
+                continue
         backslashes = len(line) - len(line.rstrip("\\"))
         continuing = backslashes % 2 == 1
         joined += line[:-1] if continuing else line
         if joined and not continuing:
-            yield joined
+            yield first, joined
             joined = ""
     if joined:
-        yield joined
+        yield first, joined
 
 
 def _split(line: str) -> tuple[str, str]:
@@ -122,6 +171,7 @@ def _unicode_escape(text: str, position: int) -> str:
     digits = text[position : position + 4]
     if len(digits) < 4 or not set(digits) <= set("0123456789abcdefABCDEF"):
         raise PropertiesError(
-            f"\\u{digits} is not a valid escape: \\u must be followed by four hexadecimal digits"
+            "has an invalid escape: \\u must be followed by four hexadecimal digits, and a "
+            "literal backslash must be doubled"
         )
     return chr(int(digits, 16))

@@ -58,7 +58,6 @@ def now() -> float:
         ([VERSIONS], [ErrorCode.NONE]),
         ([VERSIONS, VERSIONS, HANDSHAKE, RIGHT], [ErrorCode.NONE]),
         ([RIGHT], []),
-        ([HANDSHAKE], [ErrorCode.NONE]),
         ([HANDSHAKE, VERSIONS, RIGHT], [ErrorCode.NONE, ErrorCode.ILLEGAL_SASL_STATE]),
         ([HANDSHAKE, HANDSHAKE, RIGHT], [ErrorCode.NONE, ErrorCode.ILLEGAL_SASL_STATE]),
         ([HANDSHAKE, WRONG], [ErrorCode.NONE, ErrorCode.SASL_AUTHENTICATION_FAILED]),

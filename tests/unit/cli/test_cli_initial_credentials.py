@@ -41,7 +41,7 @@ def test_generated_salts_are_random() -> None:
         ("SCRAM-SHA-256=name=a", "Expected configuration string to start with ["),
         ("SCRAM-SHA-256=[name=a", "Expected configuration string to end with ]"),
         ("SCRAM-SHA-256=[]", "No equals sign found in SCRAM component: "),
-        ('SCRAM-SHA-256=[name=a,password="a,b"]', 'No equals sign found in SCRAM component: b"'),
+        ('SCRAM-SHA-256=[name=a,password="a,b"]', "SCRAM component: [hidden]"),
         ("SCRAM-SHA-256=[password=a]", "You must supply 'name' to add-scram"),
         ("SCRAM-SHA-256=[name=a]", "You must supply one of 'password' or 'saltedpassword'"),
         ("SCRAM-SHA-256=[name=a,saltedpassword=YCE=]", "You must supply 'salt' with"),

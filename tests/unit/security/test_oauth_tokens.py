@@ -289,3 +289,43 @@ async def test_without_a_validator_only_unsigned_tokens_are_accepted(scope: Scop
     bad = [unsigned("|read"), unsigned("|write", NOW_S - 60), unsigned("|write", NOW_S + 1)]
     bad += [token(scope="write"), unsigned("|write") + "AAAA"]
     assert [listener.user_of(each) for each in bad] == [None] * len(bad)
+
+
+async def test_keys_are_selected_by_purpose_algorithm_and_id(scope: Scope, tmp_path: Path) -> None:
+    file = tmp_path / "keys"
+    file.write_bytes(key_set("rsa"))
+    listener = await validating_listener(scope, f"file:{file}")
+    right = json.loads(key_set("rsa"))["keys"][-1]
+    del right["key_ops"]
+    other = rsa.generate_private_key(65537, 2048).public_key()
+    wrong = jwt.algorithms.RSAAlgorithm.to_jwk(other, True) | {"kid": "rsa"}
+    for keys, user in [
+        ([right | {"key_ops": ["encrypt"]}], None),
+        ([right | {"key_ops": ["sign", "verify"]}], "alice"),
+        ([right | {"key_ops": "verify"}], None),
+        ([right | {"use": "enc"}, wrong, right | {"alg": "RS256"}, right], "alice"),
+        ([right | {"alg": "RS256"}], None),
+        ([None, 7, {"kty": ["RSA"]}, {"kty": "EC", "crv": {}}, right | {"n": 7}, right], "alice"),
+        ([right | {"kid": "RSA"}], None),
+        ([right | {"crv": "", "alg": None, "use": None, "x": None}], "alice"),
+    ]:
+        file.unlink()
+        file.write_text(json.dumps({"keys": keys}) + " " * len(keys))
+        assert listener.user_of(token("rsa")) == user, keys
+
+
+async def test_oversized_tokens_and_critical_extensions_are_rejected(
+    scope: Scope, tmp_path: Path
+) -> None:
+    (tmp_path / "keys").write_bytes(key_set("ec"))
+    listener = await validating_listener(scope, f"file:{tmp_path}/keys")
+    assert listener.user_of(token(groups="g" * 48_000)) == "alice"
+    assert listener.user_of(token(groups="g" * 50_000)) is None
+    assert listener.user_of(token(header={"kid": "ec", "crit": ["policy"], "policy": "x"})) is None
+    assert listener.user_of(token() + ".AAAA") is None
+
+
+async def test_requests_to_the_provider_have_a_user_agent(scope: Scope, provider: Provider) -> None:
+    provider.answers.put_nowait((200, key_set("ec")))
+    await validating_listener(scope, provider.url)
+    assert b"\r\nUser-Agent: minikafka/" in await provider.requests.get()

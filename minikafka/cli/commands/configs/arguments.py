@@ -52,6 +52,12 @@ def parser() -> ArgumentParser:
     )
     for action in actions.choices.values():
         add_admin_connection(action)
+        action.add_argument(
+            "--bootstrap-controller",
+            metavar="HOST:PORT",
+            help="connect to these controller listeners instead of brokers, to reach a "
+            "controller-only node",
+        )
     return found
 
 

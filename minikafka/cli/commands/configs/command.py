@@ -13,17 +13,49 @@ from minikafka.cli.connecting.administration import (
     require_broker,
     run_survey,
 )
-from minikafka.cli.exits import ToolError, UsageError
+from minikafka.cli.connecting.client_configs import ADMIN, Arguments, configured_arguments
+from minikafka.cli.connecting.running import connected, run_async
+from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.terminal.output import print_json, print_table
-from minikafka.operations import Survey
-from minikafka_client import ConfigEntry, ConfigOperation, ConfigSource, ResourceType
+from minikafka.operations import Survey, list_brokers
+from minikafka.protocol.errors import ErrorCode
+from minikafka_client import (
+    Admin,
+    BrokerError,
+    ConfigEntry,
+    ConfigOperation,
+    ConfigSource,
+    ResourceType,
+)
 
 _DEFAULTS: Final = (ConfigSource.DEFAULT_CONFIG, ConfigSource.STATIC_BROKER_CONFIG)
+_CONTROLLER_TIMEOUT_MS: Final = 60_000
 _SECRET: Final = "(secret)"  # This placeholder is printed instead of a sensitive value.
 
 
 def run(options: Namespace) -> int:
-    return run_survey(options, _ACTIONS)
+    if options.bootstrap_controller is None:
+        try:
+            return run_survey(options, _ACTIONS)
+        except ToolError as error:
+            if not _reached_a_controller(error.__cause__):
+                raise
+    return run_async(_run_on_controllers(options, configured_arguments(options, ADMIN)))
+
+
+def _reached_a_controller(error: BaseException | None) -> bool:
+    """Return whether a client failed because its listener does not serve Metadata requests."""
+    is_unsupported = isinstance(error, BrokerError) and error.code is ErrorCode.UNSUPPORTED_VERSION
+    return is_unsupported and str(error).startswith("Metadata")
+
+
+async def _run_on_controllers(options: Namespace, arguments: Arguments) -> int:
+    configured = arguments.pop("bootstrap", options.bootstrap_server)
+    bootstrap = options.bootstrap_controller = options.bootstrap_controller or configured
+    async with connected(Admin(bootstrap, to_controllers=True, **arguments), bootstrap) as admin:
+        survey = Survey(admin, arguments.get("api_timeout_ms", _CONTROLLER_TIMEOUT_MS) / 1000)
+        await _ACTIONS[options.action](survey, options)
+    return OK
 
 
 async def _list(survey: Survey, options: Namespace) -> None:
@@ -117,11 +149,25 @@ async def _name(survey: Survey, options: Namespace) -> str:
     if options.kind.startswith("broker") and name:
         if not name.isdecimal():
             raise UsageError(f"a broker id must be a number, not {name!r}")
-        if (await require_broker(survey, int(name))).is_fenced:
-            raise ToolError(
-                f"broker {name} is down, and its configs are only available while it is running"
-            )
+        await _require_running(survey, int(name), options)
     return name
+
+
+async def _require_running(survey: Survey, node_id: int, options: Namespace) -> None:
+    if options.bootstrap_controller is not None:
+        controllers = [each.node_id for each in await list_brokers(survey)]
+        if node_id not in controllers:
+            known = ", ".join(map(str, controllers))
+            raise ToolError(f"there is no controller {node_id}; the controllers are {known}")
+        return
+    try:
+        broker = await require_broker(survey, node_id)
+    except ToolError as error:
+        raise ToolError(f"{error} (for a controller, use --bootstrap-controller)") from None
+    if broker.is_fenced:
+        raise ToolError(
+            f"broker {node_id} is down, and its configs are only available while it is running"
+        )
 
 
 _ACTIONS: Final[dict[str, SurveyAction]] = {"list": _list, "describe": _describe, "alter": _alter}

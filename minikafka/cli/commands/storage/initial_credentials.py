@@ -81,7 +81,7 @@ def _parts(word: str) -> tuple[ScramMechanism, dict[str, str]]:
     for part in text[1:-1].rstrip(",").split(","):
         key, equals, value = part.partition("=")
         if not equals:
-            raise ToolError(f"No equals sign found in SCRAM component: {part}")
+            raise ToolError("No equals sign found in SCRAM component: [hidden]")
         is_quoted = len(value) > 1 and value[0] == value[-1] == '"'
         given[key] = value[1:-1] if is_quoted else value
     return mechanism, given
@@ -92,7 +92,8 @@ def _decoded(what: str, text: str) -> bytes:
         # The Base64 padding is optional.
         return b64decode(text if "=" in text else text + "=" * (-len(text) % 4), validate=True)
     except ValueError:
-        raise ToolError(f"Failed to decode given {what}: {text}") from None
+        shown = text if what == "salt" else "[hidden]"
+        raise ToolError(f"Failed to decode given {what}: {shown}") from None
 
 
 def _iterations(text: str) -> int:

@@ -225,7 +225,7 @@ def prepare_directory(
     Raises ToolError if the existing directories belong to several clusters or to a different set of
     voters.
     """
-    directory.mkdir(parents=True, exist_ok=True)
+    directory.mkdir(0o700, parents=True, exist_ok=True)
     disk, random = LocalDisk(), random_source()
     try:
         found = _formatted(disk, directory)

@@ -29,6 +29,7 @@ from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.protocol.types import Message
 from minikafka.server.security.sasl.mechanism import (
     Authenticated,
+    ErrorChallenge,
     SaslAuthenticationError,
     SaslServer,
 )
@@ -42,6 +43,8 @@ _SMALL_BYTES: Final = 4096
 """The maximum size of a request header, and of a request body apart from its SASL token. The limit
 exists because skipping a large number of tagged fields takes time.
 """
+_ANSWERED_MAX_BYTES: Final = 8192
+"""The maximum size of an ordinary request that is decoded in order to send an error response."""
 _FLEXIBLE_AUTHENTICATE: Final = 2
 _HANDSHAKE_KEY: Final = ApiKey.SASL_HANDSHAKE.to_bytes(2)
 
@@ -56,12 +59,19 @@ class Mechanism(NamedTuple):
 class Reply(NamedTuple):
     """The result of processing one client message during SASL authentication.
 
-    `frame` is the response to send to the client, if any. If authentication failed, `refusal` holds
-    the reason, and the connection must be closed.
+    Attributes:
+        frame: The response to send to the client, if any.
+        failure: The reason why the authentication has failed. Only one reply of a connection has
+            it, which for an invalid OAuth token comes before the last reply.
+        is_last: Whether the connection must be closed.
+        needs_error_response: Whether the caller must build an ILLEGAL_SASL_STATE response, because
+            the request belongs to an ordinary API.
     """
 
     frame: bytes | None
-    refusal: str | None = None
+    failure: str | None = None
+    is_last: bool = False
+    needs_error_response: bool = False
 
 
 class _State(Enum):
@@ -90,6 +100,7 @@ class SaslAuthenticator:
         self._max_session_ms = 0
         self._server: SaslServer | None = None
         self._reauthenticated_ms: float = -inf
+        self._has_reported_failure = False
 
     @property
     def has_session(self) -> bool:
@@ -118,14 +129,15 @@ class SaslAuthenticator:
         `ProtocolError` if the frame is malformed.
         """
         if self._state is _State.REFUSED:
-            return Reply(
+            return self._refuse(
                 None,
                 "the client attempted re-authentication with a mechanism other than "
                 f"{self._mechanism}",
             )
         if self._state is _State.BARE_TOKENS:
             try:
-                return Reply(self._evaluate(bytes(frame), now_ms, wall_ms))
+                challenge = self._evaluate(bytes(frame), now_ms, wall_ms)
+                return Reply(challenge, self._failure_in(challenge))
             except SaslAuthenticationError as error:
                 return self._refuse(None, f"{self._mechanism} with {error}")
         header, start = split_request(frame[:_SMALL_BYTES])
@@ -136,7 +148,7 @@ class SaslAuthenticator:
             self._reauthenticated_ms = now_ms
         elif self._state is _State.AUTHENTICATE:
             if key != ApiKey.SASL_AUTHENTICATE:
-                return self._out_of_order(header)
+                return self._out_of_order(header, len(frame))
             return self._authenticate(header, body, now_ms, wall_ms)
         if key == ApiKey.SASL_HANDSHAKE:
             return self._handshake(header, body)
@@ -174,7 +186,7 @@ class SaslAuthenticator:
         token = _token_of(body, header.request_api_version)
         response = SaslAuthenticateResponse()
         try:
-            response.auth_bytes = self._evaluate(token, now_ms, wall_ms)
+            challenge = response.auth_bytes = self._evaluate(token, now_ms, wall_ms)
         except SaslAuthenticationError as error:
             during = "authentication" if self.principal is None else "re-authentication"
             response.error_code = ErrorCode.SASL_AUTHENTICATION_FAILED
@@ -185,7 +197,14 @@ class SaslAuthenticator:
             return self._refuse(_encoded(header, response), f"{self._mechanism} with {error}")
         if self.has_session and self.session_end_ms != inf:
             response.session_lifetime_ms = int(self.session_end_ms - now_ms)
-        return Reply(_encoded(header, response))
+        return Reply(_encoded(header, response), self._failure_in(challenge))
+
+    def _failure_in(self, challenge: bytes) -> str | None:
+        """Return the reason for an error challenge, which the client may never acknowledge."""
+        if not isinstance(challenge, ErrorChallenge):
+            return None
+        self._has_reported_failure = True
+        return f"{self._mechanism} with {challenge.reason}"
 
     def _evaluate(self, token: bytes, now_ms: int, wall_ms: int) -> bytes:
         """Pass a client's SASL message to the selected mechanism, and return the mechanism's reply.
@@ -211,18 +230,20 @@ class SaslAuthenticator:
         self._state, self._server = _State.SESSION, None
         return outcome.reply
 
-    def _out_of_order(self, header: RequestHeader) -> Reply:
+    def _out_of_order(self, header: RequestHeader, size: int) -> Reply:
         key, code = ApiKey(header.request_api_key), ErrorCode.ILLEGAL_SASL_STATE
-        frame = None
-        if key is ApiKey.API_VERSIONS and _is_known_version(header):
-            frame = _encoded(header, ApiVersionsResponse(error_code=code))
-        elif key is ApiKey.SASL_HANDSHAKE and _is_known_version(header):
-            frame = _encoded(header, SaslHandshakeResponse(error_code=code))
-        return self._refuse(frame, f"{key.name} during authentication")
+        reason = f"{key.name} during authentication"
+        if not _is_known_version(header):
+            return self._refuse(None, reason)
+        if key is ApiKey.API_VERSIONS:
+            return self._refuse(_encoded(header, ApiVersionsResponse(error_code=code)), reason)
+        if key is ApiKey.SASL_HANDSHAKE:
+            return self._refuse(_encoded(header, SaslHandshakeResponse(error_code=code)), reason)
+        return self._refuse(None, reason)._replace(needs_error_response=size <= _ANSWERED_MAX_BYTES)
 
     def _refuse(self, frame: bytes | None, reason: str) -> Reply:
         self._state, self._server = _State.REFUSED, None
-        return Reply(frame, reason)
+        return Reply(frame, None if self._has_reported_failure else reason, is_last=True)
 
 
 def _is_known_version(header: RequestHeader) -> bool:

@@ -7,7 +7,15 @@ from typing import TYPE_CHECKING, Any, Final
 from minikafka.protocol.scram import SCRAM_BY_NAME
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.sasl.jaas import JaasEntry, JaasError, read_entry, read_sections
-from minikafka.server.settings.keys.sasl import JAVA_PACKAGE
+from minikafka.server.settings.broker import find_setting
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.keys.sasl import (
+    JAAS_FILE,
+    JAVA_PACKAGE,
+    KNOWN_CLASSES,
+    require_known_class,
+)
+from minikafka.server.settings.kinds import parse_list
 from minikafka.server.settings.text_file import TextFileError, decode_text
 
 if TYPE_CHECKING:
@@ -20,7 +28,8 @@ _LOGIN_MODULES: Final = {
     **dict.fromkeys(SCRAM_BY_NAME, JAVA_PACKAGE + "scram.ScramLoginModule"),
     "OAUTHBEARER": JAVA_PACKAGE + "oauthbearer.OAuthBearerLoginModule",
 }
-_JAAS_FILE: Final = "java.security.auth.login.config"
+_ALLOWED_MODULES: Final = "org.apache.kafka.allowed.login.modules"
+_DISALLOWED_MODULES: Final = "org.apache.kafka.disallowed.login.modules"
 _SECTION: Final = "KafkaServer"
 
 
@@ -30,7 +39,7 @@ class JaasFile:
     def __init__(self, system_properties: Mapping[str, str]) -> None:
         self._system_properties = system_properties
         # Java also accepts a URL, and a second "=" that makes it ignore all other configurations.
-        given = system_properties.get(_JAAS_FILE, "")
+        given = system_properties.get(JAAS_FILE, "")
         self.path = given.removeprefix("=").removeprefix("file://").removeprefix("file:")
         self._sections: dict[str, list[JaasEntry]] | None = None if self.path else {}
 
@@ -64,12 +73,15 @@ class MechanismConfig:
     ) -> None:
         """Load the JAAS entries for the mechanism.
 
-        Raises `SecurityConfigError` if the entries are missing or name an unsupported login module.
+        Raises `SecurityConfigError` if the entries are missing, or if they or the settings name an
+        unsupported Java class.
         """
         self.listener = listener
         self.mechanism = mechanism
         self.prefix = f"listener.name.{listener.lower()}.{mechanism.lower()}."
+        self.system_properties = settings.system_properties
         self._settings = settings
+        self._require_built_in_classes()
         self.entries = self._find_entries(jaas_file)
         for entry in self.entries:
             if entry.module not in _LOGIN_MODULES.values():
@@ -77,6 +89,7 @@ class MechanismConfig:
                     f"the JAAS login module {entry.module} is not supported; Java classes cannot "
                     f"be loaded, so use {_LOGIN_MODULES[mechanism]}"
                 )
+            self._require_allowed(entry.module)
         own = [entry for entry in self.entries if entry.module == _LOGIN_MODULES[mechanism]]
         self.options = {k: v for entry in reversed(own) for k, v in entry.options.items()}
 
@@ -88,7 +101,9 @@ class MechanismConfig:
         text = self._settings.originals.get(self.prefix + key)
         if text is None:
             return self._settings.of_listener(self.listener, key)
-        return self._settings.declarations[key].parse(text)
+        declared = find_setting(key)
+        assert declared is not None, f"{key} is not a broker key"
+        return declared.parse(text)
 
     def own_text(self, key: str) -> str | None:
         """Return the text of the setting `listener.name.<listener>.<mechanism>.<key>`, or None if
@@ -100,6 +115,28 @@ class MechanismConfig:
         """Return a `SecurityConfigError` whose message names the listener and the mechanism."""
         return SecurityConfigError(f"{self.mechanism} on the listener {self.listener}: {reason}")
 
+    def _require_built_in_classes(self) -> None:
+        if providers := self._settings.value("security.providers"):
+            raise self.error(
+                f"security.providers={providers} is not supported, because minikafka cannot load "
+                "Java classes"
+            )
+        for key in KNOWN_CLASSES:
+            try:
+                if name := self.value(key):
+                    require_known_class(key, key, name)
+            except SettingError as error:
+                raise self.error(str(error)) from None
+
+    def _require_allowed(self, module: str) -> None:
+        """Enforce the system properties with which operators restrict Kafka's login modules."""
+        name = (
+            _ALLOWED_MODULES if _ALLOWED_MODULES in self.system_properties else _DISALLOWED_MODULES
+        )
+        is_listed = module in parse_list(self.system_properties.get(name, ""))
+        if is_listed != (name == _ALLOWED_MODULES):
+            raise self.error(f"the JVM option -D{name} does not allow the login module {module}")
+
     def _find_entries(self, jaas_file: JaasFile) -> list[JaasEntry]:
         key = "sasl.jaas.config"
         if (text := self.own_text(key)) is not None:
@@ -110,7 +147,7 @@ class MechanismConfig:
         own_section = f"{self.listener.lower()}.{_SECTION}"
         entries = jaas_file.section(own_section) or jaas_file.section(_SECTION)
         if not entries:
-            location = jaas_file.path or f"a file named in KAFKA_OPTS with -D{_JAAS_FILE}=FILE"
+            location = jaas_file.path or f"a file named in KAFKA_OPTS with -D{JAAS_FILE}=FILE"
             raise self.error(
                 f"no JAAS entry. Set {self.prefix}{key}, or add a section {_SECTION} or "
                 f"{own_section} in {location}"

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from minikafka.server.security.errors import SecurityConfigError
-from minikafka.server.security.sasl.provider import Endpoint
+from minikafka.server.security.sasl.provider import Endpoint, tls_options
 from minikafka.server.security.sasl.signed_tokens import JwtValidator, VerificationKey, read_key_set
 
 if TYPE_CHECKING:
@@ -27,6 +27,7 @@ _MIN_INTERVAL_S: Final = 1.0
 how many tokens refer to unknown keys.
 """
 _AFTER_FAILURE_S: Final = 60.0
+_URL: Final = "sasl.oauthbearer.jwks.endpoint.url"
 
 
 class ProviderKeys:
@@ -38,7 +39,8 @@ class ProviderKeys:
 
     def __init__(self, config: MechanismConfig) -> None:
         """Read the JWKS settings. Raises `SecurityConfigError` if the URL is invalid."""
-        self._endpoint = Endpoint(config, "sasl.oauthbearer.jwks.endpoint.url")
+        self._endpoint = Endpoint(config, _URL)
+        self._tls_options = tls_options(config)
         self._refresh_s, self._backoff_s, self._retry_for_s = (
             config.value(key) / 1000
             for key in (
@@ -52,6 +54,19 @@ class ProviderKeys:
         self._failure: str | None = None
         self._was_tried = asyncio.Event()
         self._is_wanted = asyncio.Event()
+
+    def endpoint_for(self, config: MechanismConfig) -> Endpoint:
+        """Return the provider's endpoint with the TLS options of a JAAS entry that may have changed.
+
+        Raises `SecurityConfigError` if those options are unusable.
+        """
+        return (
+            self._endpoint if tls_options(config) == self._tls_options else Endpoint(config, _URL)
+        )
+
+    def reconfigure(self, config: MechanismConfig) -> None:
+        """Use the TLS options of a changed JAAS entry for future requests to the provider."""
+        self._endpoint, self._tls_options = self.endpoint_for(config), tls_options(config)
 
     def validator(self, config: MechanismConfig) -> JwtValidator:
         return JwtValidator(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.scram import SCRAM_BY_NAME
 from minikafka.runtime.entropy import new_nonce
@@ -21,6 +21,22 @@ if TYPE_CHECKING:
     from minikafka.server.security.sasl.configuration import MechanismConfig
     from minikafka.server.security.sasl.mechanism import SaslServer
     from minikafka.server.security.sasl.oauthbearer import Validator
+
+_PASSWORD_OPTIONS: Final[tuple[str, ...]] = ("username", "password")
+_TOKEN_OPTIONS: Final = (
+    "clientId",
+    "clientSecret",
+    "extension_",
+    "minikafka.ssl.",
+    "scope",
+    "ssl.",
+    "unsecuredLogin",
+)
+"""The starts of the names of the JAAS options with which a node gets its own OAuth tokens."""
+_SIGNED_TOKEN_KEYS: Final = (
+    "sasl.oauthbearer.expected.audience",
+    "sasl.oauthbearer.expected.issuer",
+)
 
 
 class SaslListener:
@@ -74,6 +90,19 @@ def accepts_unsigned_tokens(config: MechanismConfig) -> bool:
     """
     handler = config.own_text("sasl.server.callback.handler.class")
     return config.mechanism == "OAUTHBEARER" and handler != JWT_VALIDATOR
+
+
+def ignored_options(config: MechanismConfig) -> list[str]:
+    """Return the JAAS options and token settings that a mechanism ignores, as it does in Kafka."""
+    known, settings = _PASSWORD_OPTIONS, []
+    if config.mechanism == "PLAIN":
+        known = (*known, "user_")
+    elif accepts_unsigned_tokens(config):
+        known = (*_TOKEN_OPTIONS, "unsecuredValidator")
+        settings = [key for key in _SIGNED_TOKEN_KEYS if config.value(key)]
+    elif config.mechanism == "OAUTHBEARER":
+        known = _TOKEN_OPTIONS
+    return [*settings, *(name for name in config.options if not name.startswith(known))]
 
 
 def _plain(options: Mapping[str, str]) -> Callable[[], SaslServer]:

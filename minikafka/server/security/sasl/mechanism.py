@@ -15,6 +15,15 @@ class Authenticated(NamedTuple):
     expires_wall_ms: int | None = None
 
 
+class ErrorChallenge(bytes):
+    """A challenge that tells the client that its credentials are invalid. `reason` is for the log.
+
+    The client should acknowledge the challenge, and only then does the authentication fail.
+    """
+
+    reason: str
+
+
 class SaslAuthenticationError(Exception):
     """Raised when a client fails to authenticate. The exception's message is for the log.
 

@@ -14,7 +14,12 @@ from minikafka.server.security.sasl.configuration import (
     MechanismConfig,
     require_supported,
 )
-from minikafka.server.security.sasl.listener import SaslListener, accepts_unsigned_tokens, offer
+from minikafka.server.security.sasl.listener import (
+    SaslListener,
+    accepts_unsigned_tokens,
+    ignored_options,
+    offer,
+)
 from minikafka.server.security.sasl.node_login import (
     NewExchange,
     NodeLogin,
@@ -51,6 +56,7 @@ class NodeSasl:
         self._listeners: dict[str, SaslListener] = {}
         self._logins: dict[str, NodeLogin] = {}
         self._provider_keys: dict[str, ProviderKeys] = {}
+        self._ignored: dict[str, list[str]] = {}
 
     def of_listener(self, settings: BrokerSettings, name: str) -> SaslListener:
         listener = self._listeners[name] = SaslListener(
@@ -60,6 +66,7 @@ class NodeSasl:
             wall_clock=self._wall_clock,
         )
         self._warn_of_unsigned_tokens(settings, name)
+        self._warn_of_ignored_options(settings, name)
         return listener
 
     def login(self, settings: BrokerSettings, name: str) -> NodeLogin:
@@ -98,6 +105,10 @@ class NodeSasl:
             if "OAUTHBEARER" not in self._listeners[name].mechanisms:
                 self._warn_of_unsigned_tokens(settings, name)
             self._listeners[name].mechanisms = offered[name]
+            self._warn_of_ignored_options(settings, name)
+            for config in self._configs(settings, name):
+                if config.mechanism == "OAUTHBEARER" and name in self._provider_keys:
+                    self._provider_keys[name].reconfigure(config)
         for name, (mechanism, new_exchange) in logins.items():
             self._logins[name].mechanism, self._logins[name].new_exchange = mechanism, new_exchange
 
@@ -108,6 +119,18 @@ class NodeSasl:
                 "user",
                 name,
             )
+
+    def _warn_of_ignored_options(self, settings: BrokerSettings, name: str) -> None:
+        for config in self._configs(settings, name):
+            ignored = ignored_options(config)
+            if ignored and ignored != self._ignored.get(config.prefix):
+                logger.warning(
+                    "%s on the listener %s does not use these options: %s",
+                    config.mechanism,
+                    name,
+                    ", ".join(ignored),
+                )
+            self._ignored[config.prefix] = ignored
 
     def _changes(
         self, settings: BrokerSettings
@@ -149,9 +172,10 @@ class NodeSasl:
             raise config.error(
                 f"validating signed tokens requires {install_hint('security')}"
             ) from None
-        # The JWKS settings cannot change at run time, so the keys can be cached per listener.
+        # The JWKS URL cannot change at run time, so the keys can be cached per listener.
         keys = self._provider_keys.get(config.listener)
         if keys is None:
             keys = self._provider_keys[config.listener] = ProviderKeys(config)
             self._scope.spawn(keys.run(), "fetch keys")
+        keys.endpoint_for(config)  # This call validates the TLS options of a changed JAAS entry.
         return keys.validator(config).validate

@@ -14,6 +14,7 @@ from typing import Any, Final
 from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.server.security.sasl.mechanism import (
     Authenticated,
+    ErrorChallenge,
     SaslAuthenticationError,
     unescape_name,
 )
@@ -25,6 +26,10 @@ _INITIAL_RESPONSE: Final = re.compile(
     rb"n,(?:a=(?P<acts_as>[^,\x01]+))?,\x01(?P<pairs>(?:[A-Za-z]+=[^\x01]*\x01){1,100})\x01"
 )
 _BEARER: Final = re.compile(rb"(?:^|\x01)auth=(?i:bearer) +([-_~+/.A-Za-z0-9]+=*)\x01")
+TOKEN_MAX_BYTES: Final = 64 << 10
+"""The size limit for a token. It bounds the work that an unauthenticated client can cause, and is
+larger than the HTTP headers in which other services receive the same tokens.
+"""
 _NAME_MAX_BYTES: Final = 32767
 """The maximum length of a principal's name. This is the maximum length of a string in the Kafka
 protocol, because brokers forward the principal to the controller in such a string.
@@ -58,6 +63,8 @@ class OAuthBearerServer:
         if initial is None or bearer is None:
             raise SaslAuthenticationError("a malformed message")
         try:
+            if len(bearer[1]) > TOKEN_MAX_BYTES:
+                raise InvalidToken(f"the token is larger than {TOKEN_MAX_BYTES} bytes")
             found = self._validate(bearer[1].decode(), wall_ms)
         except InvalidToken as error:
             status = {"status": "invalid_token"}
@@ -65,7 +72,9 @@ class OAuthBearerServer:
                 status = {"status": "insufficient_scope", "scope": error.scope}
             client_message = json.dumps(status, separators=(", ", ":"))
             self._refusal = SaslAuthenticationError(f"an invalid token: {error}", client_message)
-            return client_message.encode()
+            challenge = ErrorChallenge(client_message.encode())
+            challenge.reason = str(self._refusal)
+            return challenge
         acts_as = unescape_name((initial["acts_as"] or b"").decode(errors="replace"))
         name = found.principal.name
         if acts_as not in ("", name):

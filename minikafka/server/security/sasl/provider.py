@@ -12,7 +12,7 @@ from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.tls.config import ssl_config_of
 from minikafka.server.security.tls.contexts import SslContexts
 from minikafka.server.security.tls.stores import read_stores
-from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.broker import find_setting
 from minikafka.server.settings.declare import SettingError
 
 if TYPE_CHECKING:
@@ -86,19 +86,25 @@ class Endpoint:
             backoff_s *= 2
 
 
+def tls_options(config: MechanismConfig) -> dict[str, str]:
+    """Return the options of a JAAS entry that configure HTTPS connections to the provider."""
+    return {name: value for name, value in config.options.items() if "ssl." in name}
+
+
 def _tls_context(config: MechanismConfig) -> SSLContext:
     """Build the TLS context for HTTPS connections to an OAuth provider from the `ssl.…` options in
     the JAAS entry.
 
-    As in Kafka, the listener's TLS settings are not used.
+    As in Kafka, the listener's TLS settings are not used, but the JVM's options are.
     """
 
     def value(key: str) -> Any:
-        declared, text = BrokerSettings.declarations[key], config.options.get(key)
+        declared, text = find_setting(key), config.options.get(key)
+        assert declared is not None, f"{key} is not a broker key"
         return declared.default if text is None else declared.parse(text)
 
     try:
-        ssl_config = ssl_config_of(value)
+        ssl_config = ssl_config_of(value, config.system_properties)
         return SslContexts(ssl_config, read_stores(ssl_config)).client
     except (SecurityConfigError, SettingError) as error:
-        raise config.error(f"in the JAAS entry, {error}") from None
+        raise config.error(f"HTTPS to the provider: {error}") from None

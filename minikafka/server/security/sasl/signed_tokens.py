@@ -1,23 +1,26 @@
 """Validates JWTs against their provider's public keys (KIP-768). Requires the `security` extra.
 
-PyJWT verifies the signature, audience and issuer. This module checks the time claims against the
-node's wall clock.
+PyJWT reads the keys and verifies the signature. Its `decode` function is not used, because it would
+parse the token again for each candidate key and check the time claims against its own clock.
 """
 
 from __future__ import annotations
 
 import json
-from contextlib import suppress
+from base64 import urlsafe_b64decode
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 import jwt
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from minikafka.server.security.sasl.oauthbearer import InvalidToken, authenticate_claims
-from minikafka.server.security.sasl.unsecured_tokens import read_token
+from minikafka.server.security.sasl.unsecured_tokens import (
+    read_token,
+    require_no_critical_extension,
+)
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Mapping, Sequence
 
     from minikafka.server.security.sasl.mechanism import Authenticated
 
@@ -71,63 +74,82 @@ class JwtValidator(NamedTuple):
 
     def validate(self, token: str, wall_ms: int) -> Authenticated:
         """Verify a token and return its principal. Raises `InvalidToken` if it is rejected."""
-        header = read_token(token)[0]
-        named = [key for key in self.source.current() if header.get("kid") in (None, key.key_id)]
-        if not named:
+        header, claims, signature = read_token(token)
+        require_no_critical_extension(header)
+        self._verify(header, token.rpartition(".")[0].encode(), signature)
+        self._check_audience(claims.get("aud"))
+        if self.issuer and claims.get("iss") != self.issuer:
+            raise InvalidToken(f"the token's issuer is {_shown(claims.get('iss'))}")
+        if claims.get("iat") is None:
+            raise InvalidToken("the claim iat is missing")
+        return authenticate_claims(claims, self.name_claim, wall_ms, self.skew_ms)
+
+    def _verify(self, header: Mapping[str, Any], signed: bytes, signature: str) -> None:
+        """Raise `InvalidToken` unless one of the keys that the header selects made the signature.
+
+        Several keys may have the same id, and a token without a key id selects all keys.
+        """
+        key_id, name = header.get("kid"), header.get("alg", "")
+        named = [key for key in self.source.current() if key_id in (None, key.key_id)]
+        keys = [key.key for key in named if name in key.algorithms]
+        decoded = _decoded(signature)
+        if any(jwt.get_algorithm_by_name(name).verify(signed, key, decoded) for key in keys):
+            return
+        if key_id is None or not keys:
             self.source.key_is_missing()
-            raise InvalidToken("the token's key id is not in the provider's JWKS")
-        for key in named:
-            if header.get("alg") in key.algorithms:
-                # A token without a key id may match another key.
-                with suppress(jwt.InvalidSignatureError):
-                    claims = self._verified_claims(token, key)
-                    return authenticate_claims(claims, self.name_claim, wall_ms, self.skew_ms)
+        if not named:
+            raise InvalidToken("the token's key id is not among the provider's signing keys")
         raise InvalidToken("the token's signature does not match the provider's keys")
 
-    def _verified_claims(self, token: str, key: VerificationKey) -> dict[str, Any]:
-        try:
-            return jwt.decode(
-                token,
-                key.key,
-                algorithms=key.algorithms,
-                audience=self.audiences or None,
-                issuer=[self.issuer] if self.issuer else None,
-                options={
-                    "require": ["exp", "iat"],
-                    "verify_exp": False,
-                    "verify_iat": False,
-                    "verify_nbf": False,
-                    "verify_sub": False,
-                },
-            )
-        except jwt.InvalidSignatureError:
-            raise
-        except jwt.PyJWTError as error:
-            # The error may quote the token's header.
-            raise InvalidToken(f"{str(error)[:100]!r}") from None
+    def _check_audience(self, claim: object) -> None:
+        named = claim if isinstance(claim, list) else [claim]
+        is_expected = any(each in self.audiences for each in named) if self.audiences else not claim
+        if not is_expected:
+            raise InvalidToken(f"the token's audience is {_shown(claim)}")
+
+
+def _decoded(signature: str) -> bytes:
+    try:
+        return urlsafe_b64decode(signature + "==")
+    except ValueError:
+        raise InvalidToken("the token is not a JWT") from None
+
+
+def _shown(claim: object) -> str:
+    """Describe an unexpected claim of a token whose signature is valid."""
+    return "missing" if claim is None else f"{claim!r:.200}, which this listener does not expect"
 
 
 def read_key_set(document: bytes) -> list[VerificationKey]:
     """Return the signing keys in a JWKS document (RFC 7517).
 
-    Weak, malformed and unsupported keys are skipped. Raises `ValueError` if the document is not a
-    key set.
+    Weak, malformed and unsupported keys are skipped, as are keys for other purposes. Raises
+    `ValueError` if the document is not a key set.
     """
     try:
-        keys = json.loads(document)["keys"]
-        return [key for jwk in keys for key in _usable(jwk)]
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
-        raise ValueError("the document is not a JSON Web Key Set") from None
+        jwks = json.loads(document)["keys"]
+    except (ValueError, LookupError, TypeError, RecursionError):
+        jwks = None
+    if not isinstance(jwks, list):
+        raise ValueError("the document is not a JSON Web Key Set")
+    found = (_verification_key(jwk) for jwk in jwks if isinstance(jwk, dict))
+    return [key for key in found if key is not None]
 
 
-def _usable(jwk: dict[str, Any]) -> Iterator[VerificationKey]:
-    possible = _ALGORITHMS.get((jwk.get("kty", ""), jwk.get("crv")), ())
+def _verification_key(given: dict[str, Any]) -> VerificationKey | None:
+    # Some providers write null for the members that a key does not have.
+    jwk = {name: value for name, value in given.items() if value is not None}
+    operations = jwk.get("key_ops", ["verify"])
+    may_verify = isinstance(operations, list) and "verify" in operations
+    kind = str(jwk.get("kty"))
+    possible = _ALGORITHMS.get((kind, None if kind == "RSA" else str(jwk.get("crv"))), ())
     algorithms = tuple(name for name in possible if jwk.get("alg", name) == name)
-    if not algorithms or jwk.get("use", "sig") != "sig":
-        return
+    if not (algorithms and may_verify and jwk.get("use", "sig") == "sig"):
+        return None
     try:
         key = jwt.PyJWK({k: jwk[k] for k in _PUBLIC_FIELDS if k in jwk}, algorithms[0]).key
     except (jwt.PyJWTError, ValueError, TypeError):
-        return
-    if not isinstance(key, RSAPublicKey) or key.key_size >= _RSA_MIN_BITS:
-        yield VerificationKey(jwk.get("kid"), algorithms, key)
+        return None
+    if isinstance(key, RSAPublicKey) and key.key_size < _RSA_MIN_BITS:
+        return None
+    return VerificationKey(jwk.get("kid"), algorithms, key)

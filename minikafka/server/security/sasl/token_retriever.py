@@ -26,6 +26,10 @@ _REUSED_SHARE: Final = 0.8
 SASL sessions are renewed later than that, so each renewal gets a new token.
 """
 _RETRY_MS: Final = 1000
+_ASSERTION_KEYS: Final = (
+    "sasl.oauthbearer.assertion.file",
+    "sasl.oauthbearer.assertion.private.key.file",
+)
 
 
 class TokenRetriever:
@@ -84,6 +88,9 @@ class TokenRetriever:
 
 def _token_request(config: MechanismConfig) -> tuple[dict[str, str], bytes]:
     """Return the HTTP headers and body of a client credentials request."""
+    for key in _ASSERTION_KEYS:
+        if config.value(key):
+            raise config.error(f"{key} is not supported; use a client secret or a token file")
     client_id, secret, scope = (
         config.value(key) or config.options.get(option, "").strip()
         for key, option in (

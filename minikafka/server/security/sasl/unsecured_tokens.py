@@ -38,6 +38,7 @@ class UnsecuredValidator:
         `InvalidToken` if the token is rejected.
         """
         header, claims, signature = read_token(token)
+        require_no_critical_extension(header)
         if header.get("alg") != "none" or signature:
             raise InvalidToken(
                 "the token is signed, but this listener has no validator for signed tokens"
@@ -81,13 +82,22 @@ def read_token(token: str) -> tuple[dict[str, Any], dict[str, Any], str]:
     Raises `InvalidToken` if the token is malformed.
     """
     try:
-        *encoded, signature = token.split(".", 2)
+        *encoded, signature = token.split(".", 3)
         header, claims = (json.loads(urlsafe_b64decode(part + "==")) for part in encoded)
     except (ValueError, RecursionError):
         raise InvalidToken("the token is not a JWT") from None
     if not (isinstance(header, dict) and isinstance(claims, dict)):
         raise InvalidToken("the token is not a JWT")
     return header, claims, signature
+
+
+def require_no_critical_extension(header: Mapping[str, Any]) -> None:
+    """Raise `InvalidToken` if a token requires its recipient to understand a header extension.
+
+    minikafka implements no such extension (RFC 7515, section 4.1.11).
+    """
+    if "crit" in header:
+        raise InvalidToken("the token's header names a critical extension (crit)")
 
 
 def _with_prefix(options: Mapping[str, str], prefix: str) -> dict[str, str]:

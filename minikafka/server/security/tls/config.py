@@ -1,11 +1,14 @@
-"""Collects the TLS settings that apply to one listener."""
+"""Collects the TLS settings that apply to one listener or connection."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from minikafka.server.security.tls import options
+from minikafka.server.security.tls.options import CRL_LOCATION, KEY_STORE, TRUST_STORE
+
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
 
     from minikafka.server.settings.broker import BrokerSettings
 
@@ -13,7 +16,13 @@ if TYPE_CHECKING:
 class SslConfig(NamedTuple):
     """A listener's TLS settings.
 
-    Each field holds the matching `ssl.…` setting, or None if unset.
+    Each field up to `allow_san_changes` holds the matching `ssl.…` setting, or None if unset.
+
+    Attributes:
+        verifies_peers: Whether the listener asks clients for a certificate, or this node connects
+            to the same listener on other nodes.
+        jvm_stores: The system properties, among `KEY_STORE` and `TRUST_STORE`, that supply a store.
+        unsupported: An error message for each option that cannot take effect.
     """
 
     keystore_location: str | None
@@ -24,6 +33,7 @@ class SslConfig(NamedTuple):
     truststore_location: str | None
     truststore_password: str | None
     truststore_certificates: str | None
+    crl_location: str | None
     client_auth: str
     principal_mapping_rules: str
     enabled_protocols: tuple[str, ...]
@@ -31,6 +41,9 @@ class SslConfig(NamedTuple):
     endpoint_identification_algorithm: str | None
     allow_dn_changes: bool
     allow_san_changes: bool
+    verifies_peers: bool
+    jvm_stores: tuple[str, ...] = ()
+    unsupported: tuple[str, ...] = ()
 
     def __repr__(self) -> str:
         return f"SslConfig({self.keystore_name}, {self.truststore_name})"
@@ -38,24 +51,30 @@ class SslConfig(NamedTuple):
     @property
     def admission(self) -> tuple[str | None, ...]:
         """The settings that determine which clients are accepted and which principals they get."""
-        trusted = self.truststore_location, self.truststore_certificates
+        trusted = self.truststore_location, self.truststore_certificates, self.crl_location
         return *trusted, self.client_auth, self.principal_mapping_rules
 
     @property
     def keystore_name(self) -> str:
-        """The setting that configures the key store, with its path if it is a file, for use in
+        """The option that configures the key store, with its path if it is a file, for use in
         error messages.
         """
-        location = self.keystore_location
-        return f"ssl.keystore.location={location}" if location else "ssl.keystore.key"
+        key = f"-D{KEY_STORE}" if KEY_STORE in self.jvm_stores else "ssl.keystore.location"
+        return _with_path(key, self.keystore_location) or "ssl.keystore.key"
 
     @property
     def truststore_name(self) -> str:
-        """The setting that configures the trust store, with its path if it is a file, for use in
+        """The option that configures the trust store, with its path if it is a file, for use in
         error messages.
         """
-        location = self.truststore_location
-        return f"ssl.truststore.location={location}" if location else "ssl.truststore.certificates"
+        key = f"-D{TRUST_STORE}" if TRUST_STORE in self.jvm_stores else "ssl.truststore.location"
+        return _with_path(key, self.truststore_location) or "ssl.truststore.certificates"
+
+
+def _with_path(key: str, path: str | None) -> str | None:
+    if path and "-----BEGIN " in path:  # The text may be a private key.
+        return f"{key}, which holds PEM text instead of a path"
+    return path and f"{key}={path}"
 
 
 def ssl_config(settings: BrokerSettings, listener: str, protocol: str) -> SslConfig:
@@ -66,18 +85,50 @@ def ssl_config(settings: BrokerSettings, listener: str, protocol: str) -> SslCon
     def value(key: str) -> Any:
         return settings.of_listener(listener, key)
 
-    client_auth = value("ssl.client.auth")
-    own_key = f"listener.name.{listener.lower()}.ssl.client.auth"
-    if protocol == "SASL_SSL" and own_key not in settings.originals:
+    def is_overridden(*keys: str) -> bool:
+        return any(prefix + key in settings.originals for key in keys)
+
+    prefix, client_auth = f"listener.name.{listener.lower()}.", value("ssl.client.auth")
+    if protocol == "SASL_SSL" and not is_overridden("ssl.client.auth"):
         client_auth = "none"  # The general key does not apply to SASL_SSL (KIP-684).
-    return ssl_config_of(value, client_auth)
+    verifies_peers = client_auth != "none" or listener in outgoing_listeners(settings)
+    config = ssl_config_of(
+        value, settings.system_properties, client_auth, verifies_peers=verifies_peers
+    )
+    missing = (
+        f"{source} does not exist"
+        for key, source in settings.missing_files.items()
+        if (verifies_peers or "truststore" not in key)
+        and not is_overridden(key, *_replacements(key))
+    )
+    return config._replace(unsupported=(*missing, *config.unsupported))
 
 
-def ssl_config_of(value: Callable[[str], Any], client_auth: str = "none") -> SslConfig:
+def _replacements(key: str) -> tuple[str, ...]:
+    """Return the settings that replace the store to which the setting `key` belongs."""
+    if "truststore" in key:
+        return "ssl.truststore.location", "ssl.truststore.certificates"
+    return "ssl.keystore.location", "ssl.keystore.key"
+
+
+def outgoing_listeners(settings: BrokerSettings) -> set[str]:
+    """Return the names of the listeners to which this node connects on other nodes."""
+    to_brokers = {settings.inter_broker_listener_name} if settings.is_broker else set()
+    return {settings.controller_listener_names[0], *to_brokers}
+
+
+def ssl_config_of(
+    value: Callable[[str], Any],
+    properties: Mapping[str, str],
+    client_auth: str = "none",
+    *,
+    verifies_peers: bool = True,
+) -> SslConfig:
     """Collect the `ssl.*` settings into an `SslConfig`. The function `value` returns the value of a
-    setting, given its name.
+    setting, given its name. The JVM's system `properties` supply the stores that are not set.
     """
-    return SslConfig(
+    crl_location = (verifies_peers and value(CRL_LOCATION)) or None
+    config = SslConfig(
         keystore_location=value("ssl.keystore.location") or None,
         keystore_password=value("ssl.keystore.password") or None,
         keystore_key=value("ssl.keystore.key") or None,
@@ -86,6 +137,7 @@ def ssl_config_of(value: Callable[[str], Any], client_auth: str = "none") -> Ssl
         truststore_location=value("ssl.truststore.location") or None,
         truststore_password=value("ssl.truststore.password") or None,
         truststore_certificates=value("ssl.truststore.certificates") or None,
+        crl_location=crl_location,
         client_auth=client_auth,
         principal_mapping_rules=value("ssl.principal.mapping.rules"),
         enabled_protocols=value("ssl.enabled.protocols"),
@@ -93,4 +145,35 @@ def ssl_config_of(value: Callable[[str], Any], client_auth: str = "none") -> Ssl
         endpoint_identification_algorithm=value("ssl.endpoint.identification.algorithm") or None,
         allow_dn_changes=value("ssl.allow.dn.changes"),
         allow_san_changes=value("ssl.allow.san.changes"),
+        verifies_peers=verifies_peers,
+        unsupported=(
+            *options.unsupported_settings(value, verifies_peers=verifies_peers),
+            *options.unsupported_jvm_options(
+                properties, verifies_peers=verifies_peers, has_crl_file=crl_location is not None
+            ),
+        ),
     )
+    return _with_jvm_stores(config, properties)
+
+
+def _with_jvm_stores(config: SslConfig, properties: Mapping[str, str]) -> SslConfig:
+    needed = []
+    if not (config.keystore_location or config.keystore_key):
+        needed.append(KEY_STORE)
+    if config.verifies_peers and not (config.truststore_location or config.truststore_certificates):
+        needed.append(TRUST_STORE)
+    faults = [
+        each for store in needed for each in options.unsupported_store_options(properties, store)
+    ]
+    stores = tuple(store for store in needed if properties.get(store))
+    if KEY_STORE in stores:
+        config = config._replace(
+            keystore_location=properties[KEY_STORE],
+            keystore_password=properties.get(f"{KEY_STORE}Password") or config.keystore_password,
+        )
+    if TRUST_STORE in stores:
+        password = properties.get(f"{TRUST_STORE}Password") or config.truststore_password
+        config = config._replace(
+            truststore_location=properties[TRUST_STORE], truststore_password=password
+        )
+    return config._replace(jvm_stores=stores, unsupported=(*config.unsupported, *faults))

@@ -54,6 +54,12 @@ class SslContexts:
         context.check_hostname = self.config.endpoint_identification_algorithm is not None
         return context
 
+    def require_enabled_suite(self, tls: ssl.SSLObject) -> None:
+        """Raise `HandshakeRefused` if a handshake has selected a cipher suite that is not listed."""
+        name, _, _ = tls.cipher() or ("", "", 0)
+        if name in self.suites.excluded_of_tls_13:
+            raise HandshakeRefused(f"the cipher suite {name} is not in ssl.cipher.suites")
+
     def principal_of(self, certificate: bytes | None) -> KafkaPrincipal:
         """Return the principal for a verified DER certificate, or ANONYMOUS if there is none.
 

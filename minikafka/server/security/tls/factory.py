@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.tls.config import ssl_config
 from minikafka.server.security.tls.contexts import SslContexts
+from minikafka.server.security.tls.options import CRL_LOCATION
 from minikafka.server.security.tls.stores import read_stores
 
 if TYPE_CHECKING:
@@ -60,7 +61,8 @@ class SslFactory:
             return
         with self._naming_the_listener():
             _require_compatible(present, renewed)
-            if self._is_between_brokers:
+            # Skip the check for new revocation lists, because the current ones may have expired.
+            if self._is_between_brokers and not _differ_only_in_lists(present, renewed):
                 present.require_handshake_with(renewed)
                 renewed.require_handshake_with(present)
 
@@ -75,7 +77,8 @@ class SslFactory:
         present = self.contexts
         config = ssl_config(settings, self._listener, self._protocol)
         prefix = f"listener.name.{self._listener.lower()}.ssl."
-        if config == present.config and not any(key.startswith(prefix) for key in altered_keys):
+        is_named = any(key.startswith(prefix) or key.endswith(CRL_LOCATION) for key in altered_keys)
+        if config == present.config and not is_named:
             return present
         with self._naming_the_listener():
             stores = read_stores(config)
@@ -119,6 +122,13 @@ class SslFactory:
     def _log_warnings(self) -> None:
         for warning in self.contexts.suites.warnings:
             logger.warning("the listener %s: %s", self._listener, warning)
+        if self.contexts.config.client_auth != "none" and not self.contexts.stores.trusted:
+            logger.warning(
+                "the listener %s has no trust store, so it checks client certificates against the "
+                "system's certificate authorities and accepts a certificate from any of them; set "
+                "ssl.truststore.location",
+                self._listener,
+            )
 
     @contextmanager
     def _naming_the_listener(self) -> Iterator[None]:
@@ -126,6 +136,12 @@ class SslFactory:
             yield
         except SecurityConfigError as error:
             raise SecurityConfigError(f"the listener {self._listener}: {error}") from None
+
+
+def _differ_only_in_lists(present: SslContexts, renewed: SslContexts) -> bool:
+    config = renewed.config._replace(crl_location=present.config.crl_location)
+    stores = renewed.stores._replace(revocations=present.stores.revocations)
+    return (config, stores) == (present.config, present.stores)
 
 
 def _require_compatible(present: SslContexts, renewed: SslContexts) -> None:

@@ -45,7 +45,12 @@ def read_keys(content: bytes) -> list[KeyEntry]:
 
 def read_trusted(content: bytes) -> list[Certificate]:
     """Return all certificates in `content`. Raises `StoreError` or `DerError` if one is invalid."""
-    return [read_certificate(der) for label, _, der in _blocks(content) if label == b"CERTIFICATE"]
+    return [read_certificate(der) for der in read_blocks(content, b"CERTIFICATE")]
+
+
+def read_blocks(content: bytes, wanted: bytes) -> list[bytes]:
+    """Return the DER data of the blocks with the label `wanted`. Raises `StoreError` on failure."""
+    return [der for label, _, der in _blocks(content) if label == wanted]
 
 
 def encode(label: bytes, der: bytes, headers: bytes = b"") -> bytes:

@@ -12,11 +12,12 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from minikafka.server.security.errors import SecurityConfigError
-from minikafka.server.security.tls import jks, pem, pkcs12
+from minikafka.server.security.tls import jks, pem, pkcs12, revocation
 from minikafka.server.security.tls.certificate import Certificate
 from minikafka.server.security.tls.config import SslConfig
 from minikafka.server.security.tls.der import DerError
 from minikafka.server.security.tls.entries import KeyEntry, StoreError
+from minikafka.server.security.tls.options import CRL_LOCATION
 
 _STORE_MAX_BYTES: Final = 16 << 20
 _NO_FORMAT: Final = "the store is not in JKS, PKCS12 or PEM format"
@@ -27,20 +28,33 @@ class Stores(NamedTuple):
 
     The keys are empty if no key store is configured, and the certificates are empty if no trust
     store is configured. Without a trust store, the system's CAs are trusted, just as Java trusts
-    its default CAs.
+    its default CAs. `revocations` holds the certificate revocation lists as PEM text.
     """
 
     keys: tuple[KeyEntry, ...]
     trusted: tuple[Certificate, ...]
+    revocations: bytes = b""
 
 
 def read_stores(config: SslConfig) -> Stores:
-    """Read the key store and the trust store. Raises `SecurityConfigError` if either is invalid."""
+    """Read the key store, the trust store and the revocation lists.
+
+    Raises `SecurityConfigError` if one of them is invalid, or if an option cannot take effect.
+    """
+    if config.unsupported:
+        raise SecurityConfigError("; ".join(config.unsupported))
     _require_consistent(config)
     with _reading(config.keystore_name):
         keys = _read_keys(config)
     with _reading(config.truststore_name):
-        return Stores(tuple(keys), tuple(_read_trusted(config)))
+        trusted, lists = _read_trust_store(config)
+    if config.crl_location:
+        with _reading(f"{CRL_LOCATION}={config.crl_location}"):
+            lists += revocation.read_lists(_read_file(config.crl_location))
+    if lists:
+        with _reading(config.truststore_name):
+            revocation.require_complete_chains(trusted)
+    return Stores(tuple(keys), tuple(trusted), lists)
 
 
 def load_keys(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> None:
@@ -65,10 +79,14 @@ def load_trusted(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> 
     """Load a trust store's certificates into an SSL context, or the system's CAs if there is no
     trust store. Raises `SecurityConfigError` on failure.
 
-    As in Java, every certificate is a trust anchor, even if it is not a root.
+    As in Java, every certificate is a trust anchor, even if it is not a root. With revocation
+    lists, the chain is followed up to its root, so that a revoked intermediate CA is detected.
     """
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     with _reading(config.truststore_name):
+        if stores.revocations:
+            revocation.load_lists(context, stores.revocations)
+        else:
+            context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         if stores.trusted:
             context.load_verify_locations(cadata=b"".join(each.der for each in stores.trusted))
         else:
@@ -116,24 +134,28 @@ def _read_keys(config: SslConfig) -> list[KeyEntry]:
     return keys
 
 
-def _read_trusted(config: SslConfig) -> list[Certificate]:
+def _read_trust_store(config: SslConfig) -> tuple[list[Certificate], bytes]:
+    """Return the trusted certificates, and any revocation lists that a PEM store contains."""
+    lists = b""
     if config.truststore_certificates:
         content = config.truststore_certificates.encode(errors="replace")
     elif config.truststore_location:
         content = _read_file(config.truststore_location)
     else:
-        return []
+        return [], lists
     if content.startswith(jks.MAGIC):
         trusted = jks.read_trusted(content, config.truststore_password)
     elif pkcs12.is_pkcs12(content):
         trusted = pkcs12.read_trusted(content, config.truststore_password)
     elif pem.is_pem(content):
         trusted = pem.read_trusted(content)
+        if revocation.has_lists(content):
+            lists = revocation.read_lists(content)
     else:
         raise StoreError(_NO_FORMAT)
     if not trusted:
         raise StoreError("the store contains no certificate")
-    return trusted
+    return trusted, lists
 
 
 def _read_file(path: str) -> bytes:

@@ -14,6 +14,10 @@ _DISABLED_VERSIONS: Final = frozenset({"SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"
 _OF_TLS_13: Final = frozenset(
     {"TLS_AES_256_GCM_SHA384", "TLS_AES_128_GCM_SHA256", "TLS_CHACHA20_POLY1305_SHA256"}
 )
+_PREFERRED_OF_TLS_13: Final = "TLS_AES_256_GCM_SHA384"
+"""The suite that OpenSSL selects whenever a TLS 1.3 client offers it. Python cannot change the TLS
+1.3 suites, so a listener can enforce a shorter list only by closing the connection afterwards.
+"""
 _FORWARD_SECRET: Final = {
     "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384": "ECDHE-ECDSA-AES256-GCM-SHA384",
     "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256": "ECDHE-ECDSA-AES128-GCM-SHA256",
@@ -52,6 +56,7 @@ class Suites(NamedTuple):
 
     versions: tuple[ssl.TLSVersion, ...]
     of_tls_12: tuple[str, ...]
+    excluded_of_tls_13: frozenset[str]
     warnings: tuple[str, ...]
 
     def restrict(self, context: ssl.SSLContext) -> None:
@@ -84,9 +89,9 @@ def choose_suites(protocols: Sequence[str], suites: Sequence[str]) -> Suites:
     warnings = []
     if lacking := [name for name in named if name not in _OF_TLS_12 and name not in _OF_TLS_13]:
         warnings.append(f"ssl.cipher.suites: ignoring unsupported suites: {', '.join(lacking)}")
-    if ssl.TLSVersion.TLSv1_3 in versions and of_tls_13 != _OF_TLS_13:
-        warnings.append(
-            "ssl.cipher.suites: Python cannot restrict TLSv1.3 cipher suites, so these are also "
-            "enabled: " + ", ".join(sorted(_OF_TLS_13 - of_tls_13))
+    if ssl.TLSVersion.TLSv1_3 in versions and _PREFERRED_OF_TLS_13 not in of_tls_13:
+        raise SecurityConfigError(
+            f"ssl.cipher.suites: Python cannot disable {_PREFERRED_OF_TLS_13}, so add it to the "
+            "list or remove the other TLSv1.3 suites"
         )
-    return Suites(versions, of_tls_12, tuple(warnings))
+    return Suites(versions, of_tls_12, _OF_TLS_13 - of_tls_13, tuple(warnings))

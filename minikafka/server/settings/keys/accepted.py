@@ -26,13 +26,14 @@ from minikafka.server.settings.kinds import (
     LIST,
     LONG,
     PASSWORD,
+    PLUGIN,
     SHORT,
     STRING,
 )
 
 _KINDS: Final = {
     kind.name: kind for kind in (BOOLEAN, STRING, INT, SHORT, LONG, DOUBLE, LIST, CLASS, PASSWORD)
-}
+} | {"plugin": PLUGIN}
 _DYNAMIC: Final[dict[str, Dynamic]] = {"per-broker": "per-broker", "cluster-wide": "cluster-wide"}
 
 #: Keys of earlier Kafka versions that were removed in Kafka 4.

@@ -1,4 +1,8 @@
-"""Security keys that are accepted but not used. See `accepted` for the format."""
+"""Security keys that are accepted but not used. See `accepted` for the format.
+
+`security/tls/options.py` and `security/sasl/configuration.py` reject the values whose omission would
+weaken a listener. `tests/unit/security/test_option_audit.py` classifies every key.
+"""
 
 from typing import Final
 
@@ -7,12 +11,13 @@ principal.builder.class: class = \
 org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder, per-broker
     The class that derives a principal from a connection. The node fails at startup unless the value
     names one of Kafka's built-in classes that minikafka implements.
-security.providers: string = null, relied_upon
-    Additional Java security providers. They do not apply to minikafka.
-sasl.client.callback.handler.class: class = null
+security.providers: string = null
+    Additional Java security providers. A node that uses TLS or SASL fails at startup if this is
+    set.
+sasl.client.callback.handler.class: plugin = null
     The class that supplies this node's SASL credentials. The node fails at startup unless the value
     names one of Kafka's built-in classes that minikafka implements.
-sasl.login.class: class = null
+sasl.login.class: plugin = null
     The class that performs this node's SASL login. The node fails at startup unless the value names
     one of Kafka's built-in classes that minikafka implements.
 sasl.login.connect.timeout.ms: int = null
@@ -58,37 +63,43 @@ sasl.oauthbearer.assertion.claim.nbf.seconds: int = 60, 0..3600
 sasl.oauthbearer.assertion.claim.sub: string = null
     The subject (sub) claim of OAuth client assertions.
 sasl.oauthbearer.assertion.file: string = null
-    A file that contains an already signed OAuth client assertion.
+    A file that contains an already signed OAuth client assertion. A node that requests OAuth tokens
+    fails at startup if this is set.
 sasl.oauthbearer.assertion.private.key.file: string = null
-    The PEM file with the private key that signs OAuth client assertions.
+    The PEM file with the private key that signs OAuth client assertions. A node that requests OAuth
+    tokens fails at startup if this is set.
 sasl.oauthbearer.assertion.private.key.passphrase: password = null
     The passphrase of the private key that signs OAuth client assertions.
 sasl.oauthbearer.assertion.template.file: string = null
     A file with additional claims and headers for OAuth client assertions.
-sasl.oauthbearer.jwt.retriever.class: class = \
+sasl.oauthbearer.jwt.retriever.class: plugin = \
 org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever
     The class that fetches OAuth tokens. The node fails at startup unless the value names one of
     Kafka's built-in classes that minikafka implements.
-sasl.oauthbearer.jwt.validator.class: class = \
+sasl.oauthbearer.jwt.validator.class: plugin = \
 org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator
     The class that validates OAuth tokens. The node fails at startup unless the value names one of
     Kafka's built-in classes that minikafka implements.
 sasl.oauthbearer.scope.claim.name: string = scope
     The name of the claim in an OAuth token that contains the scope.
-ssl.engine.factory.class: class = null, per-broker
-    A Java class that creates TLS engines. minikafka cannot load Java classes.
+ssl.engine.factory.class: plugin = null, per-broker
+    A Java class that creates TLS engines. A TLS listener accepts only Kafka's default class.
 ssl.keymanager.algorithm: string = SunX509, per-broker
-    The algorithm of Java's key manager. It does not apply to minikafka.
+    The algorithm of Java's key manager. A TLS listener accepts only Java's built-in algorithms.
 ssl.keystore.type: string = JKS, per-broker
-    The format of the key store. minikafka detects the format from the file's content.
+    The format of the key store. minikafka detects the format from the file's content, and rejects
+    types that need another Java provider, such as PKCS11.
 ssl.protocol: string = TLSv1.3, per-broker
     The type of Java's TLS context. minikafka offers the versions in ssl.enabled.protocols.
 ssl.provider: string = null, per-broker
-    The name of Java's TLS provider. It does not apply to minikafka.
+    The name of Java's TLS provider. A TLS listener accepts only Java's default, SunJSSE.
 ssl.secure.random.implementation: string = null, per-broker
-    Java's random number generator for TLS. It does not apply to minikafka.
+    Java's random number generator for TLS. A TLS listener accepts only Java's built-in generators,
+    and uses OpenSSL's generator instead.
 ssl.trustmanager.algorithm: string = PKIX, per-broker
-    The algorithm of Java's trust manager. It does not apply to minikafka.
+    The algorithm of Java's trust manager. A TLS listener that verifies certificates accepts only
+    Java's built-in algorithms.
 ssl.truststore.type: string = JKS, per-broker
-    The format of the trust store. minikafka detects the format from the file's content.
+    The format of the trust store. minikafka detects the format from the file's content, and rejects
+    types that need another Java provider, such as PKCS11.
 """

@@ -3,15 +3,31 @@
 Each `sasl.…` key may have the prefix `listener.name.NAME.` or `listener.name.NAME.MECHANISM.`.
 """
 
+import re
 from collections.abc import Mapping
 from typing import Final
 
 from minikafka.server.settings.declare import Declared, SettingError, optional, setting
-from minikafka.server.settings.kinds import CLASS, INT, LIST, LONG, PASSWORD, STRING
+from minikafka.server.settings.kinds import INT, LIST, LONG, PASSWORD, PLUGIN, STRING
 
 JAVA_PACKAGE: Final = "org.apache.kafka.common.security."
 JWT_VALIDATOR: Final = JAVA_PACKAGE + "oauthbearer.OAuthBearerValidatorCallbackHandler"
 JWT_RETRIEVER: Final = JAVA_PACKAGE + "oauthbearer.OAuthBearerLoginCallbackHandler"
+PRINCIPAL_BUILDER: Final = "principal.builder.class"
+JAAS_FILE: Final = "java.security.auth.login.config"
+_JVM_VARIABLES: Final = (
+    "JAVA_TOOL_OPTIONS",
+    "JDK_JAVA_OPTIONS",
+    "KAFKA_HEAP_OPTS",
+    "KAFKA_JVM_PERFORMANCE_OPTS",
+    "KAFKA_GC_LOG_OPTS",
+    "KAFKA_JMX_OPTS",
+    "KAFKA_LOG4J_OPTS",
+    "KAFKA_OPTS",
+    "EXTRA_ARGS",
+    "_JAVA_OPTIONS",
+)
+"""The variables whose options reach Kafka's JVM. A later variable overrides an earlier one."""
 _ALLOWED_URLS: Final = "org.apache.kafka.sasl.oauthbearer.allowed.urls"
 _URL_KEYS: Final = {
     JWT_VALIDATOR: "sasl.oauthbearer.jwks.endpoint.url",
@@ -20,8 +36,8 @@ _URL_KEYS: Final = {
 
 #: For each key, the Kafka classes that minikafka implements itself, without the `JAVA_PACKAGE`
 #: prefix.
-_KNOWN_CLASSES: Final = {
-    "principal.builder.class": ("authenticator.DefaultKafkaPrincipalBuilder",),
+KNOWN_CLASSES: Final = {
+    PRINCIPAL_BUILDER: ("authenticator.DefaultKafkaPrincipalBuilder",),
     "sasl.server.callback.handler.class": (
         "plain.internals.PlainServerCallbackHandler",
         "oauthbearer.OAuthBearerValidatorCallbackHandler",
@@ -53,17 +69,18 @@ _KNOWN_CLASSES: Final = {
 
 def require_known_class(key: str, unprefixed_key: str, name: object) -> None:
     """Raise SettingError if an authentication setting names a Java class that is not built in."""
-    known = [JAVA_PACKAGE + short for short in _KNOWN_CLASSES.get(unprefixed_key, ())]
+    known = [JAVA_PACKAGE + short for short in KNOWN_CLASSES.get(unprefixed_key, ())]
     if known and name not in known:
         reason = f"minikafka cannot load Java classes. The built-in classes are {', '.join(known)}"
         raise SettingError(key, str(name), reason)
 
 
 def system_properties(environ: Mapping[str, str]) -> dict[str, str]:
-    """Extract the `-Dname=value` options from `KAFKA_OPTS`, splitting at spaces as Kafka's scripts
-    do.
+    """Extract the `-Dname=value` options from `KAFKA_OPTS` and the other variables with JVM
+    options, splitting at spaces as Kafka's scripts do.
     """
-    words = (word.strip("\"'") for word in environ.get("KAFKA_OPTS", "").split())
+    text = " ".join(environ.get(variable, "") for variable in _JVM_VARIABLES)
+    words = (word.strip("\"'") for word in text.split())
     pairs = (word[2:].partition("=") for word in words if word.startswith("-D"))
     return {name: value.strip("\"'") for name, _, value in pairs}
 
@@ -77,8 +94,9 @@ def require_allowed_urls(values: Mapping[str, str], properties: Mapping[str, str
     allowed = properties.get(_ALLOWED_URLS, "").split(",")
     for key, url in values.items():
         if key.endswith(used) and url.strip() not in allowed:
+            shown = re.sub(r"(?<=//).*@|\?.*", "", url)  # These parts may contain credentials.
             raise SettingError(
-                key, url, f"To allow this URL, add -D{_ALLOWED_URLS}=URL to KAFKA_OPTS"
+                key, shown, f"To allow this URL, add -D{_ALLOWED_URLS}=URL to KAFKA_OPTS"
             )
 
 
@@ -125,14 +143,14 @@ class SaslSettings(Declared):
     )
     sasl_server_callback_handler_class = optional(
         "sasl.server.callback.handler.class",
-        kind=CLASS,
+        kind=PLUGIN,
         doc="Set this to Kafka's OAuthBearerValidatorCallbackHandler to make the broker verify "
         "the signatures of OAuth tokens. This setting needs the prefix "
         '"listener.name.NAME.oauthbearer.".',
     )
     sasl_login_callback_handler_class = optional(
         "sasl.login.callback.handler.class",
-        kind=CLASS,
+        kind=PLUGIN,
         doc="Set this to Kafka's OAuthBearerLoginCallbackHandler to make this node fetch its "
         "own OAuth tokens from sasl.oauthbearer.token.endpoint.url. This setting needs the "
         'prefix "listener.name.NAME.oauthbearer.".',

@@ -40,8 +40,8 @@ class SslSettings(Declared):
         "ssl.truststore.location",
         kind=STRING,
         dynamic="per-broker",
-        doc="The JKS, PKCS12 or PEM file with the trusted certificates. Without a trust store, the "
-        "node trusts the system's certificate authorities.",
+        doc="The JKS, PKCS12 or PEM file with the trusted certificates. The default is the JVM "
+        "option javax.net.ssl.trustStore, and otherwise the system's certificate authorities.",
     )
     ssl_truststore_password = _secret(
         "ssl.truststore.password",
@@ -50,6 +50,15 @@ class SslSettings(Declared):
     ssl_truststore_certificates = _secret(
         "ssl.truststore.certificates",
         "The trusted certificates as PEM text, as an alternative to a trust store file.",
+    )
+    minikafka_ssl_crl_location = optional(
+        "minikafka.ssl.crl.location",
+        kind=STRING,
+        dynamic="per-broker",
+        internal=True,
+        doc="The PEM or DER file with the certificate revocation lists (CRLs) of all trusted "
+        "authorities. If you set this config on a running node, the node reloads the file, even "
+        "if the path is unchanged.",
     )
     ssl_client_auth = setting(
         "ssl.client.auth",

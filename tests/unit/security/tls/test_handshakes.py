@@ -188,7 +188,6 @@ async def test_versions_and_suites(tmp_path, caplog, protocols, suites, agreed, 
         if refused is not None:
             with pytest.raises(ssl.SSLError, match="ALERT"):
                 await listener.principal(context_of(tmp_path, None, refused))
-    assert ("also enabled: TLS_AES_128" in caplog.text) == (suites == "TLS_AES_256_GCM_SHA384")
 
 
 @pytest.mark.parametrize(

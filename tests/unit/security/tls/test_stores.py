@@ -203,20 +203,17 @@ IMAGE = {
 def test_container_image_variables_name_secret_files(tmp_path: Path) -> None:
     (tmp_path / "password").write_text("secret\n")
     (tmp_path / "t.jks").touch()
-    assert image_secrets(IMAGE, str(tmp_path)) == {
-        "ssl.keystore.location": f"{tmp_path}/k.jks",
-        "ssl.keystore.password": "secret",
-        "ssl.key.password": "secret",
-        "ssl.truststore.location": f"{tmp_path}/t.jks",
+    values, missing = image_secrets(IMAGE, str(tmp_path))
+    assert values == {"ssl.key.password": "secret", "ssl.truststore.location": f"{tmp_path}/t.jks"}
+    assert missing == {
+        "ssl.keystore.location": f"KAFKA_SSL_KEYSTORE_FILENAME={tmp_path}/k.jks",
+        "ssl.truststore.password": f"KAFKA_SSL_TRUSTSTORE_CREDENTIALS={tmp_path}/[hidden]",
     }
-    with pytest.raises(FileNotFoundError, match="absent"):
-        image_secrets(IMAGE | {"KAFKA_SSL_CLIENT_AUTH": "required"}, str(tmp_path))
 
 
 def test_variables_that_the_images_ignore_are_only_fallbacks(tmp_path: Path) -> None:
     (tmp_path / "password").write_text("secret\n")
     environ = {
-        "KAFKA_SSL_KEYSTORE_FILENAME": f"{tmp_path}/absent",
         "KAFKA_SSL_KEYSTORE_CREDENTIALS": f"{tmp_path}/password",
         "KAFKA_SSL_KEY_CREDENTIALS": f"{tmp_path}/password",
         "KAFKA_SSL_KEY_PASSWORD": "given",

@@ -1,0 +1,71 @@
+"""Reads certificate revocation lists (CRLs, RFC 5280) and makes OpenSSL enforce them.
+
+As in Java, a certificate is rejected if any certificate in its chain is revoked, or if an authority
+in the chain has no current list.
+"""
+
+import os
+import ssl
+from collections.abc import Sequence
+from tempfile import TemporaryFile
+from typing import IO, Final
+
+from minikafka.server.security.tls import pem
+from minikafka.server.security.tls.certificate import Certificate
+from minikafka.server.security.tls.entries import StoreError
+
+_LABEL: Final = b"X509 CRL"
+
+
+def has_lists(content: bytes) -> bool:
+    """Return whether PEM text contains the start of a revocation list."""
+    return b"-----BEGIN " + _LABEL in content
+
+
+def read_lists(content: bytes) -> bytes:
+    """Return the revocation lists in a PEM or DER file as PEM text. Any certificates in the file
+    are dropped, because OpenSSL would trust them.
+
+    Raises `StoreError` if there is no list or if a list is invalid.
+    """
+    found = pem.read_blocks(content, _LABEL) if pem.is_pem(content) else [content]
+    if not found or len(found) < content.count(b"-----BEGIN " + _LABEL):
+        raise StoreError("a certificate revocation list is missing or incomplete")
+    lists = b"".join(pem.encode(_LABEL, der) for der in found)
+    try:
+        load_lists(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), lists)
+    except ssl.SSLError:
+        raise StoreError("the content is not a valid certificate revocation list") from None
+    return lists
+
+
+def require_complete_chains(trusted: Sequence[Certificate]) -> None:
+    """Raise `StoreError` if a trusted certificate's issuer is not trusted too.
+
+    OpenSSL checks every certificate of a chain against its issuer's list, so it would reject all
+    chains that end in such a certificate.
+    """
+    subjects = {each.subject for each in trusted}
+    for each in trusted:
+        if each.issuer not in subjects:
+            raise StoreError(
+                f"with revocation lists, the store must also contain {each.issuer}, the issuer of "
+                f"{each.subject}"
+            )
+
+
+def load_lists(context: ssl.SSLContext, lists: bytes) -> None:
+    """Make an SSL context check its peers' certificate chains against the PEM text `lists`."""
+    # `ssl` loads lists only by path, and they can be too large for a pipe.
+    with _anonymous_file() as file:
+        file.write(lists)
+        file.flush()
+        file.seek(0)
+        context.load_verify_locations(cafile=f"/dev/fd/{file.fileno()}")
+    context.verify_flags |= ssl.VERIFY_CRL_CHECK_CHAIN
+
+
+def _anonymous_file() -> IO[bytes]:
+    if hasattr(os, "memfd_create"):  # A container may have no writable temporary directory.
+        return os.fdopen(os.memfd_create("crl"), "w+b")
+    return TemporaryFile()
