@@ -6,4 +6,4 @@ def is_enabled(option: object) -> bool:
 
     Applications often pass None or an empty string for a setting that is not configured.
     """
-    return option not in (False,)
+    return bool(option) or not isinstance(option, int)

@@ -43,9 +43,9 @@ def certificate_at(port: int) -> bytes | None:
     with (
         suppress(ConnectionError, ssl.SSLError),
         socket.create_connection(("127.0.0.1", port)) as raw,
+        client_context(ROOT).wrap_socket(raw, server_hostname="127.0.0.1") as tls,
     ):
-        with client_context(ROOT).wrap_socket(raw, server_hostname="127.0.0.1") as tls:
-            return tls.getpeercert(True)
+        return tls.getpeercert(True)
     return None
 
 
@@ -64,7 +64,7 @@ async def test_active_and_standby_controllers_renew_their_certificates(tmp_path:
         for node in ports:
             start(stack, tmp_path, node, ports)
         async with Admin(bootstrap, to_controllers=True, **options) as admin:
-            await eventually(admin.describe_cluster, lambda found: len(found.brokers) == 2)
+            await eventually(admin.describe_cluster, lambda found: len(found.nodes) == 2)
             for node in ports:
                 with pytest.raises(BrokerError, match=r"INVALID_REQUEST.*No such file"):
                     await admin.alter_configs(ResourceType.BROKER, node, {LOCATION: "/absent"})

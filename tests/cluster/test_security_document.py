@@ -61,4 +61,21 @@ def test_ten_commands_lead_to_three_secured_nodes(tmp_path: Path) -> None:
     assert {"read: hello", "no topic of her own", "no guessing"} <= set(said.splitlines()), said
     assert "TOPIC_AUTHORIZATION_FAILED" in said
     for log in tmp_path.glob("node-?.log"):
-        assert not re.search("ERROR|-secret", log.read_text())
+        passwords = [each.read_text().strip() for each in tmp_path.glob("*.password")]
+        assert not re.search("|".join(["ERROR", *passwords]), log.read_text())
+    files = [each for each in tmp_path.iterdir() if each.name != "said"]
+    assert [each.name for each in files if each.stat().st_mode & 0o077] == []
+
+
+def test_no_example_leaves_the_controller_listener_open() -> None:
+    examples = re.findall(
+        r"```\w+\n(.*?)```", (PROJECT / "docs/security.md").read_text(), re.DOTALL
+    )
+    protocols = [
+        (found[1], each) for each in examples if (found := re.search(r"CONTROLLER:(\w+)", each))
+    ]
+    assert len(protocols) == 3
+    for protocol, example in protocols:
+        assert protocol == "SASL_SSL" or (
+            protocol == "SSL" and "\nssl.client.auth=required" in example
+        )

@@ -87,7 +87,8 @@ def parse_command_line(args: Sequence[str]) -> CommandLine:
                 value = rest.pop()
             _take(line, option, value)
         elif arg.startswith("-"):
-            raise UsageError(f"unknown option {option}")
+            # The value of a setting that is given as an option may be a secret.
+            raise UsageError(f"unknown option {option if '.' in option else arg}")
         elif line.file is not None:
             raise UsageError(
                 f"expected at most one configuration file, but got {line.file} and {option}"

@@ -52,8 +52,8 @@ def parse_properties(text: str) -> dict[str, str]:
 def printable_keys(pairs: Mapping[str, str]) -> dict[str, str]:
     """Return the text with which messages may refer to each key of a properties file.
 
-    If a line break has strayed into a secret, the rest of that secret is parsed as a key. A key that
-    does not look like a setting is therefore described by its position.
+    If a line break has strayed into a secret, the rest of that secret is parsed as a key. A key
+    that does not look like a setting is therefore described by its position.
     """
     shown, position = {}, "at the start"
     for key, value in pairs.items():

@@ -13,6 +13,7 @@ from minikafka.protocol.messages.metadata import MetadataRequest, MetadataReques
 from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from minikafka.server.api.served_apis import served_apis
+from minikafka.sim.node import LOG_DIR
 
 METADATA = MetadataRequest(topics=[MetadataRequestTopic(name="orders")])
 CREATE = CreateTopicsRequest(
@@ -49,7 +50,7 @@ def test_the_reason_is_logged_once_and_before_the_client_reacts(then, caplog):
 
 def test_no_error_response_reveals_anything_about_the_node(caplog):
     async def check(node):
-        private = node.broker.quorum.image.brokers[1].endpoints[0].host, *node.settings.log_dirs
+        private = "broker", LOG_DIR
         for key, (lowest, _) in served_apis().items():
             if key in (ApiKey.PRODUCE, ApiKey.SASL_AUTHENTICATE):
                 continue

@@ -54,15 +54,15 @@ HARMLESS = {
     "Kafka's validator reads the scope but does not check it.": "sasl.oauthbearer.scope.claim.name",
     "Ignoring it opens fewer listeners before the ACLs are loaded.": "early.start.listeners",
     "They enable features that minikafka never offers.": """
-        unstable.* transaction.two.phase.commit.enable telemetry.max.bytes remote.* *local.retention.*
-        follower.fetch.last.tiered.offset.enable group.share.assignors
+        unstable.* transaction.two.phase.commit.enable telemetry.max.bytes remote.*
+        *local.retention.* follower.fetch.last.tiered.offset.enable group.share.assignors
         group.share.persister.class.name""",
     "They configure metrics.": "kafka.metrics.* metric.reporters metrics.* controller.performance.*",
     "They tune threads, buffers and timers.": """
         *.threads *.threads.per.data.dir *.buffer.* *.linger.ms *.purge.interval.requests
-        queued.max.requests *.socket.timeout.ms request.timeout.ms socket.connection.setup.*
+        queued.max.requests socket.connection.setup.*
         log.dir.failure.timeout.ms internal.metadata.* server.max.startup.time.ms
-        unclean.leader.election.interval.ms group.*.interval.ms *preallocate""",
+        unclean.leader.election.interval.ms group.*.interval.ms""",
 }
 
 ROOT = Identity("CN=root")

@@ -40,6 +40,7 @@ RECONFIGURED = {
     "server/node/server.py",
     "server/security/node.py",
     "server/security/sasl/node.py",
+    "server/security/unused.py",
     "server/replication/storage/alter_log_dirs.py",
     "server/replication/follower/fetcher_manager.py",
     "server/replication/leader/follower_fetches.py",

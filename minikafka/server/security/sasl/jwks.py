@@ -56,7 +56,7 @@ class ProviderKeys:
         self._is_wanted = asyncio.Event()
 
     def endpoint_for(self, config: MechanismConfig) -> Endpoint:
-        """Return the provider's endpoint with the TLS options of a JAAS entry that may have changed.
+        """Return the provider's endpoint with the current TLS options of a JAAS entry.
 
         Raises `SecurityConfigError` if those options are unusable.
         """

@@ -55,7 +55,7 @@ class SslContexts:
         return context
 
     def require_enabled_suite(self, tls: ssl.SSLObject) -> None:
-        """Raise `HandshakeRefused` if a handshake has selected a cipher suite that is not listed."""
+        """Raise `HandshakeRefused` if a handshake selected a cipher suite that is not listed."""
         name, _, _ = tls.cipher() or ("", "", 0)
         if name in self.suites.excluded_of_tls_13:
             raise HandshakeRefused(f"the cipher suite {name} is not in ssl.cipher.suites")

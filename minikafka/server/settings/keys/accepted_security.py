@@ -1,7 +1,7 @@
 """Security keys that are accepted but not used. See `accepted` for the format.
 
-`security/tls/options.py` and `security/sasl/configuration.py` reject the values whose omission would
-weaken a listener. `tests/unit/security/test_option_audit.py` classifies every key.
+`security/tls/options.py` and `security/sasl/configuration.py` reject the values that a listener
+cannot honor. `tests/unit/security/test_option_audit.py` classifies every key.
 """
 
 from typing import Final

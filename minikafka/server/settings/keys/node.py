@@ -38,5 +38,5 @@ class NodeSettings(
     originals: dict[str, str]
     #: The Java system properties that `KAFKA_OPTS` sets with -D, such as the path of the JAAS file.
     system_properties: Mapping[str, str]
-    #: For each key whose image variable names a file that does not exist, the variable and the path.
+    #: For each key whose image variable names a file that does not exist, the variable and path.
     missing_files: Mapping[str, str]
