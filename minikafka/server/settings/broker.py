@@ -71,7 +71,8 @@ class BrokerSettings(NodeSettings):
             if declared is None:
                 continue
             value = declared.parse(text)
-            if declared.key == PRINCIPAL_BUILDER:  # Every listener uses it.
+            # As in Kafka, a class with a listener prefix is checked by the listener that uses it.
+            if key == declared.key or declared.key == PRINCIPAL_BUILDER:
                 require_known_class(key, declared.key, value)
             if key in cls.declarations:
                 held[declared.attribute] = value

@@ -140,13 +140,6 @@ def parse_class(text: str) -> str:
     return name
 
 
-def _parse_class_name(text: str) -> str:
-    name = text.strip()
-    if "." not in name or not all(map(str.isidentifier, name.replace("$", "_").split("."))):
-        raise ValueError(f"Class {name} could not be found.")
-    return name
-
-
 def _boolean_text(value: bool) -> str:
     return "true" if value else "false"
 
@@ -159,8 +152,8 @@ LONG: Final = Kind[int]("long", 5, _integer_parser("LONG", LONG_MIN, LONG_MAX), 
 DOUBLE: Final = Kind[float]("double", 6, parse_double, double_text)
 LIST: Final = Kind[tuple[str, ...]]("list", 7, parse_list, ",".join)
 CLASS: Final = Kind[str]("class", 8, parse_class, str)
-#: A class name that is checked only when a listener needs the class.
-PLUGIN: Final = Kind[str]("class", 8, _parse_class_name, str)
+#: A class name that, with a listener prefix, is checked only if the node has that listener.
+PLUGIN: Final = Kind[str]("class", 8, _strip, str)
 PASSWORD: Final = Kind[str]("password", 9, _strip, str)
 
 #: The `config_type` of an unknown key.

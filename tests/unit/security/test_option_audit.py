@@ -57,7 +57,7 @@ HARMLESS = {
         unstable.* transaction.two.phase.commit.enable telemetry.max.bytes remote.*
         *local.retention.* follower.fetch.last.tiered.offset.enable group.share.assignors
         group.share.persister.class.name""",
-    "They configure metrics.": "kafka.metrics.* metric.reporters metrics.* controller.performance.*",
+    "They configure metrics.": "*metrics.* metric.reporters controller.performance.*",
     "They tune threads, buffers and timers.": """
         *.threads *.threads.per.data.dir *.buffer.* *.linger.ms *.purge.interval.requests
         queued.max.requests socket.connection.setup.*
@@ -120,13 +120,17 @@ def test_classes_that_every_listener_would_use_always_fail(key: str) -> None:
 def test_unsupported_setting_fails_only_where_it_is_used(key: str, caplog) -> None:
     forms = [key, OWN + key] + [f"{OWN}oauthbearer.{key}"] * key.startswith("sasl.")
     running = start(EVERYTHING)
+    is_class = key.endswith(".class")
+    if is_class:  # As in Kafka, a class without a prefix must exist even if nothing uses it.
+        with pytest.raises(SettingError, match=key):
+            start(NO_SECURITY | {forms.pop(0): "com.example.Strict"})
     for form in forms[:1] if key == "security.providers" else forms:
         changed = EVERYTHING | {form: "com.example.Strict"}
         with pytest.raises(SecurityConfigError, match=key):
             start(changed)
         with pytest.raises(SecurityConfigError, match=key):
             running.validate(BrokerSettings.parse(changed), [form])
-    start(NO_SECURITY | {key: "com.example.Strict"})
+    start(NO_SECURITY | {forms[0]: "com.example.Strict"})
     start(EVERYTHING | {f"listener.name.other.{key}": "com.example.Strict"})
     assert warnings_about(key, caplog) == 2
 

@@ -123,7 +123,7 @@ class MechanismConfig:
             )
         for key in KNOWN_CLASSES:
             try:
-                if name := self.value(key):
+                if key.startswith("sasl.") and (name := self.value(key)):
                     require_known_class(key, key, name)
             except SettingError as error:
                 raise self.error(str(error)) from None

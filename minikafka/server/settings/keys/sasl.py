@@ -37,6 +37,7 @@ _URL_KEYS: Final = {
 #: For each key, the Kafka classes that minikafka implements itself, without the `JAVA_PACKAGE`
 #: prefix.
 KNOWN_CLASSES: Final = {
+    "ssl.engine.factory.class": ("ssl.DefaultSslEngineFactory",),
     PRINCIPAL_BUILDER: ("authenticator.DefaultKafkaPrincipalBuilder",),
     "sasl.server.callback.handler.class": (
         "plain.internals.PlainServerCallbackHandler",
@@ -68,7 +69,7 @@ KNOWN_CLASSES: Final = {
 
 
 def require_known_class(key: str, unprefixed_key: str, name: object) -> None:
-    """Raise SettingError if an authentication setting names a Java class that is not built in."""
+    """Raise SettingError if a security setting names a Java class that is not built in."""
     known = [JAVA_PACKAGE + short for short in KNOWN_CLASSES.get(unprefixed_key, ())]
     if known and name not in known:
         reason = f"minikafka cannot load Java classes. The built-in classes are {', '.join(known)}"
