@@ -58,7 +58,9 @@ def printable_keys(pairs: Mapping[str, str]) -> dict[str, str]:
     shown, position = {}, "at the start"
     for key, value in pairs.items():
         has_value = bool(value.strip(" \t="))
-        if re.fullmatch(_SETTING_NAME, key) or (has_value and re.fullmatch(_PLAUSIBLE_KEY, key)):
+        pattern = _PLAUSIBLE_KEY if has_value else _SETTING_NAME
+        lacks_separator = not has_value and re.search(r"\.(?:password|secret).", key)
+        if re.fullmatch(pattern, key) and not lacks_separator:
             shown[key], position = key, f"after {key}"
         else:
             shown[key] = f"[hidden, {position}]"

@@ -136,7 +136,8 @@ def test_unsupported_setting_fails_only_where_it_is_used(key: str, caplog) -> No
 
 
 def test_javas_defaults_and_unrelated_options_are_accepted_silently(caplog) -> None:
-    values = {key: accepted_settings()[key].default_text or "" for key in REFUSED_IF_USED}
+    defaults = {key: accepted_settings()[key].default_text for key in REFUSED_IF_USED}
+    values = {key: text for key, text in defaults.items() if text is not None}
     values |= {"ssl.secure.random.implementation": "SHA1PRNG", "ssl.protocol": "TLSv1.2"}
     start(
         EVERYTHING | values,

@@ -29,6 +29,7 @@ MISTAKES = {
     "line break": "ssl.key.password=\nhush\n",
     "line break and separator": "ssl.key.password=\nhush7:x\n",
     "no separator": "ssl.key.password\uff1ahush\n",
+    "deleted separator": "ssl.key.passwordhush\n",
     "swallowed line": "ssl.keystore.location=C:\\keys\\\nssl.keystore.password=hush\n",
     "one line": "request.timeout.ms=5 ssl.key.password=hush\n",
     "PEM without backslashes": f"private.key={PEM}",
