@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 _COMPRESSION: Final = ("cramjam>=2.9", "lz4>=4.3")
-_SECURITY: Final = ("cryptography>=43", "pyjwt>=2.10")
+_SECURITY: Final = ("cryptography>=43", "pyjwt>=2.12")
 _HTTP: Final = "aiohttp>=3.10"
 
 REQUIREMENTS: Final = {

@@ -95,6 +95,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/node/banner.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/server/raft_core/election_state.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/server/node/command.py", rules.imports, "TemporaryDirectory", _OPTIONAL),
+    ("minikafka/testing/http_api.py", rules.repeatable, "time.", "clients send in real time"),
     ("minikafka/testing/timing.py", rules.repeatable, "time.", "a test waits in real time"),
     ("minikafka/testing/client_loop.py", rules.supervised, "threads", "a loop beside the test's"),
     ("minikafka/testing/clients.py", rules.supervised, "futures", "they wait for that loop"),

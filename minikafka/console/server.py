@@ -25,6 +25,7 @@ from minikafka.console.watching.session import Session, SessionManager
 from minikafka.console.what_if.runner import SceneRunner
 from minikafka.operations import OperationError
 from minikafka.runtime.entropy import new_nonce
+from minikafka.runtime.web_server import WebServer
 from minikafka.testing.cluster import Cluster
 from minikafka_client import Admin, ClientError
 from minikafka_client.schema_registry import SchemaRegistry
@@ -74,7 +75,7 @@ class Console:
         application.router.add_get("/api/{path:.*}", self._answer, allow_head=False)
         application.router.add_post("/api/{path:.*}", self._answer)
         application.router.add_get("/{path:.*}", self._file)
-        self._runner = web.AppRunner(
+        self._server = WebServer(
             application, access_log=None, handler_cancellation=True, shutdown_timeout=0.1
         )
 
@@ -91,8 +92,7 @@ class Console:
         host = self._options.host
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         listener = socket.create_server((host, self._options.port), family=family)
-        await self._runner.setup()
-        await web.SockSite(self._runner, listener).start()
+        await self._server.start(listener)
         name = socket.gethostname() if host in ("", "0.0.0.0", "::") else host
         self.url = f"http://{f'[{name}]' if ':' in name else name}:{listener.getsockname()[1]}/"
         if self._token is not None:  # A token in the URL fragment does not appear in proxy logs.
@@ -102,7 +102,7 @@ class Console:
         """Stop the console's HTTP server, end any failure demonstration that is running on the
         "What if" page, and disconnect from the cluster.
         """
-        await self._runner.cleanup()
+        await self._server.close()
         await self._sessions.close()
 
     async def __aenter__(self) -> Self:

@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mappin
 from typing import Any, Generic, Literal, Self, Unpack
 
 from minikafka_client.assignors import Assignor
+from minikafka_client.checks import is_enabled
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import CallOptions, ClientConfig, at_least
 from minikafka_client.consumer.hooks import RebalanceHook
@@ -152,7 +153,7 @@ class Consumer(Generic[K, V]):
                 max_bytes=fetch_max_bytes,
                 partition_max_bytes=partition_max_bytes,
                 isolation_level=one_of("isolation_level", isolation_level, ISOLATION_LEVELS),
-                check_crcs=check_crcs,
+                check_crcs=is_enabled(check_crcs),
                 reset_to=one_of("on_out_of_range", on_out_of_range or start, RESETS),
                 rack=client_rack or "",
             ),

@@ -9,6 +9,7 @@ from io import BytesIO
 from typing import Any
 
 from minikafka.records.varint import read_varlong, varint
+from minikafka_client.checks import is_enabled
 from minikafka_client.errors import ConfigError
 from minikafka_client.extras import requires_extra
 from minikafka_client.schema_registry.avro_limits import with_checked_unions
@@ -96,7 +97,7 @@ class AvroDeserializer(RegistryDeserializer[T]):
         super().__init__(registry, from_dict, subject_name_strategy)
         self._reader_schema = None if reader_schema is None else as_schema(reader_schema, "AVRO")
         self._reader: AvroType | None = None
-        self._validate = validate
+        self._validate = is_enabled(validate)
         self._return_record_name = return_record_name
 
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:

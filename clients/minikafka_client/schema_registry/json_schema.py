@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import urljoin
 
+from minikafka_client.checks import is_enabled
 from minikafka_client.extras import requires_extra
 from minikafka_client.schema_registry.client import SchemaRegistry
 from minikafka_client.schema_registry.json_dialect import adapted
@@ -86,7 +87,7 @@ class JsonSchemaDeserializer(RegistryDeserializer[T]):
         subject_name_strategy: SubjectNameStrategy = topic_name_strategy,
     ) -> None:
         super().__init__(registry, from_dict, subject_name_strategy)
-        self._without_schema = None if validate else json.loads
+        self._without_schema = None if is_enabled(validate) else json.loads
 
     def _compile(self, writer: ResolvedSchema) -> Decode:
         return _validating_parser(writer)

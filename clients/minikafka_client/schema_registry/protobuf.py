@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, Final, TypeVar, Unpack
 
+from minikafka_client.checks import is_enabled
 from minikafka_client.errors import ConfigError
 from minikafka_client.extras import requires_extra
 from minikafka_client.schema_registry.client import SchemaRegistry
@@ -172,6 +173,7 @@ class ProtobufDeserializer(FramedDeserializer[M]):
         given = message_type if isinstance(message_type, Sequence) else [message_type]
         types = [_checked(each) for each in given]
         self._by_name: _ByRegisteredName[M] | None = None
+        validate = is_enabled(validate)
         if registry is not None and validate and types:
             self._by_name = _ByRegisteredName(registry, types, subject_name_strategy)
         elif len(types) != 1:

@@ -12,6 +12,7 @@ from typing import Any, Final, Generic, Literal, Self, Unpack
 
 from minikafka_client.admin.share_groups import ShareOffset
 from minikafka_client.admin.types import ResourceType
+from minikafka_client.checks import is_enabled
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import CallOptions, ClientConfig, at_least
 from minikafka_client.consumer.settings import one_of, topic_names
@@ -97,7 +98,7 @@ class ShareConsumer(Generic[K, V]):
             fetch_max_wait_ms=fetch_max_wait_ms,
             fetch_min_bytes=fetch_min_bytes,
             fetch_max_bytes=fetch_max_bytes,
-            check_crcs=check_crcs,
+            check_crcs=is_enabled(check_crcs),
             rack=client_rack or None,
             deserializer=RecordDeserializer.of(key_deserializer, value_deserializer),
         )

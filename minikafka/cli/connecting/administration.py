@@ -15,6 +15,7 @@ from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageError
 from minikafka.operations import Broker, Gap, OperationError, Survey, list_brokers
 from minikafka.operations.liveness import LivenessCheck
+from minikafka.server.settings.properties import printable_argument
 from minikafka.wording import some_of
 from minikafka_client import Admin
 
@@ -93,7 +94,7 @@ def key_values(words: Iterable[str], option: str) -> dict[str, str]:
     for word in words:
         key, equals, value = word.partition("=")
         if not equals or not key:
-            raise UsageError(f"{option} expects key=value, not {word!r}")
+            raise UsageError(f"{option} expects key=value, not {printable_argument(word)}")
         found[key] = value
     return found
 

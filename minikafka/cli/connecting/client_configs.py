@@ -21,6 +21,7 @@ from minikafka.cli.connecting.client_security import (
 )
 from minikafka.cli.exits import UsageError
 from minikafka.server.node.configuration_files import read_properties
+from minikafka.server.settings.properties import printable_argument, printable_keys
 from minikafka.server.settings.text_file import TextFileError
 from minikafka_client.options.values import assignors
 
@@ -53,12 +54,14 @@ def _from_file(path: str, table: _Table) -> Arguments:
         settings = read_properties(path)
     except TextFileError as error:
         raise UsageError(str(error)) from None
-    words = []
+    words, shown = [], printable_keys(settings)
     for key, value in settings.items():
+        if is_security_key(key) and shown[key] != key:
+            raise UsageError(f"{path}: the security setting {shown[key]} is malformed")
         if key in table or is_security_key(key):
             words.append(f"{key}={value.strip()}")
         elif key not in PRODUCER and key not in CONSUMER:
-            sys.stderr.write(f"minikafka: {path}: {key} is ignored\n")
+            sys.stderr.write(f"minikafka: {path}: {shown[key]} is ignored\n")
     try:
         return client_arguments(words, table)
     except UsageError as error:
@@ -74,7 +77,7 @@ def client_arguments(words: Iterable[str], table: _Table) -> Arguments:
     for word in words:
         key, equals, value = word.partition("=")
         if not equals:
-            raise UsageError(f"-X expects key=value, not {word!r}")
+            raise UsageError(f"-X expects key=value, not {printable_argument(word)}")
         if is_security_key(key):
             security[key] = value
             continue

@@ -101,6 +101,8 @@ SERVED_BY_CONTROLLER: dict[ApiKey, str] = {
     ApiKey.DELETE_ACLS: "minikafka.server.api.admin.acls",
     ApiKey.DESCRIBE_CONFIGS: "minikafka.server.api.admin.configs",
     ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: "minikafka.server.api.admin.scram_credentials",
+    ApiKey.ALTER_CONFIGS: "minikafka.server.api.controller.alter_configs",
+    ApiKey.INCREMENTAL_ALTER_CONFIGS: "minikafka.server.api.controller.alter_configs",
     ApiKey.VOTE: "minikafka.server.api.controller.raft",
     ApiKey.BEGIN_QUORUM_EPOCH: "minikafka.server.api.controller.raft",
     ApiKey.END_QUORUM_EPOCH: "minikafka.server.api.controller.raft",

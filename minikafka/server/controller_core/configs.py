@@ -188,8 +188,8 @@ def _altered(
 
 
 def _check_broker(state: ControllerState, name: str) -> None:
-    """Check that the name of a broker config resource is the id of a registered broker, or is empty
-    (meaning all brokers).
+    """Check that the name of a broker config resource is the id of a registered broker or
+    controller, or is empty (meaning all brokers).
 
     The broker that forwarded the request has already checked that the configs can be changed
     without a restart.
@@ -198,7 +198,7 @@ def _check_broker(state: ControllerState, name: str) -> None:
         return
     if not (name.isascii() and name.isdecimal()):
         raise _invalid_request("Unable to parse broker name as a base 10 number.")
-    if int(name) not in state.image.brokers:
+    if int(name) not in state.image.brokers and int(name) not in state.image.controllers:
         raise KafkaError(
             ErrorCode.BROKER_ID_NOT_REGISTERED, f"No broker with id {int(name)} found."
         )

@@ -24,6 +24,8 @@ DONE: Final = 3  # The response was passed to the transport, or the connection i
 
 Serve = Callable[["Exchange", memoryview], None]
 """The request handler that a `Server` calls for each request."""
+Refuse = Callable[["Exchange", memoryview], bytes | None]
+"""A function that returns the error response to a request that interrupts an authentication."""
 
 
 def is_produce(frame: memoryview) -> bool:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from minikafka.server.metadata.image import QuotaEntity
     from minikafka.server.network.connection import Connection
-    from minikafka.server.network.exchange import Exchange, Serve
+    from minikafka.server.network.exchange import Exchange, Refuse, Serve
     from minikafka.server.security.listener import ListenerSecurity
     from minikafka.server.security.node import NodeSecurity
     from minikafka.server.settings.broker import BrokerSettings
@@ -122,9 +122,9 @@ class Listeners:
         self._server.remove_listener(name)
         del self.configured[name], self._ports[name], self._security_of[name]
 
-    async def accept(self, serve: Serve) -> None:
+    async def accept(self, serve: Serve, refuse: Refuse | None = None) -> None:
         """Start accepting connections, and pass their requests to `serve`."""
-        self._server.serve = serve
+        self._server.serve, self._server.refuse = serve, refuse
         self._is_accepting = True
         await self._server.accept()
 

@@ -11,7 +11,14 @@ import asyncio
 from typing import Final, Protocol
 
 from minikafka.protocol.errors import ProtocolError
-from minikafka.server.network.exchange import WAITING, Exchange, ResponseQueue, Serve, is_produce
+from minikafka.server.network.exchange import (
+    WAITING,
+    Exchange,
+    Refuse,
+    ResponseQueue,
+    Serve,
+    is_produce,
+)
 from minikafka.server.network.limits import NetworkLimits
 from minikafka.server.network.memory_pool import (
     PREFIX_BYTES,
@@ -32,6 +39,7 @@ class RequestServer(Protocol):
     limits: NetworkLimits
     memory: MemoryPool
     serve: Serve
+    refuse: Refuse | None
 
     def memory_is_short(self) -> None:
         """Notify the server that a connection has started to wait for request memory."""

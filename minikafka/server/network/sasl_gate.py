@@ -121,12 +121,17 @@ class SaslGate:
         reply = authenticator.receive(frame, now_ms, self._listener.wall_clock.now_ms())
         if reply is None:
             server.serve(exchange, frame)
-        elif reply.refusal is not None:
+            return
+        if reply.failure is not None:
             where = *self._connection.peer, self._connection.listener
-            logger.info("%s:%d on %s: authentication failed: %s", *where, reply.refusal)
+            logger.info("%s:%d on %s: authentication failed: %s", *where, reply.failure)
+        if reply.is_last:
+            response = reply.frame
+            if reply.needs_error_response and server.refuse is not None:
+                response = server.refuse(exchange, frame)
             # The exchange stays open during the delay, so no later request is processed.
             delay_s = self._listener.failure_delay_ms / 1000
-            server.loop.call_later(delay_s, self._refuse, exchange, reply.frame)
+            server.loop.call_later(delay_s, self._refuse, exchange, response)
         else:
             self.frame_max_bytes = self._frame_limit()
             if authenticator.has_session:

@@ -10,7 +10,7 @@ from minikafka.server.network.acceptor import WAITING_MAX, Acceptor
 from minikafka.server.network.connection import Connection
 from minikafka.server.network.connection_quotas import ConnectionQuotas
 from minikafka.server.network.descriptor_quota import DescriptorQuota
-from minikafka.server.network.exchange import Serve
+from minikafka.server.network.exchange import Refuse, Serve
 from minikafka.server.network.handshakes import Handshakes
 from minikafka.server.network.limits import NetworkLimits
 from minikafka.server.network.memory_pool import MemoryPool
@@ -56,6 +56,7 @@ class Server:
         self.limits = limits
         self.quotas = ConnectionQuotas(limits)
         self.serve = serve
+        self.refuse: Refuse | None = None
         self.loop = asyncio.get_running_loop()
         self.memory = MemoryPool(limits.queued_max_bytes, limits.request_max_bytes)
         self.pending_authentications = PendingAuthentications(self.loop)

@@ -18,13 +18,13 @@ from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.dynamic import check_thread_counts, settings_in_effect
 
 if TYPE_CHECKING:
-    from minikafka.server.dispatch.context import RequestContext
+    from minikafka.server.dispatch.context import NodeContext
 
 ALL_BROKERS = ""
 _OPERATIONS = frozenset(Operation)
 
 
-def check_node(context: RequestContext, name: str) -> None:
+def check_node(context: NodeContext, name: str) -> None:
     """Raise INVALID_REQUEST unless the resource name is the id of this node."""
     node_id = context.services.node_id
     if resource_id(name, "Node") != node_id:
@@ -35,7 +35,7 @@ def check_node(context: RequestContext, name: str) -> None:
 
 
 def validate_broker_config_change(
-    context: RequestContext, name: str, alterations: Iterable[Alteration], *, is_incremental: bool
+    context: NodeContext, name: str, alterations: Iterable[Alteration], *, is_incremental: bool
 ) -> None:
     """Check that a running broker can apply the config changes.
 

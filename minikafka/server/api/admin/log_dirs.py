@@ -43,7 +43,8 @@ def refuse_description(
     Versions before v3 have no top-level error and report the error for each directory instead. An
     unauthorized client never receives the directory paths.
     """
-    if context.version >= _WITH_TOP_LEVEL_ERROR or error.code is Permission.DESCRIBE_CLUSTER.denial:
+    hides_paths = error.code in (Permission.DESCRIBE_CLUSTER.denial, ErrorCode.ILLEGAL_SASL_STATE)
+    if context.version >= _WITH_TOP_LEVEL_ERROR or hides_paths:
         return DescribeLogDirsResponse(error_code=int(error.code))
     paths = context.services.settings.log_dirs
     return DescribeLogDirsResponse(results=[_failed(path, error) for path in paths])
