@@ -5,12 +5,14 @@
 
 Code that handles many messages of one type should keep the compiled function from
 `decoder(cls, version)` or `encoder(cls, version)`. Malformed bytes, values that cannot be encoded
-and unknown versions always raise ProtocolError.
+and unknown versions always raise ProtocolError. A broker decodes what clients send with
+`limited_decoder` or `decode_in_steps`, which limit the number of elements.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Generator
+from functools import cache
 from typing import Any, Protocol, TypeVar
 
 from minikafka.protocol.decoding import DecoderCompiler
@@ -46,6 +48,32 @@ def decoder(cls: type[M], version: int) -> Decode[M]:
         found = _decoders[cls, version] = DecoderCompiler(cls, version).write().compile()
     decode: Decode[M] = found
     return decode
+
+
+@cache
+def _limited(cls: type[Message], version: int, max_elements: int, in_steps: bool) -> Any:
+    _check_version(cls, version)
+    return DecoderCompiler(cls, version, max_elements, in_steps=in_steps).write().compile()
+
+
+def limited_decoder(cls: type[M], version: int, max_elements: int) -> Decode[M]:
+    """Return a decoder that raises TooManyElements if a message has more than `max_elements`.
+
+    The module `decoding` describes how elements are counted. Each limit is compiled separately.
+    """
+    decode: Decode[M] = _limited(cls, version, max_elements, False)
+    return decode
+
+
+def decode_in_steps(
+    cls: type[M], version: int, buffer: Buffer, position: int, max_elements: int
+) -> Generator[None, None, tuple[M, int]]:
+    """Decode one message in a generator that yields after each element, and return the message and
+    the number of its elements. Raises TooManyElements if there are more than `max_elements`.
+    """
+    steps: Generator[None, None, tuple[M, int]]
+    steps = _limited(cls, version, 0, True)(buffer, position, max_elements)
+    return steps
 
 
 def encoder(cls: type[Message], version: int) -> Encode:

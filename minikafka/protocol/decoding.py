@@ -23,6 +23,16 @@ also takes one call, and strings are sliced inline.
 A slice that extends past the end of the buffer is silently truncated. That is safe, because the
 position is then past the end too, so the next read or the final check fails. Array lengths are
 compared with the number of remaining bytes before anything is allocated.
+
+An element of one byte can cost the receiver a hundred bytes and many microseconds. A decoder for
+untrusted messages therefore also counts the elements of the whole message, and raises
+TooManyElements before it reads those that exceed its limit:
+
+- Each element of an array and each tagged field counts as one. An array of Int8 counts as one for
+  every 16 elements, because it is hardly more than a byte string.
+- A string counts as one for every `STRING_BYTES_PER_ELEMENT` bytes. If its struct also has an
+  array, that amount is added to each later element too, because the receiver may repeat a name in
+  the error message or the log record of each element.
 """
 
 from __future__ import annotations
@@ -31,11 +41,14 @@ import struct
 from typing import Any, Final
 
 from minikafka.protocol import primitives
-from minikafka.protocol.errors import MalformedMessage
+from minikafka.protocol.errors import MalformedMessage, TooManyElements
 from minikafka.protocol.primitives import ArrayReaders
-from minikafka.protocol.schema import FRESH, PRIMITIVES, Field
+from minikafka.protocol.schema import FRESH, PRIMITIVES, Field, fields_of
 from minikafka.protocol.source import Source, fields_in_version, min_field_bytes, struct_for
 from minikafka.protocol.types import ZERO_UUID, Message
+
+STRING_BYTES_PER_ELEMENT: Final = 256
+"""The length from which a string counts towards the limit. Every valid topic name is shorter."""
 
 
 def _malformed(name: str, version: int, cause: object) -> MalformedMessage:
@@ -43,7 +56,9 @@ def _malformed(name: str, version: int, cause: object) -> MalformedMessage:
 
 
 _NAMES: Final[dict[str, Any]] = {
+    "TooManyElements": TooManyElements,
     "ZERO_UUID": ZERO_UUID,
+    "count_tags": primitives.count_tags,
     # Python raises these when the buffer ends early or a string is not valid UTF-8.
     "failures": (IndexError, UnicodeDecodeError, struct.error),
     "keep_tags": primitives.keep_tags,
@@ -68,11 +83,25 @@ class DecoderCompiler:
     """Generates the source code of one decoder.
 
     `_run` collects consecutive fixed-size values, so that a single unpack call can read them.
+
+    With `max_elements`, the decoder counts elements. That number is the default of its third
+    parameter, `limit`. With `in_steps` too, the decoder is a generator that yields after each
+    element, and returns the number of elements instead of the end position.
     """
 
-    def __init__(self, message: type[Message], version: int) -> None:
+    def __init__(
+        self,
+        message: type[Message],
+        version: int,
+        max_elements: int | None = None,
+        *,
+        in_steps: bool = False,
+    ) -> None:
         self._message = message
         self._version = version
+        self._max_elements = max_elements
+        self._is_limited = max_elements is not None
+        self._in_steps = in_steps
         self._source = Source(_NAMES, "decode", f"{message.__name__} v{version}")
         self._run: list[tuple[str, str]] = []  # (struct code, assignment target)
         self._then: list[str] = []  # Lines to emit after the run has been read.
@@ -81,9 +110,14 @@ class DecoderCompiler:
     def write(self) -> Source:
         """Generate and return the source of the function `decode`."""
         source, message, version = self._source, self._message, self._version
-        source.add("def decode(b, p=0):")
+        limit = f", limit={self._max_elements}" if self._is_limited else ""
+        source.add(f"def decode(b, p=0{limit}):")
         source.depth = 1
         source.add("end = len(b)")
+        if self._is_limited:
+            source.add("count = 0; weight = 1")
+        if self._in_steps:
+            source.add("yield")  # A message without arrays needs a generator too.
         source.add("try:")
         source.depth = 2
         result = self._struct(message, version >= message.flexible)
@@ -92,10 +126,25 @@ class DecoderCompiler:
         source.add("except failures as error:")
         source.add(f" raise malformed({message.__name__!r}, {version}, error) from error")
         source.add(f"if p > end: raise malformed({message.__name__!r}, {version}, 'truncated')")
-        source.add(f"return {result}, p")
+        source.add(f"return {result}, {'count' if self._in_steps else 'p'}")
         if self._has_records:
             source.add_first("view = memoryview(b)")
         return source
+
+    # The limit on elements
+
+    def _charge(self, amount: str) -> None:
+        """Emit the code that counts `amount` more elements, if the decoder has a limit."""
+        if self._is_limited:
+            self._source.add(f"count += {amount}")
+            name = self._message.__name__
+            self._source.add(f"if count > limit: raise TooManyElements({name!r}, count, limit)")
+
+    def _charge_string(self, size: str, names_elements: bool) -> None:
+        amount = f"({size}) // {STRING_BYTES_PER_ELEMENT}"
+        self._charge(amount)
+        if self._is_limited and names_elements:
+            self._source.add(f"weight = max(weight, 1 + {amount})")
 
     # Fixed-size values
 
@@ -133,10 +182,14 @@ class DecoderCompiler:
         instance = source.fresh("o")
         source.names[struct.__name__] = struct
         source.add(f"{instance} = new({struct.__name__})")
+        has_arrays = any(field.is_array for field in fields_of(struct))
         for field in ordinary:
-            self._field(
-                field, f"{instance}.{field.name}", flexible, f"{struct.__name__}.{field.name}"
-            )
+            target, where = f"{instance}.{field.name}", f"{struct.__name__}.{field.name}"
+            if has_arrays and field.type_name == "String" and not field.is_array:
+                nullable = field.nullable_in(self._version)
+                self._string(target, flexible, where, nullable, names_elements=True)
+            else:
+                self._field(field, target, flexible, where)
         for field in (*absent, *tagged):
             source.add(f"{instance}.{field.name} = {self._default(field)}")
         is_message = struct is self._message
@@ -162,13 +215,14 @@ class DecoderCompiler:
         count = source.fresh("n")
         self._read("B", count)
         self._flush()
-        if not tagged:
-            if is_message:
-                source.add(f"if {count}: {instance}.unknown_tags, p = keep_tags(b, p, {count})")
-            else:
-                source.add(f"if {count}: p = skip_tags(b, p, {count})")
-            return
         with source.block(f"if {count}:"):
+            self._charge(f"count_tags(b, p, {count})")
+            if not tagged:
+                if is_message:
+                    source.add(f"{instance}.unknown_tags, p = keep_tags(b, p, {count})")
+                else:
+                    source.add(f"p = skip_tags(b, p, {count})")
+                return
             source.add(f"if {count} > 127: {count}, p = uvarint(b, p, {count})")
             tag, stop = source.fresh("tag"), source.fresh("stop")
             source.add(f"{tag} = -1")
@@ -234,7 +288,9 @@ class DecoderCompiler:
         else:
             self._bytes(field, target, flexible, where, nullable)
 
-    def _string(self, target: str, flexible: bool, where: str, nullable: bool) -> None:
+    def _string(
+        self, target: str, flexible: bool, where: str, nullable: bool, names_elements: bool = False
+    ) -> None:
         source = self._source
         length = source.fresh("n")
         self._read("B" if flexible else "h", length)
@@ -247,11 +303,15 @@ class DecoderCompiler:
             )
             if nullable:
                 source.add(f"elif not {length}: {target} = None")
-            source.add(f"else: {target}, p = {long}(b, p, {length}, {where!r})")
+            with source.block("else:"):
+                source.add(f"q = p; {target}, p = {long}(b, p, {length}, {where!r})")
+                self._charge_string("p - q - 1", names_elements)
         else:
-            source.add(
-                f"if {length} >= 0: q = p + {length}; {target} = str(b[p:q], 'utf-8'); p = q"
-            )
+            with source.block(f"if {length} >= 0:"):
+                source.add(f"q = p + {length}; {target} = str(b[p:q], 'utf-8'); p = q")
+                if self._is_limited:
+                    with source.block(f"if {length} >= {STRING_BYTES_PER_ELEMENT}:"):
+                        self._charge_string(length, names_elements)
             source.add(f"else: {self._null(target, where, nullable)}")
 
     def _bytes(self, field: Field, target: str, flexible: bool, where: str, nullable: bool) -> None:
@@ -276,6 +336,7 @@ class DecoderCompiler:
         size = count if least == 1 else f"{count} * {least}"
         with source.block(f"if {count} >= 0:"):
             source.add(f"if {size} > end - p: raise too_many({where!r}, {count})")
+            self._charge(f"{count} // 16" if field.type_name == "Int8" else f"{count} * weight")
             code = PRIMITIVES.get(field.type_name, "")
             if code:
                 source.add(f"{target} = list(array_{code}[{count}](b, p)); p += {size}")
@@ -297,6 +358,8 @@ class DecoderCompiler:
                 self._primitive(field, element, flexible, where, nullable=False)
             self._flush()
             source.add(f"{array}.append({element})")
+            if self._in_steps:
+                source.add("yield")
 
     def _count(self, flexible: bool) -> str:
         """Emit the code that reads the length of an array or byte string. A negative length means

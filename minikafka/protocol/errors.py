@@ -28,6 +28,14 @@ class MalformedMessage(ProtocolError):
     """The bytes to decode do not follow the message's schema."""
 
 
+class TooManyElements(ProtocolError):
+    """A message has more elements than the decoder's limit. It has at least `count` elements."""
+
+    def __init__(self, name: str, count: int, limit: int) -> None:
+        super().__init__(f"{name} has at least {count} elements, but the limit is {limit}")
+        self.count = count
+
+
 class UnencodableMessage(ProtocolError):
     """A field's value does not fit the field's type in the requested version."""
 

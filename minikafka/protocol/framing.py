@@ -6,10 +6,14 @@ from struct import Struct as Layout
 from struct import error as LayoutError
 
 from minikafka.protocol.apis import ApiKey, request_header_version
-from minikafka.protocol.codec import decoder, encode
+from minikafka.protocol.codec import encode, limited_decoder
 from minikafka.protocol.errors import MalformedMessage, UnsupportedVersion
 from minikafka.protocol.headers import RequestHeader
 from minikafka.protocol.types import Buffer
+
+MAX_HEADER_TAGS = 64
+"""The maximum number of tagged fields in a request header. Kafka defines none."""
+_MAX_HEADER_ELEMENTS = MAX_HEADER_TAGS + 128  # The longest client id counts as 128 elements.
 
 _key_and_version = Layout(">hh")
 _size = Layout(">i")
@@ -33,7 +37,7 @@ def split_request(frame: Buffer) -> tuple[RequestHeader, int]:
         header_version = request_header_version(key, version)
     except ValueError as error:
         raise UnsupportedVersion(f"unknown API key {key}") from error
-    return decoder(RequestHeader, header_version)(frame)
+    return limited_decoder(RequestHeader, header_version, _MAX_HEADER_ELEMENTS)(frame)
 
 
 def response_header(correlation_id: int, header_version: int) -> bytes:

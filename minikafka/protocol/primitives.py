@@ -18,6 +18,8 @@ from minikafka.protocol.types import ZERO_UUID, Buffer
 
 MAX_STRING_BYTES: Final = 32767  # Kafka's limit in every version, including compact strings.
 MAX_VARINT: Final = 0x7FFFFFFF
+MAX_TAGS: Final = 1000
+"""The maximum number of tagged fields in one struct of a message that is decoded with a limit."""
 
 ONE_BYTE: Final = tuple(bytes((value,)) for value in range(256))
 
@@ -132,6 +134,16 @@ def read_tag(buffer: Buffer, position: int, previous: int) -> tuple[int, int, in
     if end > len(buffer):
         raise MalformedMessage(f"tag {tag} of {size} bytes exceeds the buffer")
     return tag, position, end
+
+
+def count_tags(buffer: Buffer, position: int, first: int) -> int:
+    """Return the number of fields in a section of tagged fields. Raises MalformedMessage if there
+    are more than `MAX_TAGS`.
+    """
+    count, _ = uvarint(buffer, position, first)
+    if count > MAX_TAGS:
+        raise MalformedMessage(f"a struct has {count} tagged fields, but the limit is {MAX_TAGS}")
+    return count
 
 
 def skip_tags(buffer: Buffer, position: int, first: int) -> int:

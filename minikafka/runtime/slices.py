@@ -37,6 +37,17 @@ def run_in_slices(steps: Steps[None]) -> None:
             return
 
 
+async def result_in_slices(steps: Steps[ResultT]) -> ResultT:
+    """Run the generator `steps` as `in_slices` does, and return its result."""
+    results: list[ResultT] = []
+
+    def keep_result() -> Steps[None]:
+        results.append((yield from steps))
+
+    await in_slices(keep_result())
+    return results[0]
+
+
 async def in_slices(steps: Iterator[None]) -> None:
     """Run the generator `steps` in the calling task, yielding to the event loop about every 2 ms.
 

@@ -43,6 +43,7 @@ def respond_with_listing(
             if element is not None:
                 encode(element, listed.append)  # The garbage collector ignores bytes.
             yield
+        yield
 
     def combine(errors: list[KafkaError | None]) -> Message:
         error = next(filter(None, errors), None)

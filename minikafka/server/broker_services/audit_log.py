@@ -33,6 +33,8 @@ class AuditLog:
 
     def denied(self, principal: str, host: str, right: Permission, name: str) -> None:
         """Log that a principal was denied a permission on the resource `name`."""
+        if len(self._logged) == MAX_LINES_PER_WINDOW and self._clock() < self._window_end:
+            return  # One request can be denied for many thousands of names.
         self._log_once(
             f"{principal!r} from {host} is denied {right.operation.name} on "
             f"{right.resource_type.name} {name[:_MAX_NAME]!r}"

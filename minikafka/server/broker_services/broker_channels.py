@@ -29,6 +29,9 @@ if TYPE_CHECKING:
     from minikafka.server.security.channel_builder import ChannelBuilder
     from minikafka.server.settings.broker import BrokerSettings
 
+MAX_ELEMENTS_PER_REQUEST = 50_000
+"""The size at which a batch ends. It is far below the limit of the receiving broker."""
+
 T = TypeVar("T")
 
 OnResponse = Callable[[Any], None]
@@ -106,6 +109,7 @@ class BatchedRequests(Generic[T]):
     in the next request. Two items go into separate requests if `kind_of` returns different values
     for them. They also do if `key_of` returns the same key, because responses identify items by
     key. `on_response` receives the broker id, the items, and the response or a `ChannelError`.
+    `size_of` returns the number of elements, such as partitions, that an item adds to a request.
     """
 
     def __init__(
@@ -115,9 +119,11 @@ class BatchedRequests(Generic[T]):
         request_of: Callable[[list[T]], Message],
         on_response: Callable[[int, list[T], Any], None],
         kind_of: Callable[[T], object] = lambda item: None,
+        size_of: Callable[[T], int] = lambda item: 1,
     ) -> None:
         self._channels = channels
         self._kind_of = kind_of
+        self._size_of = size_of
         self._key_of = key_of
         self._request_of = request_of
         self._on_response = on_response
@@ -133,12 +139,14 @@ class BatchedRequests(Generic[T]):
         if not waiting or broker_id in self._busy:
             return
         sent: dict[object, T] = {}
-        kind = self._kind_of(waiting[0])
-        self._waiting[broker_id] = [
-            each
-            for each in waiting
-            if self._kind_of(each) != kind or sent.setdefault(self._key_of(each), each) is not each
-        ]
+        kind, size = self._kind_of(waiting[0]), 0
+        later = self._waiting[broker_id] = []
+        for each in waiting:
+            fits = size < MAX_ELEMENTS_PER_REQUEST and self._kind_of(each) == kind
+            if fits and sent.setdefault(self._key_of(each), each) is each:
+                size += self._size_of(each)
+            else:
+                later.append(each)
         items = list(sent.values())
         if not self._channels.is_own(broker_id):  # Local requests are not limited.
             self._busy[broker_id] = None

@@ -17,6 +17,7 @@ from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.nodes import brokers
 from minikafka.server.controller_core.periodic_tasks import PeriodicTasks
 from minikafka.server.controller_core.state import ControllerState
+from minikafka.server.controller_core.write_limit import require_small_write
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.loader import MetadataLoader
 
@@ -111,7 +112,9 @@ class ClusterController:
 
         Raises `KafkaError` if the whole request is rejected.
         """
-        return COMMANDS[ApiKey(request.api_key)].decide(self.state, request, context)
+        decision = COMMANDS[ApiKey(request.api_key)].decide(self.state, request, context)
+        require_small_write(request.api_key, decision.records, self.state.metadata_version)
+        return decision
 
     def fence_dead_broker(self, broker_id: int, broker_epoch: int) -> Decision[None]:
         return brokers.fence_dead_broker(self.state, broker_id, broker_epoch)

@@ -2,7 +2,8 @@
 
 `Dispatcher.serve` reads the header, checks the version, decodes the request and creates its
 context. `Dispatcher.handle` then calls the handler and sends the response. If the cluster has
-client quotas, a `Throttler` runs between these two steps.
+client quotas, a `Throttler` runs between these two steps. A request with thousands of elements
+takes a detour through `WideRequests`, so that it does not block other clients.
 """
 
 from __future__ import annotations
@@ -10,10 +11,16 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Generator, Mapping
 from functools import partial
 from struct import error as StructError
-from typing import Generic, TypeVar, cast, overload
+from typing import Any, Generic, TypeVar, cast, overload
 
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
-from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
+from minikafka.protocol.errors import (
+    ErrorCode,
+    KafkaError,
+    ProtocolError,
+    TooManyElements,
+    UnencodableMessage,
+)
 from minikafka.protocol.types import Message
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.broker_services.node_services import BrokerServices, ControllerServices
@@ -22,6 +29,7 @@ from minikafka.server.dispatch.handlers import Api, error_response, respond
 from minikafka.server.dispatch.long_responses import respond_in_slices
 from minikafka.server.dispatch.request_header import read_client_id, unpack_fixed
 from minikafka.server.dispatch.throttling import Throttler
+from minikafka.server.dispatch.wide_requests import WideRequests
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
 
@@ -47,6 +55,7 @@ class Dispatcher(Generic[ServicesT, ContextT]):
         "_apis",
         "_make_context",
         "_modules",
+        "_wide_requests",
         "interceptor",
         "services",
         "throttler",
@@ -77,6 +86,7 @@ class Dispatcher(Generic[ServicesT, ContextT]):
             "type[ContextT]", ControllerContext if is_controller else RequestContext
         )
         self._apis: dict[int, Api] = {}
+        self._wide_requests = WideRequests(self._serve_decoded, self.handle)
         self.throttler = Throttler(services) if isinstance(services, BrokerServices) else None
         if isinstance(services, BrokerServices):
             services.channels.serve_own = partial(self._serve_own_request, services)
@@ -113,18 +123,28 @@ class Dispatcher(Generic[ServicesT, ContextT]):
             response_header,
             encode,
         )
-        if self.services.image.client_quotas and self.throttler is not None:
-            handle = self.interceptor or self.handle
-            self.throttler.serve(
-                handle,  # type: ignore[arg-type]  # only a BrokerDispatcher has a throttler
-                api,
-                context,  # type: ignore[arg-type]  # only a BrokerDispatcher has a throttler
-                partial(decode, frame, position),
-                len(frame),
-            )
+        try:
+            if self.services.image.client_quotas and self.throttler is not None:
+                self._throttle(api, context, partial(decode, frame, position), len(frame))
+                return
+            request, _ = decode(frame, position)
+        except TooManyElements as error:
+            self._wide_requests.serve(api, context, frame[position:], error.count)
             return
-        request, _ = decode(frame, position)
         (self.interceptor or self.handle)(api, context, request)
+
+    def _serve_decoded(self, api: Api, context: Any, request: Message, size_bytes: int) -> None:
+        if self.services.image.client_quotas and self.throttler is not None:
+            self._throttle(api, context, lambda: (request, size_bytes), size_bytes)
+        else:
+            (self.interceptor or self.handle)(api, context, request)
+
+    def _throttle(
+        self, api: Api, context: Any, decode: Callable[[], tuple[Message, int]], size_bytes: int
+    ) -> None:
+        assert self.throttler is not None, "only a broker's dispatcher enforces quotas"
+        handle: Any = self.interceptor or self.handle
+        self.throttler.serve(handle, api, context, decode, size_bytes)
 
     def handle(self, api: Api, context: NodeContext, request: Message) -> None:
         """Call the handler of a decoded request, and send its response immediately or once it is

@@ -3,7 +3,8 @@
 A handler takes a context and a request. It returns the response, an awaitable of the response, or
 None if it responds by other means (Produce with acks=0, a delayed Fetch). A handler whose work
 grows with the size of the cluster is a generator that yields after each item and returns the
-response (ADR 41).
+response (ADR 41). A handler need not guard against requests with very many elements, because the
+dispatcher splits or refuses them as `request_limits` prescribes.
 
 A `KafkaError` becomes an error code in the response, either in the dispatcher for the whole request
 or in `per_item` for one topic, partition or group. Any other exception is a bug in the broker.
@@ -18,6 +19,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from copy import copy
 from importlib import import_module
 from operator import attrgetter
 from typing import Any, Final, TypeVar
@@ -31,11 +33,13 @@ from minikafka.protocol.apis import (
     response_header_version,
     valid_versions,
 )
-from minikafka.protocol.codec import Decode, Encode, decoder, encoder
+from minikafka.protocol.codec import Decode, Encode, encoder, limited_decoder
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
 from minikafka.protocol.types import Message
-from minikafka.runtime.slices import Steps
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.dispatch.context import NodeContext
+from minikafka.server.dispatch.request_limits import limits_of
+from minikafka.server.dispatch.splitting import drop_repeats
 from minikafka.server.security.authorizer.permissions import Permission
 
 logger = logging.getLogger("minikafka.api")
@@ -116,6 +120,14 @@ def _guarded(handler: Handler, needs: Sequence[Permission]) -> Handler:
     return guarded
 
 
+def _without_repeats(handler: Handler, depth: int) -> Handler:
+    def without_repeats(context: NodeContext, request: Message) -> Result:
+        run_to_completion(drop_repeats(request, depth))
+        return handler(context, request)
+
+    return without_repeats
+
+
 def per_item(
     items: Iterable[Item],
     serve: Callable[[Item], Answer],
@@ -189,23 +201,33 @@ class Api:
         import_module(module)
         self.key = key
         self.handler, self.refusal, self.rights = _registered[key, module]
+        # The Metadata handler, which clients call often, already ignores repeats.
+        if (limits := limits_of(key)).drops_repeats and key != ApiKey.METADATA:
+            self.handler = _without_repeats(self.handler, limits.depth)
         # Produce is advertised from v0 for old librdkafka clients, but those versions are not
         # served.
         self.min_version = max(advertised[0], valid_versions(key)[0])
         self.max_version = advertised[1]
         self.codecs: dict[int, Codec] = {}
 
+    def with_handler(self, handler: Handler) -> Api:
+        """Return a copy of this API that passes requests to another handler."""
+        other = copy(self)
+        other.handler = handler
+        return other
+
     def codec(self, version: int) -> Codec:
         """Return the request decoder, response encoder and header versions for one version of this
         API.
 
         The decoder and encoder are compiled on first use. That saves time, because a client uses
-        only about fifteen APIs in one version each.
+        only about fifteen APIs in one version each. The decoder raises `TooManyElements` for a
+        request that is too large to be decoded and handled in one step.
         """
         found = self.codecs.get(version)
         if found is None:
             found = self.codecs[version] = (
-                decoder(request_class(self.key), version),
+                limited_decoder(request_class(self.key), version, limits_of(self.key).at_once),
                 encoder(response_class(self.key), version),
                 request_header_version(self.key, version),
                 response_header_version(self.key, version),

@@ -50,13 +50,28 @@ def _encode_arrays(message: type[Message], version: int, struct: Struct) -> Step
     after each element, so that other requests can run.
     """
     for name, element_type, elements in _unencoded_arrays(struct):
-        encode, encoded = compile_element_encoder(message, element_type, version), EncodedArray()
-        for element in elements:
-            if _count(element) > _MAX_STRUCTS_PER_STEP:
-                yield from _encode_arrays(message, version, element)
-            encode(element, encoded.append)
-            yield
+        encoded = yield from encode_elements(message, version, element_type, elements)
         setattr(struct, name, encoded)
+
+
+def encode_elements(
+    message: type[Message], version: int, element_type: type, elements: list[Any]
+) -> Steps[EncodedArray]:
+    """Encode the elements of an array in a response, and yield after each of them.
+
+    An element that is already encoded, or that refers to record batches, is returned unchanged.
+    """
+    encode, encoded = compile_element_encoder(message, element_type, version), EncodedArray()
+    has_arrays = bool(_array_fields(element_type))
+    for element in elements:
+        parts: list[Any] = []
+        if type(element) is not bytes:
+            if has_arrays and _count(element) > _MAX_STRUCTS_PER_STEP:
+                yield from _encode_arrays(message, version, element)
+            encode(element, parts.append)
+        encoded.append(parts[0] if len(parts) == 1 else element)
+        yield
+    return encoded
 
 
 def _count(struct: Struct) -> int:

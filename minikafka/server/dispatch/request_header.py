@@ -5,6 +5,7 @@ from __future__ import annotations
 from struct import Struct
 
 from minikafka.protocol.errors import ProtocolError
+from minikafka.protocol.framing import MAX_HEADER_TAGS
 from minikafka.protocol.primitives import uvarint
 
 FIXED_BYTES = 10
@@ -44,6 +45,10 @@ def _skip_tags(frame: memoryview, position: int) -> int:
     """
     try:
         count, position = uvarint(frame, position + 1, frame[position])
+        if count > MAX_HEADER_TAGS:
+            raise ProtocolError(
+                f"the request header has {count} tagged fields, but the limit is {MAX_HEADER_TAGS}"
+            )
         for _ in range(count):
             _, position = uvarint(frame, position + 1, frame[position])
             size, position = uvarint(frame, position + 1, frame[position])

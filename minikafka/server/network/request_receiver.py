@@ -11,6 +11,7 @@ import asyncio
 from typing import Final, Protocol
 
 from minikafka.protocol.errors import ProtocolError
+from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.server.network.exchange import WAITING, Exchange, ResponseQueue, Serve, is_produce
 from minikafka.server.network.limits import NetworkLimits
 from minikafka.server.network.memory_pool import (
@@ -23,6 +24,8 @@ from minikafka.server.network.mute_state import CLOSED, OUT_OF_MEMORY
 
 _TLS_HANDSHAKE: Final = 0x1603
 """The first two bytes of a TLS ClientHello: the record type and the major version."""
+_MAX_SERVING_NS: Final = 5_000_000
+"""The time after which a connection's pipelined requests let other connections be served."""
 
 
 class RequestServer(Protocol):
@@ -126,7 +129,7 @@ class RequestReceiver:
         unprocessed bytes.
         """
         server, queue = self._server, self._queue
-        position = 0
+        position = began_ns = 0
         queue.sender.collected = []
         while end - position >= PREFIX_BYTES:
             (size,) = unpack_size(data, position)
@@ -141,6 +144,14 @@ class RequestReceiver:
             frame = data[position + PREFIX_BYTES : stop]
             if (queue or queue.mute_state.reasons) and not self._may_serve(frame):
                 break
+            if position:
+                # One read can hold thousands of pipelined requests. A single request saves the
+                # cost of the clock.
+                now_ns = WALL_TIME_NS.get()()
+                began_ns = began_ns or now_ns
+                if abs(now_ns - began_ns) > _MAX_SERVING_NS:
+                    self.serve_waiting_soon()
+                    break
             position = stop
             queue.serve((gate or server).serve, frame)
         queue.sender.uncork()

@@ -16,13 +16,14 @@ from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import alter_configs as replacing
 from minikafka.protocol.messages import incremental_alter_configs as incremental
+from minikafka.runtime.slices import result_in_slices
 from minikafka.server.api.admin.dynamic_broker_config import (
     check_node,
     validate_broker_config_change,
 )
 from minikafka.server.api.admin.loggers import apply_changes, check_changes
 from minikafka.server.dispatch.context import NodeContext, RequestContext
-from minikafka.server.dispatch.handlers import handles, per_item
+from minikafka.server.dispatch.handlers import handles, per_item_in_steps
 from minikafka.server.metadata.image import (
     BROKER_LOGGER_RESOURCE,
     BROKER_RESOURCE,
@@ -113,7 +114,9 @@ async def _alter(
     def check(resource: Any) -> None:
         _check(context, resource, operations(resource), repeated, with_loggers=with_loggers)
 
-    refused: list[KafkaError | None] = per_item(request.resources, check, lambda _, error: error)
+    refused: list[KafkaError | None] = await result_in_slices(
+        per_item_in_steps(request.resources, check, lambda _, error: error)
+    )
     forwarded = [
         resource
         for resource, error in zip(request.resources, refused, strict=True)

@@ -89,7 +89,7 @@ def describe_configs(
         if kind == TOPIC_RESOURCE:
             same = (kind, frozenset(_topic_configs(context, name).items()), *(keys or ()))
         if same not in described:
-            entries = _DESCRIBE[kind](context, name, keys)
+            entries = _DESCRIBE[kind](context, name, frozenset(keys or ()))
             described[same] = [_config(entry, request) for entry in entries]
         return DescribeConfigsResult(
             resource_type=kind, resource_name=name, configs=described[same]

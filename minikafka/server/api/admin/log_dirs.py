@@ -54,11 +54,13 @@ def describe_log_dirs(
     context: RequestContext, request: DescribeLogDirsRequest
 ) -> Steps[DescribeLogDirsResponse]:
     """Describe each log directory and the requested partitions in it (all if `topics` is null)."""
-    wanted = (
-        None
-        if request.topics is None
-        else {(topic.topic, index) for topic in request.topics for index in topic.partitions}
-    )
+    wanted: set[tuple[str, int]] | None = None
+    if request.topics is not None:
+        wanted = set()
+        for topic in request.topics:
+            for index in topic.partitions:
+                wanted.add((topic.topic, index))
+                yield
     online = {
         directory.path: directory
         for directory in context.services.replicas.log_manager.online_directories

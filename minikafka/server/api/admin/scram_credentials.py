@@ -6,6 +6,8 @@ counts, never keys.
 
 from __future__ import annotations
 
+from collections import Counter
+
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_user_scram_credentials import (
@@ -48,10 +50,10 @@ def describe_user_scram_credentials(
         found.setdefault(user, []).append(
             CredentialInfo(mechanism=mechanism, iterations=record.iterations)
         )
-    asked = [user.name for user in request.users or []]
+    asked = Counter(user.name for user in request.users or [])
 
     def describe(user: str) -> DescribeUserScramCredentialsResult:
-        if asked.count(user) > 1:
+        if asked[user] > 1:
             raise KafkaError(
                 ErrorCode.DUPLICATE_RESOURCE,
                 "Cannot describe SCRAM credentials for the same user twice in a single request: "

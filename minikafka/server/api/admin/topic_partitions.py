@@ -17,6 +17,7 @@ from minikafka.protocol.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
 )
+from minikafka.runtime.slices import Steps
 from minikafka.server.api.discovery.listener_view import ListenerView
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
@@ -42,7 +43,7 @@ def refuse_description(
 )
 def describe_topic_partitions(
     context: RequestContext, request: DescribeTopicPartitionsRequest
-) -> DescribeTopicPartitionsResponse:
+) -> Steps[DescribeTopicPartitionsResponse]:
     """Handle DescribeTopicPartitions by returning one page of partition descriptions, starting at
     the topic and partition that the request's cursor names.
 
@@ -63,18 +64,25 @@ def describe_topic_partitions(
     caller = context.caller
     wanted = sorted(name for name in names if name >= start_topic)
     page = _Page(ListenerView(context), max(1, limit))
-    for name in (name for name in wanted if caller.may(Permission.DESCRIBE_TOPIC, name)):
-        first = start_index if name == start_topic else 0
-        if not page.add(name, image.topics.get(name), first):
+    for name in wanted:
+        yield
+        if not caller.may(Permission.DESCRIBE_TOPIC, name):
+            continue
+        topic = image.topics.get(name)
+        if topic is None and not request.topics:
+            continue  # The topic was deleted while this handler yielded.
+        if not page.add(name, topic, start_index if name == start_topic else 0):
             break
     topics = page.response.topics
-    for topic in topics:
-        topic.topic_authorized_operations = caller.authorized_operations(
-            ResourceType.TOPIC, topic.name or ""
+    for described in topics:
+        described.topic_authorized_operations = caller.authorized_operations(
+            ResourceType.TOPIC, described.name or ""
         )
+        yield
     for name in wanted if request.topics else ():
         if denial := caller.denial(Permission.DESCRIBE_TOPIC, name):
             topics.append(DescribeTopicPartitionsResponseTopic(error_code=denial.code, name=name))
+        yield
     return page.response
 
 

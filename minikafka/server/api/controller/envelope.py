@@ -12,10 +12,10 @@ from collections.abc import Awaitable, Generator
 from ipaddress import ip_address
 from struct import Struct
 
-from minikafka.protocol.apis import ADVERTISED_CONTROLLER, FORWARDED, ApiKey
-from minikafka.protocol.codec import decode
+from minikafka.protocol.apis import ADVERTISED_CONTROLLER, FORWARDED, ApiKey, request_class
+from minikafka.protocol.codec import limited_decoder
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
-from minikafka.protocol.headers import RequestHeader
+from minikafka.protocol.framing import split_request
 from minikafka.protocol.messages.default_principal_data import DefaultPrincipalData
 from minikafka.protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
 from minikafka.protocol.principal import KafkaPrincipal
@@ -23,10 +23,12 @@ from minikafka.protocol.types import Buffer, Message
 from minikafka.server.api.served_apis import SERVED_BY_CONTROLLER
 from minikafka.server.dispatch.context import ControllerContext, ForwardedContext
 from minikafka.server.dispatch.handlers import Api, handles
+from minikafka.server.dispatch.request_limits import SMALL, atomic_refusal, limits_of
 from minikafka.server.security.authorizer.caller import Caller
 from minikafka.server.security.authorizer.permissions import Permission
 
 _key_and_version = Struct(">hh").unpack_from
+_MAX_UNSPLIT_ELEMENTS = 50_000
 _ADDRESS_SIZES = (4, 16)
 _PRINCIPAL_VERSION_BYTES = 2
 
@@ -39,8 +41,8 @@ def open_envelope(
     the original client.
 
     Raises NOT_CONTROLLER if this controller is not active, INVALID_REQUEST if the inner request is
-    malformed or may not be forwarded, and PRINCIPAL_DESERIALIZATION_FAILURE if the principal is
-    malformed.
+    malformed, has too many elements or may not be forwarded, POLICY_VIOLATION if it has too many
+    entries, and PRINCIPAL_DESERIALIZATION_FAILURE if the principal is malformed.
     """
     principal = _principal(request.request_principal)
     if len(request.client_host_address) not in _ADDRESS_SIZES:
@@ -58,7 +60,8 @@ def _principal(principal: Buffer | None) -> KafkaPrincipal:
     try:
         if principal is None:
             raise ProtocolError("the Envelope request does not name the client's principal")
-        data, _ = decode(DefaultPrincipalData, 0, principal, _PRINCIPAL_VERSION_BYTES)
+        decode = limited_decoder(DefaultPrincipalData, 0, SMALL.at_once)
+        data, _ = decode(principal, _PRINCIPAL_VERSION_BYTES)
     except ProtocolError as error:
         raise KafkaError(
             ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE,
@@ -81,9 +84,16 @@ def _unpack(
     api = Api(key, ADVERTISED_CONTROLLER[key], SERVED_BY_CONTROLLER[key])
     if not api.min_version <= version <= api.max_version:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"{key.name} version {version} is not served")
-    decode_request, encode, request_header, response_header = api.codec(version)
-    header, position = decode(RequestHeader, request_header, data)
-    request, _ = decode_request(data, position)
+    _, encode, _, response_header = api.codec(version)
+    header, position = split_request(data)
+    limits = limits_of(key)
+    # A request that can be split arrives in parts, unless an Apache Kafka broker forwards it.
+    decode = limited_decoder(
+        request_class(key), version, limits.atomic_max or _MAX_UNSPLIT_ELEMENTS
+    )
+    request, _ = decode(data, position)
+    if error := atomic_refusal(limits, request, 0, context.services.image):
+        raise error
     inner = ForwardedContext(
         caller,
         context.services,

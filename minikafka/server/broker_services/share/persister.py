@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 from minikafka.channel.backoff import Backoff
 from minikafka.channel.errors import ChannelError
 from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.decoding import STRING_BYTES_PER_ELEMENT
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import delete_share_group_state as delete
 from minikafka.protocol.messages import initialize_share_group_state as initialize
@@ -55,6 +56,14 @@ class _Call:
     backoff: Backoff | None = None
 
 
+def _element_count(call: _Call) -> int:
+    """Return the elements of a call: its topic, its partition and its batches, each of which counts
+    once more for every 256 bytes of the group id.
+    """
+    weight = 1 + len(call.key.group_id.encode()) // STRING_BYTES_PER_ELEMENT
+    return weight * (2 + len(getattr(call.data, "state_batches", ())))
+
+
 class Persister:
     """Sends requests to the share coordinators to read and write the state of share partitions.
 
@@ -82,6 +91,7 @@ class Persister:
             _request,
             self._take_response,
             kind_of=attrgetter("api_key", "key.group_id"),
+            size_of=_element_count,
         )
 
     def initialize(

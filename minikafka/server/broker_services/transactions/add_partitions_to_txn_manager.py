@@ -14,6 +14,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING, Any
 
 from minikafka.channel.errors import ChannelError, UnsupportedApi
+from minikafka.protocol.decoding import STRING_BYTES_PER_ELEMENT
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
@@ -21,7 +22,10 @@ from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTransaction,
 )
 from minikafka.protocol.types import TopicPartition
-from minikafka.server.broker_services.broker_channels import BatchedRequests
+from minikafka.server.broker_services.broker_channels import (
+    MAX_ELEMENTS_PER_REQUEST,
+    BatchedRequests,
+)
 from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
 from minikafka.server.replication.transaction_verifier import (
     OnVerified,
@@ -105,7 +109,11 @@ class AddPartitionsToTxnManager:
         self._coordinators = coordinators
         self._broker = broker
         self._requests = BatchedRequests(
-            channels, _transactional_id, _add_partitions_to_txn, self._take_response
+            channels,
+            _transactional_id,
+            _add_partitions_to_txn,
+            self._take_response,
+            size_of=_element_count,
         )
 
     def add_or_verify(
@@ -206,6 +214,13 @@ def _top_level_error(response: Any) -> ErrorCode | None:
 
 def _transactional_id(verification: _Verification) -> str:
     return verification.producer[0]
+
+
+def _element_count(verification: _Verification) -> int:
+    # One long transactional id makes every later element of the request count more.
+    if len(_transactional_id(verification).encode()) >= STRING_BYTES_PER_ELEMENT:
+        return MAX_ELEMENTS_PER_REQUEST
+    return 1 + 2 * len(verification.partitions)
 
 
 def _add_partitions_to_txn(verifications: list[_Verification]) -> AddPartitionsToTxnRequest:

@@ -73,7 +73,11 @@ class TransactionMarkerChannelManager:
         self._coordinators = coordinators
         self._broker = broker
         self._requests = BatchedRequests(
-            channels, _producer_id, _write_txn_markers, self._take_response
+            channels,
+            _producer_id,
+            _write_txn_markers,
+            self._take_response,
+            size_of=lambda markers: 1 + 2 * len(markers.partitions),
         )
         self._pending: dict[MarkersToWrite, _PendingMarkers] = {}
         # The brokers that did not respond. Each is logged once per outage.

@@ -6,7 +6,8 @@ Kafka's.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from functools import cache
+from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.acls import (
     CLUSTER_NAME,
@@ -23,6 +24,7 @@ from minikafka.protocol.messages.create_acls import (
     CreateAclsResponse,
 )
 from minikafka.protocol.messages.delete_acls import (
+    DeleteAclsFilter,
     DeleteAclsFilterResult,
     DeleteAclsMatchingAcl,
     DeleteAclsRequest,
@@ -44,6 +46,11 @@ if TYPE_CHECKING:
     from minikafka.server.controller_core.decision import ControllerRequestContext
     from minikafka.server.controller_core.state import ControllerState
 
+_MAX_EXAMINED: Final = 1_000_000
+"""The number of comparisons between a filter and an ACL that one DeleteAcls request may cause."""
+_MAX_LISTED: Final = 3 * RECORDS_PER_REQUEST
+"""The number of ACLs that a DeleteAcls response may list. Several filters can match one ACL."""
+
 
 def create_acls(
     state: ControllerState, request: CreateAclsRequest, context: ControllerRequestContext
@@ -59,6 +66,11 @@ def create_acls(
         raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
     new: dict[tuple[object, ...], AclCreation] = {}
     results = []
+
+    @cache  # A principal can have thousands of ACLs on one resource.
+    def present(pattern: tuple[int, int, str], principal: str) -> set[tuple[str, str, int, int]]:
+        return set(map(_entry, state.image.acls.of_pattern(*pattern).get(principal, ())))
+
     for requested in request.creations:
         reason = _invalid_reason(requested)
         if reason is not None:
@@ -67,8 +79,7 @@ def create_acls(
             continue
         results.append(AclCreationResult())
         pattern = requested.resource_type, requested.resource_pattern_type, requested.resource_name
-        present = state.image.acls.of_pattern(*pattern).get(requested.principal, ())
-        if _entry(requested) not in map(_entry, present):
+        if _entry(requested) not in present(pattern, requested.principal):
             new[*pattern, *_entry(requested)] = requested
     if len(new) > RECORDS_PER_REQUEST:
         raise KafkaError(
@@ -127,8 +138,17 @@ def delete_acls(
     _require_authorizer(state)
     removed: dict[UUID, None] = {}
     results = []
+    examined_count = listed_count = 0
     for wanted in request.filters:
+        if examined_count > _MAX_EXAMINED or listed_count > _MAX_LISTED:
+            text = "The earlier filters cover too many ACLs. Send this filter in another request."
+            results.append(
+                DeleteAclsFilterResult(error_code=ErrorCode.INVALID_REQUEST, error_message=text)
+            )
+            continue
         found = matching_acls(state.image.acls, wanted)
+        examined_count += _examined_count(state, wanted)
+        listed_count += len(found)
         result = DeleteAclsFilterResult(error_message=None)
         if len(removed) + sum(acl.id not in removed for acl in found) > RECORDS_PER_REQUEST:
             result.error_code = ErrorCode.INVALID_REQUEST
@@ -141,6 +161,17 @@ def delete_acls(
         results.append(result)
     records = [RemoveAccessControlEntryRecord(id=acl_id) for acl_id in removed]
     return Decision(records, DeleteAclsResponse(filter_results=results))
+
+
+def _examined_count(state: ControllerState, wanted: DeleteAclsFilter) -> int:
+    """Return about how many ACLs a filter is compared with. Only resource names have an index."""
+    acls, name = state.image.acls, wanted.resource_name_filter
+    if name is None:
+        return len(acls)
+    kind = wanted.resource_type_filter
+    kinds = list(ResourceType) if kind == ResourceType.ANY else [kind]
+    patterns = [found for each in kinds for found in acls.applying_to(each, name)]
+    return sum(len(same) for pattern in patterns for same in pattern.values())
 
 
 def _removed(acl: AccessControlEntryRecord) -> DeleteAclsMatchingAcl:

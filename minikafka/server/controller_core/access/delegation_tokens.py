@@ -64,7 +64,7 @@ def create_delegation_token(
     Raises:
         DELEGATION_TOKEN_AUTHORIZATION_FAILED: The requester may not create tokens for that owner.
         INVALID_PRINCIPAL_TYPE: The owner or a renewer is not of type `User`.
-        INVALID_REQUEST: A principal is too long to be stored.
+        INVALID_REQUEST: A principal or the list of renewers is too long to be stored.
         DELEGATION_TOKEN_AUTH_DISABLED: No secret key is configured.
         UNSUPPORTED_VERSION: The metadata.version does not support delegation tokens.
     """
@@ -82,6 +82,9 @@ def create_delegation_token(
         raise KafkaError(ErrorCode.INVALID_PRINCIPAL_TYPE)
     if any(len(str(each).encode()) > SHORT_MAX for each in (owner, requester, *renewers)):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "A principal is too long to be stored")
+    # Every user may create tokens, so a token must stay small.
+    if sum(len(str(each).encode()) for each in renewers) > SHORT_MAX:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "The renewers are too long to be stored")
     secret_key, settings = _secret_key(state), state.settings
     lifetime_ms = _at_most(settings.delegation_token_max_lifetime_ms, request.max_lifetime_ms)
     max_ms = min(wall_ms + lifetime_ms, LONG_MAX)

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 FEATURE_3_5_IV2: Final = 11
 """The first metadata.version that supports SCRAM credential records."""
+_MAX_FIELD_BYTES: Final = 1024
 
 
 def alter_user_scram_credentials(
@@ -96,6 +97,10 @@ def _credential(change: ScramCredentialUpsertion) -> UserScramCredentialRecord:
         raise _unacceptable("Too few iterations")
     if change.iterations > MAX_ITERATIONS:
         raise _unacceptable("Too many iterations")
+    if max(len(change.salt), len(change.salted_password)) > _MAX_FIELD_BYTES:
+        raise _unacceptable(
+            f"The salt and the salted password must not have more than {_MAX_FIELD_BYTES} bytes"
+        )
     salted = bytes(change.salted_password)
     if not salted:
         raise _unacceptable("The salted password must not be empty")

@@ -52,14 +52,12 @@ def list_matching(
     An empty filter matches everything. The caller applies the request's transactional id pattern.
     """
     longer_than_ms = request.duration_filter
+    states, producer_ids = set(request.state_filters), set(request.producer_id_filters)
     for transactional_id, transaction in state.transactions.copy().items():
         label = transaction.state.label
         if (
-            (request.state_filters and label not in request.state_filters)
-            or (
-                request.producer_id_filters
-                and transaction.producer_id not in request.producer_id_filters
-            )
+            (states and label not in states)
+            or (producer_ids and transaction.producer_id not in producer_ids)
             or (longer_than_ms >= 0 and wall_ms - transaction.started_ms <= longer_than_ms)
         ):
             continue

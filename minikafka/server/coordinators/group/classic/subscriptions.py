@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from struct import Struct, error
 
-from minikafka.protocol.codec import decoder, encode
+from minikafka.protocol.codec import encode, limited_decoder
 from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.messages.consumer_protocol_assignment import (
     ConsumerProtocolAssignment,
@@ -21,6 +21,8 @@ from minikafka.protocol.messages.consumer_protocol_subscription import (
 
 _VERSION = Struct(">h")
 _HIGHEST_KNOWN = 3
+_MAX_ELEMENTS = 200_000
+"""A subscription or an assignment with more topics and partitions is treated as malformed."""
 
 
 def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription | None:
@@ -31,7 +33,9 @@ def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription | None:
         known = _version(metadata)
         if known < 0:
             return None
-        subscription, _ = decoder(ConsumerProtocolSubscription, known)(metadata, 2)
+        subscription, _ = limited_decoder(ConsumerProtocolSubscription, known, _MAX_ELEMENTS)(
+            metadata, 2
+        )
     except (error, ProtocolError):
         return None
     return subscription
@@ -64,7 +68,9 @@ def read_assignment(assignment: bytes) -> dict[str, list[int]]:
         known = _version(assignment)
         if known < 0:
             return {}
-        decoded, _ = decoder(ConsumerProtocolAssignment, known)(assignment, 2)
+        decoded, _ = limited_decoder(ConsumerProtocolAssignment, known, _MAX_ELEMENTS)(
+            assignment, 2
+        )
     except (error, ProtocolError):
         return {}
     return {each.topic: each.partitions for each in decoded.assigned_partitions}

@@ -1,0 +1,66 @@
+"""Lets an ordinary handler serve one part of a wide request as if it were a whole request."""
+
+from __future__ import annotations
+
+from copy import copy
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+
+    from minikafka.protocol.types import Message
+    from minikafka.server.dispatch.context import NodeContext
+
+
+class PartExchange:
+    """Takes the place of the `Exchange` for one part of a request, and receives the part's response
+    before it is encoded.
+
+    `context` is the context for the part's handler. The result of the future `response` is None if
+    the part has no response or the connection is closed.
+    """
+
+    def __init__(self, whole: NodeContext) -> None:
+        self._whole = whole
+        self._on_closed: Callable[[], None] | None = None
+        self.response: asyncio.Future[Message | None] = whole.services.loop.create_future()
+        self.context: Any = copy(whole)
+        self.context.exchange = self
+        self.context.encode = lambda response, append: append(response)
+        self.connection = whole.exchange.connection
+        whole.exchange.when_closed(self._lose)
+
+    @property
+    def closed(self) -> bool:
+        return self._whole.exchange.closed
+
+    def answer(self, parts: list[Any]) -> None:
+        _, response = parts
+        self._finish(response)
+
+    def no_answer(self) -> None:
+        self._finish(None)
+
+    def let_produce_pass(self) -> None:
+        """Do nothing, because later requests must wait for the remaining parts."""
+
+    def when_closed(self, callback: Callable[[], None]) -> None:
+        if self.closed:
+            callback()
+        else:
+            self._on_closed = callback
+
+    def close(self, reason: str) -> None:
+        self._whole.exchange.close(reason)
+        self._finish(None)
+
+    def _lose(self) -> None:
+        if self._on_closed is not None:
+            self._on_closed()
+        self._finish(None)
+
+    def _finish(self, response: Message | None) -> None:
+        self._on_closed = None
+        if not self.response.done():
+            self.response.set_result(response)

@@ -1,0 +1,181 @@
+"""The table that says, for each API, how a request with very many elements is served.
+
+The elements of most requests are independent of each other, so the request can be split into parts.
+The other requests are atomic and have a lower limit instead. `protocol/decoding.py` defines what
+counts as an element, and docs/operating.md lists the limits for operators.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.dispatch.splitting import arrays_of
+
+if TYPE_CHECKING:
+    from minikafka.protocol.types import Message
+    from minikafka.server.metadata.image import MetadataImage
+
+MAX_ENTRIES: Final = 15_000
+"""The maximum number of topics, ACLs or other outermost elements in a controller command, and of
+the elements within one entry of a request that is split.
+"""
+_AT_ONCE: Final = 3000
+_ELEMENTS_PER_REPLICA: Final = 8
+
+
+class Limits(NamedTuple):
+    """The limits on the requests of one API.
+
+    Attributes:
+        atomic_max: The maximum number of elements of a request that must be handled as a whole, or
+            None if a request can be split.
+        depth: The number of levels of nested arrays that can be split. For an atomic request, this
+            applies to building the error response.
+        at_once: The number of elements up to which a request is decoded and handled in one step.
+        is_command: Whether the controller decides the request.
+        grows: Whether `atomic_max` grows with the cluster, so that a request can always name all
+            partitions that exist.
+        drops_repeats: Whether an element has a large result, so that a request that repeats the
+            element must not get that result every time.
+        may_wait: Whether a response can wait for records or for other clients.
+    """
+
+    atomic_max: int | None
+    depth: int = 1
+    at_once: int = _AT_ONCE
+    is_command: bool = False
+    grows: bool = False
+    drops_repeats: bool = False
+    may_wait: bool = False
+
+
+_UNLIMITED: Final = 2**31
+SMALL: Final = Limits(_AT_ONCE)
+"""The limits of every API that is not in the table."""
+HANDSHAKE: Final = Limits(300, at_once=300)
+"""The limits of the APIs that clients send before they have authenticated."""
+_SPLIT: Final = Limits(None, depth=3)
+_DESCRIPTION: Final = Limits(None, depth=3, drops_repeats=True)
+_COMMAND: Final = Limits(MAX_ENTRIES * 2, is_command=True)
+_PARTITIONS_COMMAND: Final = Limits(50_000, is_command=True)
+_MEMBER: Final = Limits(20_000, grows=True)
+
+_LIMITS: Final[dict[ApiKey, Limits]] = {
+    ApiKey.API_VERSIONS: HANDSHAKE,
+    ApiKey.SASL_HANDSHAKE: HANDSHAKE,
+    ApiKey.SASL_AUTHENTICATE: HANDSHAKE,
+    # Partitions
+    ApiKey.PRODUCE: _SPLIT,
+    ApiKey.FETCH: Limits(_UNLIMITED, at_once=20_000, may_wait=True),  # The handler yields.
+    ApiKey.LIST_OFFSETS: _SPLIT,
+    ApiKey.OFFSET_FOR_LEADER_EPOCH: _SPLIT,
+    ApiKey.DELETE_RECORDS: _SPLIT,
+    ApiKey.DESCRIBE_PRODUCERS: _DESCRIPTION,
+    ApiKey.ALTER_REPLICA_LOG_DIRS: _SPLIT,
+    ApiKey.DESCRIBE_LOG_DIRS: Limits(_UNLIMITED),  # The handler yields.
+    # Metadata
+    ApiKey.METADATA: _DESCRIPTION,
+    ApiKey.DESCRIBE_TOPIC_PARTITIONS: Limits(_UNLIMITED),  # The handler yields.
+    ApiKey.FIND_COORDINATOR: _SPLIT,
+    ApiKey.DESCRIBE_CONFIGS: _DESCRIPTION._replace(depth=1),
+    ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: _SPLIT,
+    # Groups
+    ApiKey.SYNC_GROUP: Limits(_UNLIMITED, may_wait=True),  # The handler only builds a dict.
+    ApiKey.LEAVE_GROUP: _SPLIT,
+    ApiKey.CONSUMER_GROUP_HEARTBEAT: _MEMBER,
+    ApiKey.SHARE_GROUP_HEARTBEAT: _MEMBER,
+    ApiKey.STREAMS_GROUP_HEARTBEAT: _MEMBER,
+    ApiKey.SHARE_FETCH: _MEMBER._replace(may_wait=True),
+    ApiKey.SHARE_ACKNOWLEDGE: _MEMBER,
+    ApiKey.OFFSET_COMMIT: _SPLIT,
+    ApiKey.OFFSET_DELETE: _SPLIT,
+    ApiKey.OFFSET_FETCH: _DESCRIPTION,
+    ApiKey.DELETE_GROUPS: _DESCRIPTION,
+    ApiKey.DESCRIBE_GROUPS: _DESCRIPTION,
+    ApiKey.CONSUMER_GROUP_DESCRIBE: _DESCRIPTION,
+    ApiKey.SHARE_GROUP_DESCRIBE: _DESCRIPTION,
+    ApiKey.STREAMS_GROUP_DESCRIBE: _DESCRIPTION,
+    ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: _DESCRIPTION,
+    ApiKey.ALTER_SHARE_GROUP_OFFSETS: _SPLIT,
+    ApiKey.DELETE_SHARE_GROUP_OFFSETS: _SPLIT,
+    ApiKey.INITIALIZE_SHARE_GROUP_STATE: _SPLIT,
+    ApiKey.READ_SHARE_GROUP_STATE: _SPLIT,
+    ApiKey.WRITE_SHARE_GROUP_STATE: Limits(None, depth=2),
+    ApiKey.DELETE_SHARE_GROUP_STATE: _SPLIT,
+    ApiKey.READ_SHARE_GROUP_STATE_SUMMARY: _SPLIT,
+    # Transactions
+    ApiKey.ADD_PARTITIONS_TO_TXN: _SPLIT,
+    ApiKey.TXN_OFFSET_COMMIT: _SPLIT,
+    ApiKey.WRITE_TXN_MARKERS: _SPLIT,
+    ApiKey.DESCRIBE_TRANSACTIONS: _DESCRIPTION,
+    ApiKey.LIST_TRANSACTIONS: Limits(_UNLIMITED),  # The handler yields.
+    # The controller
+    ApiKey.CREATE_TOPICS: _PARTITIONS_COMMAND,
+    ApiKey.CREATE_PARTITIONS: _PARTITIONS_COMMAND,
+    ApiKey.ALTER_PARTITION_REASSIGNMENTS: _PARTITIONS_COMMAND._replace(depth=2),
+    ApiKey.LIST_PARTITION_REASSIGNMENTS: Limits(None, depth=2),
+    ApiKey.ELECT_LEADERS: _COMMAND._replace(depth=2),
+    ApiKey.DELETE_TOPICS: _COMMAND,
+    ApiKey.CREATE_ACLS: _COMMAND,
+    ApiKey.DELETE_ACLS: _COMMAND,
+    ApiKey.ALTER_CONFIGS: _COMMAND,
+    ApiKey.INCREMENTAL_ALTER_CONFIGS: _COMMAND,
+    ApiKey.ALTER_CLIENT_QUOTAS: _COMMAND,
+    ApiKey.ALTER_USER_SCRAM_CREDENTIALS: _COMMAND,
+    # The controller decides each partition of these requests independently.
+    ApiKey.ALTER_PARTITION: Limits(None, depth=2),
+    ApiKey.ASSIGN_REPLICAS_TO_DIRS: _SPLIT,
+}
+
+BETWEEN_NODES: Final = frozenset(
+    {
+        ApiKey.FETCH,
+        ApiKey.LIST_OFFSETS,
+        ApiKey.OFFSET_FOR_LEADER_EPOCH,
+        ApiKey.ALTER_PARTITION,
+        ApiKey.ASSIGN_REPLICAS_TO_DIRS,
+        ApiKey.ADD_PARTITIONS_TO_TXN,
+        ApiKey.WRITE_TXN_MARKERS,
+        ApiKey.INITIALIZE_SHARE_GROUP_STATE,
+        ApiKey.READ_SHARE_GROUP_STATE,
+        ApiKey.WRITE_SHARE_GROUP_STATE,
+        ApiKey.DELETE_SHARE_GROUP_STATE,
+        ApiKey.READ_SHARE_GROUP_STATE_SUMMARY,
+    }
+)
+"""The APIs in which a node sends another node as many partitions as the cluster requires."""
+
+
+def limits_of(key: ApiKey) -> Limits:
+    return _LIMITS.get(key, SMALL)
+
+
+def allowance_for_cluster(image: MetadataImage) -> int:
+    """Return a number of elements that is enough for any request to name every replica in the
+    cluster, with its topic, its tagged fields and its entry in the ISR.
+    """
+    return _ELEMENTS_PER_REPLICA * sum(
+        len(topic.partitions) * len(first.replicas)
+        for topic in image.topics.values()
+        if (first := topic.partitions.get(0)) is not None
+    )
+
+
+def atomic_refusal(
+    limits: Limits, request: Message, count: int, image: MetadataImage
+) -> KafkaError | None:
+    """Return the error for an atomic request of `count` elements that exceeds its limit, or None if
+    the request may be handled.
+    """
+    if limits.atomic_max is None:
+        return None
+    # POLICY_VIOLATION is Kafka's error for a command that would write too many records.
+    code = ErrorCode.POLICY_VIOLATION if limits.is_command else ErrorCode.INVALID_REQUEST
+    limit = limits.atomic_max + (allowance_for_cluster(image) if limits.grows else 0)
+    if count > limit:
+        return KafkaError(code, f"The request has more than {limit} elements.")
+    if limits.is_command and sum(len(each) for _, each in arrays_of(request)) > MAX_ENTRIES:
+        return KafkaError(code, f"The request has more than {MAX_ENTRIES} entries.")
+    return None

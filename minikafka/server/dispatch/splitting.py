@@ -1,0 +1,158 @@
+"""Splits a request with many elements into smaller requests, and removes repeated elements.
+
+The functions are driven by the schemas, so they work for every API.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from copy import copy
+from functools import cache
+from typing import Any, Final, NamedTuple
+
+from minikafka.protocol.decoding import STRING_BYTES_PER_ELEMENT
+from minikafka.protocol.schema import fields_of
+from minikafka.protocol.types import Struct
+from minikafka.runtime.slices import Steps
+
+ELEMENTS_PER_PART: Final = 1000
+_REPEATS_KEPT: Final = 8
+"""The number of repeated elements in a request that are answered again, as Kafka answers them."""
+_IDENTIFYING_FIELDS: Final = frozenset(
+    {"group_id", "name", "topic_name", "topic_id", "resource_type", "resource_name"}
+)
+
+
+class Part(NamedTuple):
+    """A request that holds some of the elements of a larger request.
+
+    `continued_levels` is the number of nested elements that the previous part has begun and this
+    part continues. For example, it is 1 if the part has further partitions of the same topic.
+    """
+
+    request: Any
+    continued_levels: int = 0
+
+
+class _Shape(NamedTuple):
+    """The names of a struct's fields, by their role."""
+
+    arrays: list[str]
+    strings: list[str]
+    identifying: list[str]
+
+
+@cache
+def _shape(struct_type: type) -> _Shape:
+    fields = fields_of(struct_type)
+    return _Shape(
+        [each.name for each in fields if each.is_array],
+        [each.name for each in fields if each.type_name == "String" and not each.is_array],
+        [each.name for each in fields if each.name in _IDENTIFYING_FIELDS],
+    )
+
+
+def arrays_of(struct: Struct) -> list[tuple[str, list[Any]]]:
+    """Return the name and the elements of each array of a struct that is not empty or null."""
+    return [
+        (name, found) for name in _shape(type(struct)).arrays if (found := getattr(struct, name))
+    ]
+
+
+def split(struct: Struct, depth: int, weight: int = 1) -> Iterator[Part]:
+    """Yield copies of a request that have about `ELEMENTS_PER_PART` of its elements each.
+
+    An element that is too large for one part is split too, down to `depth` levels of arrays.
+    `weight` is the cost of an element, which is higher below a long name.
+    """
+    weight += _string_weight(struct)
+    arrays = arrays_of(struct)
+    if not arrays:
+        yield Part(struct)
+    for name, elements in arrays:
+        run: list[Any] = []
+        run_size = 0
+        for element in elements:
+            size = count_elements(element, ELEMENTS_PER_PART, weight)
+            if run and run_size + size > ELEMENTS_PER_PART:
+                yield Part(_with_only(struct, name, run))
+                run, run_size = [], 0
+            if size > ELEMENTS_PER_PART and depth > 1 and isinstance(element, Struct):
+                for index, (piece, levels) in enumerate(split(element, depth - 1, weight)):
+                    yield Part(_with_only(struct, name, [piece]), levels + 1 if index else 0)
+            else:
+                run.append(element)
+                run_size += size
+        if run:
+            yield Part(_with_only(struct, name, run))
+
+
+def count_elements(element: Any, enough: int, weight: int = 1) -> int:
+    """Count an element and those within it, much as the decoder does. Counting stops when the
+    result exceeds `enough`.
+    """
+    if type(element) is int:
+        return weight
+    if type(element) is str:
+        return weight + len(element) // STRING_BYTES_PER_ELEMENT
+    if not isinstance(element, Struct):
+        return weight
+    count = weight = weight + _string_weight(element)
+    for name in _shape(type(element)).arrays:
+        for inner in getattr(element, name) or ():
+            count += count_elements(inner, enough - count, weight)
+            if count > enough:
+                return count
+    return count
+
+
+def _string_weight(struct: Struct) -> int:
+    length = 0
+    for name in _shape(type(struct)).strings:
+        length += len(getattr(struct, name) or "")
+    return length // STRING_BYTES_PER_ELEMENT
+
+
+def _with_only(struct: Struct, name: str, elements: list[Any]) -> Struct:
+    other = copy(struct)
+    for each, _ in arrays_of(struct):
+        setattr(other, each, elements if each == name else [])
+    return other
+
+
+def drop_repeats(request: Struct, depth: int) -> Steps[None]:
+    """Remove the elements of a request that ask for the same thing as an earlier element, except
+    for the first few. This generator yields after each element.
+
+    Otherwise a small request could name a large group many times and get a huge response.
+    """
+    seen: dict[tuple[Any, ...], set[Any]] = {}
+    repeat_count = 0
+
+    def clean(struct: Struct, path: tuple[Any, ...], levels: int) -> Steps[None]:
+        nonlocal repeat_count
+        known = seen.setdefault(path, set())
+        for name, elements in arrays_of(struct):
+            kept = []
+            for element in elements:
+                yield
+                key = element
+                if isinstance(element, Struct):
+                    key = tuple([getattr(element, n) for n in _shape(type(element)).identifying])
+                    inner = arrays_of(element)
+                    if inner and levels > 1:
+                        yield from clean(element, (*path, key), levels - 1)
+                        if arrays_of(element):
+                            kept.append(element)
+                        continue
+                    # A null array asks for everything, and an empty array for nothing.
+                    for each in _shape(type(element)).arrays:
+                        found = getattr(element, each)
+                        key += (None if found is None else tuple(found),)
+                repeat_count += key in known
+                if key not in known or repeat_count <= _REPEATS_KEPT:
+                    known.add(key)
+                    kept.append(element)
+            setattr(struct, name, kept)
+
+    return clean(request, (), depth)
