@@ -150,10 +150,10 @@ def _new_topics(
                 described[given] = _describe_configs(state, given)
             results.append(_created(state, requested, partitions, described[given]))
             records += _topic_records(state, requested, results[-1], partitions)
-    if len(records) > RECORDS_PER_REQUEST:
-        raise KafkaError(
-            ErrorCode.POLICY_VIOLATION, "Unable to perform excessively large batch operation."
-        )
+        if len(records) > RECORDS_PER_REQUEST:
+            raise KafkaError(
+                ErrorCode.POLICY_VIOLATION, "Unable to perform excessively large batch operation."
+            )
     return records, results
 
 

@@ -61,6 +61,7 @@ class PartExchange:
         self._finish(None)
 
     def _finish(self, response: Message | None) -> None:
-        self._on_closed = None
+        # Break the reference cycle, so that the response is freed as soon as it is merged.
+        self._on_closed = self.context = None
         if not self.response.done():
             self.response.set_result(response)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from minikafka.protocol.types import Message
     from minikafka.server.metadata.image import MetadataImage
 
-MAX_ENTRIES: Final = 15_000
+MAX_ENTRIES: Final = 12_000
 """The maximum number of topics, ACLs or other outermost elements in a controller command, and of
 the elements within one entry of a request that is split.
 """
@@ -58,7 +58,7 @@ HANDSHAKE: Final = Limits(300, at_once=300)
 """The limits of the APIs that clients send before they have authenticated."""
 _SPLIT: Final = Limits(None, depth=3)
 _DESCRIPTION: Final = Limits(None, depth=3, drops_repeats=True)
-_COMMAND: Final = Limits(MAX_ENTRIES * 2, is_command=True)
+_COMMAND: Final = Limits(30_000, is_command=True)
 _PARTITIONS_COMMAND: Final = Limits(50_000, is_command=True)
 _MEMBER: Final = Limits(20_000, grows=True)
 

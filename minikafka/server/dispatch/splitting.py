@@ -155,4 +155,7 @@ def drop_repeats(request: Struct, depth: int) -> Steps[None]:
                     kept.append(element)
             setattr(struct, name, kept)
 
-    return clean(request, (), depth)
+    try:
+        yield from clean(request, (), depth)
+    finally:
+        seen.clear()  # `clean` refers to itself, so only the garbage collector would free this.

@@ -11,6 +11,7 @@ take turns. Requests between nodes have turns of their own.
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 from collections.abc import Callable, Generator, Iterable
 from typing import TYPE_CHECKING, Any, Final
@@ -49,6 +50,7 @@ _MAX_TURN_S: Final = 20.0
 """The time after which the next wide request starts although the current one has not finished, for
 example because it waits for a dead follower.
 """
+_COLLECT_FROM_BYTES: Final = 256 << 10
 _MAX_CREATED_TOPICS: Final = 5000
 """The number of topics that the controller creates for one request, at two records for each."""
 
@@ -123,6 +125,10 @@ class WideRequests:
             turns.count -= 1
             if not turns.count:
                 del self._turns[key]
+        if len(body) >= _COLLECT_FROM_BYTES:
+            # Errors and pending responses leave reference cycles that hold the request's elements,
+            # and the collector's own schedule lets those of many wide requests pile up.
+            gc.collect()
 
     async def _decode_and_serve(
         self, api: Api, context: NodeContext, body: memoryview, limit: int

@@ -74,6 +74,8 @@ class Run:
                 is_answered = False
         outcome = Outcome(what, is_answered, *self._node.read_meter())
         self.outcomes.append(outcome)
+        if outcome.total_s > 1:  # These lines show the progress of a long run.
+            print(outcome, flush=True)
         if outcome.blocked_s > MAX_BLOCKED_S:
             self.faults.append(f"the event loop was blocked: {outcome}")
         return outcome
