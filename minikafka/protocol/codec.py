@@ -71,8 +71,8 @@ def decode_in_steps(
     """Decode one message in a generator that yields after each element, and return the message and
     the number of its elements. Raises TooManyElements if there are more than `max_elements`.
     """
-    steps: Generator[None, None, tuple[M, int]]
-    steps = _limited(cls, version, 0, True)(buffer, position, max_elements)
+    start = _limited(cls, version, 0, True)
+    steps: Generator[None, None, tuple[M, int]] = start(buffer, position, max_elements)
     return steps
 
 

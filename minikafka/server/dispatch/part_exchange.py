@@ -25,9 +25,10 @@ class PartExchange:
         self._whole = whole
         self._on_closed: Callable[[], None] | None = None
         self.response: asyncio.Future[Message | None] = whole.services.loop.create_future()
-        self.context: Any = copy(whole)
-        self.context.exchange = self
-        self.context.encode = lambda response, append: append(response)
+        context: Any = copy(whole)
+        context.exchange = self
+        context.encode = lambda response, append: append(response)
+        self.context = context
         self.connection = whole.exchange.connection
         whole.exchange.when_closed(self._lose)
 

@@ -37,6 +37,10 @@ def _try_tags(run: Run) -> None:
                 run.expect_refusal(f"{key.name} with 2000 tags", frame, "nobody", on_controller)
 
 
+def _say(line: str) -> None:
+    sys.stdout.write(line + "\n")
+
+
 def _report(run: Run, shown: int) -> None:
     answered = [each for each in run.outcomes if each.is_answered]
     refused = [each for each in run.outcomes if not each.is_answered]
@@ -45,15 +49,15 @@ def _report(run: Run, shown: int) -> None:
         ("Most expensive requests", answered, attrgetter("total_s")),
         ("Most expensive refusals", refused, attrgetter("total_s")),
     ):
-        print(f"{title}, in CPU time:")
+        _say(f"{title}, in CPU time:")
         for each in sorted(outcomes, key=figure, reverse=True)[:shown]:
-            print(f"{figure(each) * 1000:8.0f} ms  {each.what}")
-    print(
+            _say(f"{figure(each) * 1000:8.0f} ms  {each.what}")
+    _say(
         f"{len(answered)} requests were answered and {len(refused)} refused, in "
         f"{sum(each.total_s for each in run.outcomes):.0f} s of the node's CPU time. Its peak "
         f"memory was {run.outcomes[-1].peak_mib:.0f} MiB. There were {len(run.faults)} faults."
     )
-    print(*run.faults, sep="\n")
+    _say("\n".join(run.faults))
 
 
 def main() -> int:

@@ -1,5 +1,6 @@
 """Sends the generated requests to a node, and checks what each of them costs."""
 
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -75,7 +76,7 @@ class Run:
         outcome = Outcome(what, is_answered, *self._node.read_meter())
         self.outcomes.append(outcome)
         if outcome.total_s > 1:  # These lines show the progress of a long run.
-            print(outcome, flush=True)
+            sys.stderr.write(f"{outcome}\n")
         if outcome.blocked_s > MAX_BLOCKED_S:
             self.faults.append(f"the event loop was blocked: {outcome}")
         return outcome
