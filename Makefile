@@ -81,6 +81,9 @@ browser: $(VENV)/.browser  ## test every page of the console and one scene in Ch
 robustness: $(VENV)/.test  ## send 100,000 malformed requests across all APIs
 	PYTHONPATH=tests $(BIN)/python -m long_runs.robustness --frames 100000 $(ROBUSTNESS_ARGS)
 
+wide-requests: $(VENV)/.test  ## fill each array of each API up to its limit and far beyond; under a cap on memory
+	PYTHONPATH=tests $(BIN)/python -m long_runs.wide_requests $(WIDE_ARGS)
+
 trials: $(VENV)/.test  ## kill, pause or disconnect the broker during every awaitable call of the SDK
 	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_trials --trials 67 $(TRIALS_ARGS)
 

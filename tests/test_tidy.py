@@ -61,6 +61,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/runtime/local_disk.py", rules.imports, "ThreadPoolExecutor", _OPTIONAL),
     ("minikafka/server/dispatch/dispatcher.py", rules.exceptions, "Exception", _SUPERVISION),
     ("minikafka/server/dispatch/long_responses.py", rules.exceptions, "Exception", _SUPERVISION),
+    ("minikafka/server/dispatch/wide_requests.py", rules.exceptions, "Exception", _SUPERVISION),
     ("minikafka/server/dispatch/handlers.py", rules.imports, "import_module", "handlers load late"),
     ("minikafka/server/dispatch/handlers.py", rules.module_state, "_registered", _COMPILED),
     ("minikafka/server/network/exchange.py", rules.exceptions, "Exception", _SUPERVISION),

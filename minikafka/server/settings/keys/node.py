@@ -8,6 +8,7 @@ from minikafka.server.settings.keys.listeners import ListenerSettings
 from minikafka.server.settings.keys.log import LogSettings
 from minikafka.server.settings.keys.quorum import QuorumSettings
 from minikafka.server.settings.keys.replication import ReplicationSettings
+from minikafka.server.settings.keys.requests import RequestSettings
 from minikafka.server.settings.keys.sasl import SaslSettings
 from minikafka.server.settings.keys.server import ServerSettings
 from minikafka.server.settings.keys.share_coordinator import ShareCoordinatorSettings
@@ -20,6 +21,7 @@ from minikafka.server.settings.keys.transactions import TransactionSettings
 class NodeSettings(
     ServerSettings,
     ListenerSettings,
+    RequestSettings,
     SslSettings,
     SaslSettings,
     QuorumSettings,
