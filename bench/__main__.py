@@ -56,8 +56,8 @@ STRICT_HELP = "exit with status 1 if a goal is missed"
 ONLY_HELP = "run only this scenario; may be repeated"
 EVERYDAY = (
     "Everyday loads",
-    "These loads come from real clients: franz-go, librdkafka and kafka-producer-perf-test. The "
-    "benchmark checks that no record is lost or duplicated.",
+    "These loads come from real clients: franz-go, confluent-kafka, aiokafka and "
+    "kafka-producer-perf-test. The benchmark checks that no record is lost or duplicated.",
 )
 SINGLE_COSTS = (
     "Startup, memory and microbenchmarks",

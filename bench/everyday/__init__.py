@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from bench.everyday.clients import FranzGo, Librdkafka, PerfTest
+from bench.everyday.clients import FranzGo, Librdkafka, PerfTest, PythonClients
 from bench.everyday.load import Load
 
 GROUP = "everyday"
@@ -19,6 +19,11 @@ _SERVICES = FranzGo(120, 80, records_per_s=2_000, time_first_records=True)
 _BULK = FranzGo(1, 0, records=1_200_000)
 
 
+def _trickle(name: str, library: str) -> Load:
+    clients = PythonClients(library, 1, 2, groups=2, records_per_s=200)
+    return Load(name, clients, 0.7, topic_count=25)
+
+
 def all_loads() -> list[Load]:
     """Create the benchmark workloads that real clients generate, in the order in which the report
     shows them.
@@ -29,6 +34,11 @@ def all_loads() -> list[Load]:
             "orders-lz4", FranzGo(4, 3, records_per_s=10_000, lz4=True), 0.5, warm_up_at_most_s=10
         ),
         Load("services", _SERVICES, 0.5, topic_count=40, partition_count=6),
+        Load("flushed-orders", _ORDERS, 0.7, topic_configs={"flush.messages": "1"}),
+        Load("confluent-orders", PythonClients("confluent_kafka", 4, 3, records_per_s=10_000), 0.7),
+        _trickle("trickle-confluent", "confluent_kafka"),
+        _trickle("trickle-aiokafka", "aiokafka"),
+        Load("idle-consumers", PythonClients("confluent_kafka", 0, 200, groups=200), 0.7),
         Load(
             "orders-rf3",
             FranzGo(4, 3, records_per_s=5_000),

@@ -1,4 +1,4 @@
-"""The clients that generate the loads: franz-go, librdkafka and Apache Kafka's perf test."""
+"""The clients that generate the loads: franz-go, Python clients and Apache Kafka's perf test."""
 
 import json
 import shutil
@@ -38,6 +38,10 @@ class Client(Protocol):
     """A Kafka client program that generates a benchmark workload, together with the amount of work
     that it does in each round.
     """
+
+    @property
+    def records_per_s(self) -> int:
+        """The rate at which records are sent, or 0 if they are not sent at a fixed rate."""
 
     @property
     def has_consumers(self) -> bool:
@@ -103,6 +107,37 @@ class FranzGo:
 
 
 @dataclass(frozen=True)
+class PythonClients:
+    """Producers and consumers that use the module `library`, confluent_kafka or aiokafka.
+
+    They send the same kind of records as `FranzGo`, but with random values. The fields correspond
+    to those of `Plan` in python_clients/plan.py.
+    """
+
+    library: str
+    producers: int
+    consumers: int
+    groups: int = 1
+    records_per_s: int = 0
+    seconds: float = 3.0
+    has_consumers = True
+
+    @property
+    def written_bytes(self) -> int:
+        return round(self.records_per_s * self.seconds) * _MEAN_RECORD_BYTES
+
+    def install(self) -> str | None:
+        missing = [name for name in ("confluent_kafka", "aiokafka") if not find_spec(name)]
+        return f"{' and '.join(missing)} cannot be imported" if missing else None
+
+    def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
+        name = f"round-{time.time_ns()}"
+        plan = asdict(self) | {"name": name, "bootstrap": cluster.bootstrap, "end_offsets": topics}
+        program = [sys.executable, "-m", "bench.everyday.python_clients"]
+        return run_program(cluster, [*program, json.dumps(plan)])
+
+
+@dataclass(frozen=True)
 class Librdkafka:
     """A confluent-kafka producer that sends records as fast as it can.
 
@@ -110,6 +145,7 @@ class Librdkafka:
     """
 
     records: int
+    records_per_s = 0
     has_consumers = False
 
     @property
@@ -134,6 +170,7 @@ class PerfTest:
 
     records: int
     record_bytes: int
+    records_per_s = 0
     has_consumers = False
 
     @property

@@ -2,7 +2,7 @@
 checks the record counts.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import count
 from typing import ClassVar
 
@@ -39,13 +39,15 @@ class Load(ClusterScenario):
         latency_ratio_at_most: float | None = 1.0,
         topic_count: int = 1,
         partition_count: int = 12,
+        topic_configs: Mapping[str, str] | None = None,
         node_count: int = 1,
         warm_up_at_most_s: float = 20,
     ) -> None:
         """Define a load and its performance goals.
 
         Each ratio argument is an upper bound on minikafka's result divided by the result of the
-        implementation that it is compared with. CPU time is compared per record.
+        implementation that it is compared with. CPU time is compared per record, and also shown as
+        a share of a core if the load has consumers. A load without records has only that share.
         """
         self.name = name
         self.client = client
@@ -54,14 +56,18 @@ class Load(ClusterScenario):
         self.new_memory_bytes = client.written_bytes * node_count * 3 // 2
         self._topic_count = topic_count
         self._partition_count = partition_count
+        self._topic_configs = topic_configs
         self._numbers = count()
         self._reused_topics: dict[RunningCluster, list[str]] = {}
         cpu = Figure(
             "cpu_us", "broker CPU", "µs/record", cpu_ratio_at_most, ratio_below=cpu_ratio_below
         )
-        if client.has_consumers:
+        if client.has_consumers and not client.written_bytes:
+            self.figures = (Figure("cores", "broker CPU", "cores", cpu_ratio_at_most),)
+        elif client.has_consumers:
             self.figures = (
                 cpu,
+                Figure("cores", "broker CPU", "cores"),
                 Figure("p50_ms", "end-to-end latency, p50", "ms", latency_ratio_at_most),
                 Figure("p99_ms", "end-to-end latency, p99", "ms", latency_ratio_at_most),
             )
@@ -99,7 +105,7 @@ class Load(ClusterScenario):
     def _create_topics(self, cluster: RunningCluster) -> list[str]:
         topics = [f"{self.name}-{next(self._numbers)}" for _ in range(self._topic_count)]
         for topic in topics:
-            cluster.create_topic(topic, self._partition_count, replicas=self.node_count)
+            cluster.create_topic(topic, self._partition_count, self.node_count, self._topic_configs)
         return topics
 
 
@@ -109,8 +115,10 @@ def figures_of(outcome: Outcome) -> Figures:
     CPU time spent on JIT compilation is excluded, because a long-running JVM no longer compiles.
     """
     usage = outcome.usage
+    cpu_s = usage.broker_cpu_s - usage.compiling_s
     return {
-        "cpu_us": (usage.broker_cpu_s - usage.compiling_s) / outcome.measured * 1e6,
+        "cpu_us": cpu_s / outcome.measured * 1e6 if outcome.measured else 0.0,
+        "cores": cpu_s / usage.elapsed_s,
         "compiling_share": usage.compiling_s / usage.broker_cpu_s,
         "records_per_s": outcome.measured / usage.elapsed_s,
         "p50_ms": outcome.p50_ms,

@@ -53,7 +53,7 @@ class Outcome:
                 f"{self.unread:,} were never read, and {self.surplus:,} were duplicated or "
                 "unexpected"
             )
-        if self.measured <= 0:
+        if self.acknowledged and self.measured <= 0:
             raise LoadFailed("the client finished before the measurement started")
 
 

@@ -7,6 +7,7 @@ responses queue behind them. TLS connections never use sendfile.
 
 import asyncio
 import logging
+import sys
 from collections.abc import Sequence
 from socket import socket
 from struct import Struct
@@ -41,6 +42,13 @@ It equals the amount that a transport buffers before it pauses writing.
 _UNJOINED_FROM_BYTES: Final = 32 << 10
 """Responses of at least this size are written separately, because copying them costs more than a
 write.
+"""
+
+_WRITELINES_IS_SAFE: Final = not (
+    (3, 12, 0) <= sys.version_info < (3, 12, 9) or (3, 13, 0) <= sys.version_info < (3, 13, 2)
+)
+"""Whether asyncio's `writelines` pauses the protocol when the client does not read. In some Python
+versions it buffers without limit instead (CVE-2024-12254), so the parts are joined for `write`.
 """
 
 
@@ -92,15 +100,11 @@ class ResponseSender:
         size = sum(map(len, parts))  # type: ignore[arg-type]  # No part is a region.
         if self._region_sender is not None:
             self._region_sender.parts.extend((_pack_size(size), *parts))
-        elif size >= _UNJOINED_FROM_BYTES:
+        elif size >= _UNJOINED_FROM_BYTES and _WRITELINES_IS_SAFE:
             if self.collected:
                 self.flush()
             # This sends all parts with one system call and without joining them.
             self.transport.writelines((_pack_size(size) + parts[0], *parts[1:]))  # type: ignore[arg-type,operator]
-            if type(self.transport).__module__ == "asyncio.selector_events":
-                # In Python 3.12.0 to 3.12.8, 3.13.0 and 3.13.1, `writelines` never pauses the
-                # protocol (CVE-2024-12254). Setting the limits makes asyncio check them.
-                self.transport.set_write_buffer_limits()
         elif (collected := self.collected) is not None:
             collected.append(_pack_size(size))
             collected += parts  # type: ignore[arg-type]

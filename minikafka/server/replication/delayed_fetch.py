@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from minikafka.server.replication.purgatory import Purgatory
     from minikafka.server.replication.reading import FetchParams, PartitionReader
 
-FetchResults = list[tuple["PartitionFetch", "PartitionRead | KafkaError"]]
+FetchResult = tuple["PartitionFetch", "PartitionRead | KafkaError"]
+FetchResults = list[FetchResult]
 _Reads = list[tuple["PartitionFetch", "PartitionRead | KafkaError | None"]]
 
 UNRESOLVED = (
@@ -135,11 +136,9 @@ class DelayedFetch:
                 read = self._reader.read(fetch, params, size, self._is_first_try)
             except KafkaError as error:
                 fetch.has_read_all = False
-                if error.code in UNRESOLVED and known is None:
-                    unresolved.append((fetch, error))
-                else:
-                    reads.append((fetch, error))
-                    is_enough = True
+                is_unresolved = error.code in UNRESOLVED
+                (unresolved if is_unresolved else reads).append((fetch, error))
+                is_enough = is_enough or not is_unresolved or known is not None
             else:
                 if read is not None:
                     size += read.size

@@ -14,10 +14,12 @@ from minikafka.server.replication.fetch_metadata import (
 )
 from minikafka.server.replication.fetched_partitions import (
     CONSUMER,
+    MAX_PARTITIONS,
     FetchedPartitions,
     PartitionFetch,
     key_of,
 )
+from minikafka.server.replication.implicit_session import ImplicitSessionCache
 
 if TYPE_CHECKING:
     from random import Random
@@ -96,14 +98,19 @@ class FetchSession(FetchedPartitions):
 
 
 class FetchSessionCache:
-    """A broker's fetch sessions, limited by `max.incremental.fetch.session.cache.slots`."""
+    """A broker's fetch sessions, limited by `max.incremental.fetch.session.cache.slots`.
 
-    __slots__ = ("_by_id", "_random", "_slots")
+    `implicit` holds the sessions of consumers that ask for none. They have the same number of slots
+    to themselves, so that they never displace a session that a client has asked for.
+    """
+
+    __slots__ = ("_by_id", "_random", "_slots", "implicit")
 
     def __init__(self, slots: int, random_source: Random) -> None:
         self._slots = slots
         self._random = random_source
         self._by_id: dict[int, FetchSession] = {}  # The least recently used session comes first.
+        self.implicit = ImplicitSessionCache(slots)
 
     def __len__(self) -> int:
         return len(self._by_id)
@@ -140,7 +147,7 @@ class FetchSessionCache:
 
         The fetch session is created, updated or closed as the request specifies. An incremental
         request can raise `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH` or
-        `FETCH_SESSION_TOPIC_ID_ERROR`.
+        `FETCH_SESSION_TOPIC_ID_ERROR`. A session that grows beyond `MAX_PARTITIONS` is evicted.
         """
         session_id, epoch, replica_id = request.session_id, request.session_epoch, params.replica_id
         if epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
@@ -150,6 +157,9 @@ class FetchSessionCache:
             for topic in request.forgotten_topics_data:
                 for index in topic.partitions:
                     session.forget(key_of(topic.topic, topic.topic_id, index))
+            if len(session.entries) > MAX_PARTITIONS:
+                self.remove(session_id)
+                raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
             if session.entries:  # If the session is empty, fall back to a fetch without a session.
                 return session, True
         self.remove(session_id)

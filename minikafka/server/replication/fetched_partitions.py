@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 CONSUMER: Final = -1
 """The replica id that consumers send in fetch requests."""
+MAX_PARTITIONS: Final = 20_000
+"""The most partitions that a fetch reads in one event loop iteration, and that a session holds."""
 
 
 class PartitionFetch(RequestedPartition):
@@ -29,7 +31,8 @@ class PartitionFetch(RequestedPartition):
 
     It also remembers the high watermark and log start offset that were last sent to the client.
     `has_read_all` is true if the last read found no more data for this client. `log_start_offset`
-    is the follower's own log start offset.
+    is the follower's own log start offset. In an implicit session, `quiet_response` is the
+    partition's encoded response for as long as the partition is not dirty.
     """
 
     __slots__ = (
@@ -40,6 +43,7 @@ class PartitionFetch(RequestedPartition):
         "last_fetched_epoch",
         "log_start_offset",
         "max_bytes",
+        "quiet_response",
         "sent_high_watermark",
         "sent_log_start_offset",
     )
@@ -48,6 +52,7 @@ class PartitionFetch(RequestedPartition):
         super().__init__(topic.topic, topic.topic_id, wanted.partition)
         self.key = key_of(topic.topic, topic.topic_id, wanted.partition)
         self.has_read_all = False
+        self.quiet_response = b""
         self.sent_high_watermark = self.sent_log_start_offset = -1
         self.update(wanted)
 
@@ -96,16 +101,21 @@ class FetchedPartitions:
         """
         for topic in topics:
             for wanted in topic.partitions:
-                key = key_of(topic.topic, topic.topic_id, wanted.partition)
-                fetch = self.entries.get(key)
-                if fetch is None:
-                    fetch = self.entries[key] = PartitionFetch(topic, wanted)
-                else:
-                    fetch.update(wanted)
-                if self.replica_id != CONSUMER:
-                    # The follower may have truncated its log and ignored the last high watermark.
-                    fetch.sent_high_watermark = -1
-                self.dirty[key] = fetch
+                self.add(topic, wanted)
+
+    def add(self, topic: FetchTopic, wanted: FetchPartition) -> PartitionFetch:
+        """Add or update one partition of a request, and return it."""
+        key = key_of(topic.topic, topic.topic_id, wanted.partition)
+        fetch = self.entries.get(key)
+        if fetch is None:
+            fetch = self.entries[key] = PartitionFetch(topic, wanted)
+        else:
+            fetch.update(wanted)
+        if self.replica_id != CONSUMER:
+            # The follower may have truncated its log and ignored the last high watermark.
+            fetch.sent_high_watermark = -1
+        self.dirty[fetch.key] = fetch
+        return fetch
 
     def to_read(self, is_incremental: bool) -> list[PartitionFetch]:
         """Return the partitions that the next fetch must read, in the order of reading."""

@@ -138,6 +138,10 @@ class PartitionReader:
         read.aborted = log.aborted_transactions(offset, end)
         return read
 
+    def may_redirect(self, rack: str) -> bool:
+        """Return whether a consumer in `rack` can be redirected to a follower (KIP-392)."""
+        return bool(rack) and self._selects_replicas
+
     def _resolve(self, fetch: PartitionFetch, params: FetchParams) -> Partition:
         """Look up the local replica for a fetched partition, and check that the caller may read it.
 
@@ -209,7 +213,7 @@ class PartitionReader:
         Return None if there is no suitable follower, `replica.selector.class` is not set, or this
         broker is not the leader or is in that rack itself.
         """
-        if not rack or not self._selects_replicas or not partition.is_leader:
+        if not self.may_redirect(rack) or not partition.is_leader:
             return None
         rack_of = self.replicas.follower_fetches.rack_of
         preferred = nearest_replica(partition, fetch.fetch_offset, rack, rack_of)

@@ -14,29 +14,26 @@ Changes by version:
 - v17, v18: fields for the metadata quorum
 
 This module only translates requests and responses. `replication.reading` decides which records are
-readable, and `replication.delayed_fetch` waits until there are enough. A response refers to byte
-ranges of segment files, and no batch is decoded.
+readable, and `replication.delayed_fetch` waits until there are enough. A consumer without a
+fetch session gets an implicit one (`replication.implicit_session`).
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.protocol.messages.fetch import (
-    AbortedTransaction,
-    EpochEndOffset,
-    FetchableTopicResponse,
-    FetchRequest,
-    FetchResponse,
-    LeaderIdAndEpoch,
-    NodeEndpoint,
-    PartitionData,
-)
-from minikafka.server.api.partitions.leader_hints import add_leader_hints
+from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
+from minikafka.protocol.packed_fetch import PackedFetchCodec, PackedTopics
+from minikafka.protocol.types import EncodedArray
+from minikafka.runtime.slices import Steps
+from minikafka.server.api.partitions.fetch_response import fetch_response
+from minikafka.server.api.partitions.fetch_wide import is_wide, narrow_down
 from minikafka.server.dispatch.context import RequestContext
-from minikafka.server.dispatch.handlers import handles
+from minikafka.server.dispatch.handlers import Result, handles
 from minikafka.server.dispatch.throttling import MeteredContext
-from minikafka.server.replication.delayed_fetch import UNRESOLVED, DelayedFetch, FetchResults
+from minikafka.server.replication.delayed_fetch import DelayedFetch, FetchResults
 from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
 from minikafka.server.replication.fetched_partitions import (
     CONSUMER,
@@ -54,7 +51,6 @@ _SESSION_ERRORS = (
     ErrorCode.INVALID_FETCH_SESSION_EPOCH,
     ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
 )
-_VERSION_OF_LEADER_HINTS = 16
 
 
 def refuse_fetch(
@@ -63,12 +59,18 @@ def refuse_fetch(
     """Build a Fetch response that reports `error` at the top level (since v7).
 
     Versions that use topic names also report the error for each partition, unless it is a fetch
-    session error.
+    session error or the request is too wide for that.
     """
+    # An implicit session may be left half updated if its request fails.
+    context.services.fetch_sessions.implicit.remove(context.exchange.connection)
     results: FetchResults = []
-    if error.code not in _SESSION_ERRORS and context.version < VERSION_OF_TOPIC_IDS:
+    if (
+        error.code not in _SESSION_ERRORS
+        and context.version < VERSION_OF_TOPIC_IDS
+        and not is_wide(request)
+    ):
         results = _at_every_partition(request, error)
-    response = _response(context, FetchedPartitions(), results)
+    response = fetch_response(context, FetchedPartitions(), results)
     response.error_code = int(error.code)
     return response
 
@@ -82,9 +84,12 @@ def _at_every_partition(request: FetchRequest, error: KafkaError) -> FetchResult
 
 
 @handles(
-    ApiKey.FETCH, refusal=refuse_fetch, checks=[Permission.READ_TOPIC, Permission.CLUSTER_ACTION]
+    ApiKey.FETCH,
+    refusal=refuse_fetch,
+    checks=[Permission.READ_TOPIC, Permission.CLUSTER_ACTION],
+    wrap_decoder=PackedFetchCodec,
 )
-def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | None:
+def fetch(context: RequestContext, request: FetchRequest) -> Result:
     """Handle Fetch by reading records from the requested partitions. The response is sent when
     there is enough data or the request's maximum wait time has passed.
     """
@@ -95,24 +100,70 @@ def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | Non
         if params.replica_id != CONSUMER and params.caller.denial(Permission.CLUSTER_ACTION):
             return _refuse_replica(context, request)
         services.fetch_sessions.guard(request, params.caller, params.replica_id)
-    partitions, is_incremental = services.fetch_sessions.partitions_of(
-        request, params, context.version >= VERSION_OF_TOPIC_IDS, context.now_ms()
-    )
+    if is_wide(request):
+        return _fetch_wide(context, request, params)
+    partitions, is_incremental = _partitions_of(context, request, params)
+    _start(context, request, params, partitions, is_incremental)
+    return None
+
+
+def _partitions_of(
+    context: RequestContext, request: FetchRequest, params: FetchParams
+) -> tuple[FetchedPartitions, bool]:
+    """Return the partitions that a request reads, and whether the request is incremental."""
+    sessions, now_ms = context.services.fetch_sessions, context.now_ms()
+    topics: object = request.topics
+    if (
+        type(topics) is PackedTopics
+        and params.replica_id == CONSUMER
+        # The preferred replica can change without any change to the partition.
+        and not context.services.reader.may_redirect(params.rack)
+        and not context.exchange.closed
+    ):
+        session = sessions.implicit.session_for(context.exchange.connection, topics, params, now_ms)
+        if session is not None:
+            return session, False
+    return sessions.partitions_of(request, params, context.version >= VERSION_OF_TOPIC_IDS, now_ms)
+
+
+def _fetch_wide(context: RequestContext, request: FetchRequest, params: FetchParams) -> Steps[None]:
+    """Serve a request that has too many partitions for a session or for one step."""
+    context.services.fetch_sessions.remove(request.session_id)
+    if request.session_epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
+        raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
+    partitions, others = yield from narrow_down(request, context.services.reader, params)
+    _start(context, request, params, partitions, False, others)
+
+
+def _start(
+    context: RequestContext,
+    request: FetchRequest,
+    params: FetchParams,
+    partitions: FetchedPartitions,
+    is_incremental: bool,
+    encoded_topics: Sequence[bytes] = (),
+) -> None:
+    """Read the partitions, and respond now or after waiting. The response ends with
+    `encoded_topics`.
+    """
+    services = context.services
 
     def complete(results: FetchResults | KafkaError) -> None:
         if isinstance(results, KafkaError):
-            context.send_response(refuse_fetch(context, request, results))
+            response = refuse_fetch(context, request, results)
         elif isinstance(context, MeteredContext) and not context.may_send(_size_bytes(results)):
-            context.send_response(_throttled_response(context, partitions, results, is_incremental))
+            response = _throttled_response(context, partitions, results, is_incremental)
         else:
-            context.send_response(_response(context, partitions, results))
+            response = fetch_response(context, partitions, results)
+            if encoded_topics:
+                response.responses = EncodedArray([*response.responses, *encoded_topics])
+        context.send_response(response)
 
     delayed = DelayedFetch(
         services.reader, services.purgatory, partitions, params, complete, is_incremental
     )
     if delayed.start():
         context.exchange.when_closed(delayed.cancel)
-    return None
 
 
 def _refuse_replica(context: RequestContext, request: FetchRequest) -> FetchResponse:
@@ -124,8 +175,10 @@ def _refuse_replica(context: RequestContext, request: FetchRequest) -> FetchResp
     """
     if request.session_epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
         raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
-    results = _at_every_partition(request, KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
-    return _response(context, FetchedPartitions(), results)
+    error = KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    if is_wide(request):
+        raise error
+    return fetch_response(context, FetchedPartitions(), _at_every_partition(request, error))
 
 
 def _params(context: RequestContext, request: FetchRequest) -> FetchParams:
@@ -175,65 +228,3 @@ def _throttled_response(
         return FetchResponse(session_id=partitions.session_id)
     context.services.fetch_sessions.remove(partitions.session_id)
     return FetchResponse()
-
-
-def _response(
-    context: RequestContext, partitions: FetchedPartitions, results: FetchResults
-) -> FetchResponse:
-    """Build a Fetch response from the read result or error of each partition, and update the
-    partitions' traffic metrics.
-
-    Since v16, a partition that failed because its leader has moved also names the new leader.
-    """
-    topics: dict[object, FetchableTopicResponse] = {}
-    failed = []
-    for fetch, result in results:
-        key = fetch.topic_id.int or fetch.topic
-        topic = topics.get(key)
-        if topic is None:
-            topic = topics[key] = FetchableTopicResponse(
-                topic=fetch.topic, topic_id=fetch.topic_id, partitions=[]
-            )
-        data = _partition_data(fetch.index, result)
-        topic.partitions.append(data)
-        if fetch.partition is not None and (traffic := fetch.partition.traffic) is not None:
-            if isinstance(result, KafkaError):
-                traffic.fetch_refused(result.code)
-            else:
-                traffic.fetched(result.size, partitions.replica_id == CONSUMER)
-        if data.error_code:
-            failed.append((fetch, data))
-    response = FetchResponse(session_id=partitions.session_id, responses=list(topics.values()))
-    if failed and context.version >= _VERSION_OF_LEADER_HINTS:
-        endpoints = add_leader_hints(context, failed, LeaderIdAndEpoch, NodeEndpoint)
-        if partitions.replica_id == CONSUMER:  # Followers find leaders in the metadata log.
-            response.node_endpoints = endpoints
-    return response
-
-
-def _partition_data(index: int, result: PartitionRead | KafkaError) -> PartitionData:
-    if isinstance(result, KafkaError):
-        return PartitionData(
-            partition_index=index,
-            error_code=int(result.code),
-            high_watermark=-1,
-            records=b"",
-            aborted_transactions=[] if result.code in UNRESOLVED else None,
-        )
-    data = PartitionData()  # Setting attributes is faster than passing keyword arguments.
-    data.partition_index = index
-    data.high_watermark = result.high_watermark
-    data.last_stable_offset = result.last_stable_offset
-    data.log_start_offset = result.log_start_offset
-    data.preferred_read_replica = result.preferred_replica
-    data.records = result.records
-    data.aborted_transactions = None
-    if result.diverging is not None:
-        epoch, end_offset = result.diverging
-        data.diverging_epoch = EpochEndOffset(epoch=epoch, end_offset=end_offset)
-    if result.aborted is not None:
-        data.aborted_transactions = [
-            AbortedTransaction(producer_id=aborted.producer_id, first_offset=aborted.first_offset)
-            for aborted in result.aborted
-        ]
-    return data

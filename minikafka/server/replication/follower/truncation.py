@@ -54,6 +54,7 @@ async def truncate(context: FetcherContext, fetch_state: PartitionFetchState, of
         end_offset = partition.log.log_end_offset
         partition.high_watermark = min(partition.high_watermark, end_offset)
         logger.info("%r: truncated from offset %d to %d", partition, before, end_offset)
+    context.purgatory.changed(partition)  # Consumers may be fetching from this follower.
 
 
 async def truncate_fully_and_start_at(
@@ -73,6 +74,7 @@ async def truncate_fully_and_start_at(
         logger.info(
             "%r: deleted all records; the log restarts at the leader's offset %d", partition, offset
         )
+    context.purgatory.changed(partition)
 
 
 async def allow_gaps(context: FetcherContext, partition: Partition) -> None:

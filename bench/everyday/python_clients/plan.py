@@ -1,0 +1,111 @@
+"""The plan of one round, the records that it sends, and what its consumers report."""
+
+import math
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import count
+from random import Random
+from struct import Struct
+from typing import Any, NamedTuple
+
+# These values match franz/producers.go and franz/consumers.go.
+HEARTBEAT_INTERVAL_MS = 500
+COMMIT_INTERVAL_MS = 2000
+KEY_COUNT = 50_000
+_VALUE_COUNT = 4096
+_MEDIAN_VALUE_BYTES = 300
+_MAX_VALUE_BYTES = 4000
+_SIZE_DEVIATION = 0.6
+
+TIMEOUT_S = 60
+STAMP = Struct(">Qd")
+"""A record's header, which holds its sequence number and its send time."""
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The workload of one round. Every consumer subscribes to all topics.
+
+    `end_offsets` maps each topic to the offsets at which this round's records will start. The
+    consumers are spread over `groups` groups, whose names start with `name`.
+    """
+
+    library: str
+    producers: int
+    consumers: int
+    groups: int
+    records_per_s: int
+    seconds: float
+    name: str
+    bootstrap: str
+    end_offsets: dict[str, list[int]]
+
+    def group_of(self, consumer: int) -> str:
+        return f"{self.name}-{consumer % self.groups}"
+
+
+class Record(NamedTuple):
+    """A record that the producer with the index `producer` must send at the time `due_s`."""
+
+    due_s: float
+    producer: int
+    topic: str
+    key: bytes
+    value: bytes
+    number: int
+
+    def headers(self) -> list[tuple[str, bytes]]:
+        """Return the headers with which to send the record now."""
+        return [("trace", STAMP.pack(self.number, time.monotonic()))]
+
+
+def random_values(random: Random) -> list[bytes]:
+    """Generate random values with log-normal sizes."""
+    median = math.log(_MEDIAN_VALUE_BYTES)
+    sizes = [random.lognormvariate(median, _SIZE_DEVIATION) for _ in range(_VALUE_COUNT)]
+    return [random.randbytes(min(_MAX_VALUE_BYTES, round(size))) for size in sizes]
+
+
+def poisson_records(plan: Plan) -> Iterator[Record]:
+    """Yield records without end, at random times that do not depend on the broker's speed."""
+    random, topics = Random(0), sorted(plan.end_offsets)
+    values = random_values(random)
+    due_s = time.monotonic()
+    for number in count():
+        due_s += random.expovariate(plan.records_per_s)
+        key = b"account-%d" % random.randrange(KEY_COUNT)
+        producer = random.randrange(plan.producers)
+        yield Record(due_s, producer, random.choice(topics), key, random.choice(values), number)
+
+
+class Progress:
+    """The state of all consumers, in memory that the processes of a round share.
+
+    Each consumer writes only its own element of `owned` (partitions) and `received` (records).
+    """
+
+    def __init__(self, context: Any, consumers: int) -> None:
+        self.owned = context.RawArray("q", consumers)
+        self.received = context.RawArray("q", consumers)
+        self.is_over = context.RawValue("b", False)
+
+
+class Reader:
+    """Collects the records that one consumer reads, as (number, send time, read time)."""
+
+    def __init__(self, index: int, progress: Progress) -> None:
+        self.index = index
+        self.timings: list[tuple[int, float, float]] = []
+        self._progress = progress
+
+    @property
+    def should_stop(self) -> bool:
+        return bool(self._progress.is_over.value)
+
+    def owns(self, partition_count: int) -> None:
+        self._progress.owned[self.index] = partition_count
+
+    def read(self, stamp: bytes) -> None:
+        self.timings.append((*STAMP.unpack(stamp), time.monotonic()))
+        self._progress.received[self.index] = len(self.timings)

@@ -1,0 +1,1 @@
+"""Finds the largest loads with which one node keeps up."""

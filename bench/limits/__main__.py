@@ -1,0 +1,81 @@
+"""Find the highest rate, and the most partitions and clients, with which one node keeps up."""
+
+import argparse
+import resource
+import sys
+import tempfile
+from pathlib import Path
+
+from bench import report
+from bench.__main__ import BASELINE_HELP, DIRECTORY_HELP, ONLY_HELP, ROUNDS_HELP, contestants
+from bench.cluster.comparison import ClusterComparison
+from bench.everyday.clients import FranzGo, PythonClients
+from bench.everyday.load import Load
+from bench.limits.search import Limit
+from minikafka.experiments.runner import interrupt_on_termination
+
+_STEP_S = 2.0
+
+
+def _orders(rate: int) -> Load:
+    return Load(f"rate-{rate}", FranzGo(4, 3, records_per_s=rate, seconds=_STEP_S))
+
+
+def _spread(partitions: int) -> Load:
+    client = FranzGo(4, 4, records_per_s=1_000, seconds=_STEP_S)
+    return Load(f"spread-{partitions}", client, topic_count=4, partition_count=partitions // 4)
+
+
+def _trickle(partitions: int) -> Load:
+    client = PythonClients("confluent_kafka", 1, 2, groups=2, records_per_s=200, seconds=_STEP_S)
+    return Load(f"trickle-{partitions}", client, topic_count=25, partition_count=partitions // 25)
+
+
+def _services(clients: int) -> Load:
+    topics = clients // 5
+    client = FranzGo(3 * topics, 2 * topics, records_per_s=10 * clients, seconds=_STEP_S)
+    return Load(f"services-{clients}", client, topic_count=topics, partition_count=6)
+
+
+def all_limits() -> list[Limit]:
+    return [
+        Limit("rate", "records/s", _orders, first=80_000, most=640_000),
+        Limit("clients", "clients", _services, first=400, most=3_200),
+        Limit("partitions-confluent", "partitions", _trickle, first=2_500, most=20_000),
+        Limit("partitions", "partitions", _spread, first=5_000, most=20_000),
+    ]
+
+
+def main() -> int:
+    limits = all_limits()
+    parser = argparse.ArgumentParser(prog="python -m bench.limits", description=__doc__)
+    parser.add_argument("--rounds", type=int, default=1, help=ROUNDS_HELP)
+    parser.add_argument(
+        "--only", action="append", choices=[each.name for each in limits], help=ONLY_HELP
+    )
+    parser.add_argument("--first", type=int, metavar="SIZE", help="start the search at this size")
+    parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
+    parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)
+    options = parser.parse_args()
+    chosen = [each for each in limits if not options.only or each.name in options.only]
+    for each in chosen:
+        each.first = options.first or each.first
+        if (problem := each.load_of(each.first).client.install()) is not None:
+            sys.exit(f"Cannot run {each.name} because {problem}.")
+    _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    competing = contestants("minikafka", "none", options.baseline)
+    with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
+        comparison = ClusterComparison(competing, options.rounds, Path(scratch), options.baseline)
+        for each in chosen:
+            comparison.run([each])  # Each search starts with a new node.
+    report.print_and_save(chosen, comparison.results, list(competing), prefix="limits-")
+    return 0
+
+
+if __name__ == "__main__":
+    try:
+        with interrupt_on_termination():
+            sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(130)

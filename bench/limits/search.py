@@ -1,0 +1,89 @@
+"""Searches for the size at which a load becomes too much for a node."""
+
+import math
+import sys
+from collections.abc import Callable
+
+from harness.cluster import RunningCluster
+
+from bench.cluster.scenario import ClusterScenario
+from bench.everyday.load import Load
+from bench.everyday.rounds import LoadFailed
+from bench.scenario import Figure, Figures
+from minikafka.experiments.lab import machine_memory
+
+MAX_P99_MS = 100
+# Clients that cannot send at the planned rate would hide their backlog from the latency.
+_MIN_SHARE_OF_RATE = 0.85
+_PRECISION = 1.25
+
+
+def largest_size(keeps_up: Callable[[int], bool], first: int, most: int) -> tuple[int, int]:
+    """Return the largest size that was found to keep up, and the smallest that was found not to.
+
+    The search doubles or halves `first`, and then bisects until the two sizes differ by at most a
+    quarter. The first result is 0 if not even a sixteenth of `first` keeps up. The second is 0 if
+    `most` keeps up.
+    """
+    good, bad, size = 0, 0, first
+    while True:
+        good, bad = (size, bad) if keeps_up(size) else (good, size)
+        if not bad:
+            size = min(2 * good, most)
+        elif not good:
+            size = bad // 2
+        else:
+            size = _two_digits(math.sqrt(good * bad))
+        if size in (good, bad) or size < first / 16 or 0 < bad <= good * _PRECISION:
+            return good, bad
+
+
+def _two_digits(number: float) -> int:
+    return int(float(f"{number:.2g}"))
+
+
+class Limit(ClusterScenario):
+    """Runs a load at several sizes to find the largest with a p99 latency below 100 ms."""
+
+    node_count = 1
+
+    def __init__(
+        self, name: str, unit: str, load_of: Callable[[int], Load], *, first: int, most: int
+    ) -> None:
+        self.name = name
+        self.load_of = load_of
+        self.first = first
+        self._most = most
+        self.figures = (
+            Figure("limit", "largest size that keeps up", unit, more_is_better=True),
+            Figure("too_much", "smallest size that does not (0: none)", unit, more_is_better=True),
+            Figure("cores", "broker CPU at the limit", "cores"),
+            Figure("p99_ms", "end-to-end latency at the limit, p99", "ms"),
+        )
+
+    def run(self, cluster: RunningCluster) -> Figures:
+        measured: dict[int, Figures] = {0: {"cores": 0, "p99_ms": 0}}
+
+        def keeps_up(size: int) -> bool:
+            load = self.load_of(size)
+            try:
+                figures = measured[size] = _one_round(load, cluster)
+            except LoadFailed as error:
+                print(f"{'':10}{self.name:18} {size:,}: {error}", file=sys.stderr)
+                return False
+            shown = (f"{key} {figures[key]:.4g}" for key in ("p99_ms", "cores", "records_per_s"))
+            print(f"{'':10}{self.name:18} {size:,}: {', '.join(shown)}", file=sys.stderr)
+            min_rate = _MIN_SHARE_OF_RATE * load.client.records_per_s
+            return figures["p99_ms"] < MAX_P99_MS and figures["records_per_s"] >= min_rate
+
+        limit, too_much = largest_size(keeps_up, self.first, self._most)
+        return measured[limit] | {"limit": limit, "too_much": too_much}
+
+
+def _one_round(load: Load, cluster: RunningCluster) -> Figures:
+    load.prepare(cluster)
+    try:
+        machine_memory.touch(load.new_memory_bytes, cluster.nodes[0].directory.parent)
+        return load.run(cluster)
+    finally:
+        load.finish(cluster)

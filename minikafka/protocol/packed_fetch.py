@@ -1,0 +1,177 @@
+"""Splits a Fetch request into the bytes of its partitions, without decoding them (ADR 48).
+
+A consumer without a fetch session names all its partitions in every request, and few of them differ
+from its previous request. Each partition is an *entry* of fixed size, so the broker can look an
+entry up by its bytes and decode only the entries that it has not seen.
+
+This module rejects nothing. Any request that it cannot split goes to the ordinary decoder.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import cached_property
+from operator import itemgetter
+from struct import Struct
+from struct import error as StructError
+from typing import Any, Final
+
+from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
+from minikafka.protocol.codec import Decode, encode
+from minikafka.protocol.errors import MalformedMessage
+from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from minikafka.protocol.primitives import put_uvarint, uvarint
+from minikafka.protocol.source import min_struct_bytes
+from minikafka.protocol.types import Buffer
+
+Run = tuple[bytes, bytes]
+"""One element of a request's topics: the topic's name or id, and its concatenated entries."""
+
+MIN_PARTITIONS: Final = 16
+"""A request with fewer partitions is decoded as usual, because splitting it saves too little."""
+_MAX_REQUEST_BYTES: Final = 1 << 20
+_MAX_NAME_BYTES: Final = 249
+_TOPIC_ID_BYTES: Final = 16
+_VERSION_OF_SESSIONS: Final = 7
+
+_INT16: Final = Struct(">h")
+_INT32: Final = Struct(">i")
+_NO_SESSION: Final = _INT32.pack(0) + _INT32.pack(-1)
+"""The session id and epoch of a request that neither uses nor asks for a fetch session."""
+
+
+class PackedTopics(Sequence[FetchTopic]):
+    """The topics of a Fetch request, which are decoded only if they are accessed as a sequence.
+
+    `runs` holds their bytes in the order of the request. A topic may have several runs. Changing a
+    decoded topic does not change `runs`, so code that edits a request must give it a new list.
+    """
+
+    def __init__(self, codec: PackedFetchCodec, runs: list[Run], partition_count: int) -> None:
+        self.codec = codec
+        self.runs = runs
+        self.partition_count = partition_count
+
+    @cached_property
+    def _decoded(self) -> list[FetchTopic]:
+        return self.codec.decode_runs(self.runs)
+
+    def __len__(self) -> int:
+        return len(self.runs)
+
+    def __getitem__(self, index: Any) -> Any:
+        return self._decoded[index]
+
+    def __iter__(self) -> Iterator[FetchTopic]:
+        return iter(self._decoded)
+
+    def entries_by_topic(self) -> dict[bytes, bytes]:
+        """Return the concatenated entries of each topic, in the order of the topics' first runs."""
+        by_topic = dict(self.runs)
+        if len(by_topic) == len(self.runs):
+            return by_topic
+        parts: dict[bytes, list[bytes]] = {name: [] for name in by_topic}
+        for name, entries in self.runs:
+            parts[name].append(entries)
+        return dict(zip(parts, map(b"".join, parts.values()), strict=True))
+
+
+class PackedFetchCodec:
+    """A decoder for one version of Fetch requests, which wraps the ordinary decoder.
+
+    The `topics` of a request without a fetch session are `PackedTopics` if possible.
+    """
+
+    def __init__(self, decode: Decode[Any], version: int) -> None:
+        self._decode = decode
+        self._by_id = version >= VERSION_OF_TOPIC_IDS
+        self._is_flexible = version >= FetchRequest.flexible
+        self._no_tags = b"\0" if self._is_flexible else b""
+        self._no_session = _NO_SESSION if version >= _VERSION_OF_SESSIONS else b""
+        self._entry_bytes = min_struct_bytes(FetchPartition, version, self._is_flexible)
+        # The fields before the topics have a fixed size. These two requests first differ in the
+        # last byte of the number of topics, which follows those fields.
+        empty = encode(FetchRequest(), version)
+        other = encode(FetchRequest(topics=[FetchTopic()]), version)
+        tail_at = next(at for at, byte in enumerate(empty) if byte != other[at]) + 1
+        self._head, self._tail = empty[:tail_at].removesuffix(self._count(0)), empty[tail_at:]
+
+    def __call__(self, buffer: Buffer, position: int = 0, /) -> tuple[Any, int]:
+        """Decode a request, and return it with the position at which it ends."""
+        topics_at = position + len(self._head)
+        if (
+            not MIN_PARTITIONS * self._entry_bytes < len(buffer) - topics_at <= _MAX_REQUEST_BYTES
+            or buffer[topics_at - len(self._no_session) : topics_at] != self._no_session
+        ):
+            return self._decode(buffer, position)
+        body = bytes(buffer)
+        try:
+            topics, end = self._split(body, topics_at)
+        except (ValueError, IndexError, StructError, MalformedMessage):
+            return self._decode(buffer, position)
+        before = body[position:topics_at] + self._count(0)
+        request, size = self._decode(before + body[end:])
+        request.topics = topics
+        return request, end + size - len(before)
+
+    def _split(self, body: bytes, at: int) -> tuple[PackedTopics, int]:
+        """Split the array of topics at `at`, and return it with the position at which it ends.
+
+        Raises `ValueError` if the array is unusual, for example because it has tagged fields.
+        """
+        size, is_flexible, by_id = self._entry_bytes, self._is_flexible, self._by_id
+        runs: list[Run] = []
+        topic_count, at = self._read_count(body, at, _INT32)
+        for _ in range(topic_count):
+            name_bytes, name_at = (
+                (_TOPIC_ID_BYTES, at) if by_id else self._read_count(body, at, _INT16)
+            )
+            name_end = name_at + name_bytes
+            count, first = self._read_count(body, name_end, _INT32)
+            at = first + count * size
+            if count <= 0 or not 0 < name_bytes <= _MAX_NAME_BYTES or (is_flexible and body[at]):
+                raise ValueError("a topic is empty, has an invalid name or has tagged fields")
+            runs.append((body[name_at:name_end], body[first:at]))
+            at += is_flexible
+        entries = b"".join(map(itemgetter(1), runs))
+        if at > len(body) or len(entries) < MIN_PARTITIONS * size:
+            raise ValueError("the request is truncated or has few partitions")
+        if is_flexible and entries[size - 1 :: size].strip(b"\0"):
+            raise ValueError("a partition has tagged fields")
+        return PackedTopics(self, runs, len(entries) // size), at
+
+    def _read_count(self, body: bytes, at: int, fixed: Struct) -> tuple[int, int]:
+        """Return the length of the array or string at `at`, and the position of its contents."""
+        if not self._is_flexible:
+            return fixed.unpack_from(body, at)[0], at + fixed.size
+        count, at = body[at], at + 1
+        if count > 127:
+            count, at = uvarint(body, at, count)
+        return count - 1, at
+
+    def _count(self, count: int, fixed: Struct = _INT32) -> bytes:
+        return put_uvarint(count + 1) if self._is_flexible else fixed.pack(count)
+
+    def splitter(self, entries: bytes) -> Callable[[bytes], tuple[bytes, ...]]:
+        """Return a function that splits any bytes as long as `entries` into single entries."""
+        return Struct(f"{self._entry_bytes}s" * self.count_of(entries)).unpack
+
+    def count_of(self, entries: bytes) -> int:
+        """Return the number of entries in concatenated entries."""
+        return len(entries) // self._entry_bytes
+
+    def decode_runs(self, runs: Sequence[Run]) -> list[FetchTopic]:
+        """Decode each run into a topic. Raises `MalformedMessage` if a name is not valid UTF-8."""
+        parts = [self._head, self._count(len(runs))]
+        for name, entries in runs:
+            before, after = self.around_partitions(name, self.count_of(entries))
+            parts += (before, entries, after)
+        topics: list[FetchTopic] = self._decode(b"".join(parts) + self._tail)[0].topics
+        return topics
+
+    def around_partitions(self, name: bytes, count: int) -> tuple[bytes, bytes]:
+        """Return the bytes before and after the `count` partitions of the topic with this name or
+        id. They are the same in a request and in a response.
+        """
+        length = b"" if self._by_id else self._count(len(name), _INT16)
+        return length + name + self._count(count), self._no_tags

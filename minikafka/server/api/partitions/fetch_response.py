@@ -1,0 +1,164 @@
+"""Builds Fetch responses from the results of reading partitions.
+
+A response refers to byte ranges of segment files, and no batch is decoded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from operator import attrgetter
+from typing import Any
+
+from minikafka.protocol.encoding import compile_element_encoder
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.messages.fetch import (
+    AbortedTransaction,
+    EpochEndOffset,
+    FetchableTopicResponse,
+    FetchResponse,
+    LeaderIdAndEpoch,
+    NodeEndpoint,
+    PartitionData,
+)
+from minikafka.protocol.types import EncodedArray
+from minikafka.server.api.partitions.leader_hints import add_leader_hints
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.replication.delayed_fetch import UNRESOLVED, FetchResults
+from minikafka.server.replication.fetched_partitions import (
+    CONSUMER,
+    FetchedPartitions,
+    PartitionFetch,
+)
+from minikafka.server.replication.implicit_session import ImplicitSession, SessionTopic
+from minikafka.server.replication.reading import PartitionRead
+
+_VERSION_OF_LEADER_HINTS = 16
+
+_quiet_response = attrgetter("quiet_response")
+
+
+def fetch_response(
+    context: RequestContext, partitions: FetchedPartitions, results: FetchResults
+) -> FetchResponse:
+    """Build a Fetch response from the read result or error of each partition, and update the
+    partitions' traffic metrics.
+
+    Since v16, a partition that failed because its leader has moved also names the new leader.
+    """
+    answers: dict[PartitionFetch, PartitionData] = {}
+    failed = []
+    for fetch, result in results:
+        data = answers[fetch] = partition_data(fetch.index, result)
+        if fetch.partition is not None and (traffic := fetch.partition.traffic) is not None:
+            if isinstance(result, KafkaError):
+                traffic.fetch_refused(result.code)
+            else:
+                traffic.fetched(result.size, partitions.replica_id == CONSUMER)
+        if data.error_code:
+            failed.append((fetch, data))
+    response = FetchResponse(session_id=partitions.session_id)
+    if failed and context.version >= _VERSION_OF_LEADER_HINTS:
+        endpoints = add_leader_hints(context, failed, LeaderIdAndEpoch, NodeEndpoint)
+        if partitions.replica_id == CONSUMER:  # Followers find leaders in the metadata log.
+            response.node_endpoints = endpoints
+    if isinstance(partitions, ImplicitSession):
+        response.responses = _with_quiet_partitions(partitions, answers, context.version)
+    else:
+        response.responses = by_topic(answers.items(), list)
+    return response
+
+
+def by_topic(
+    answers: Iterable[tuple[PartitionFetch, PartitionData | bytes]], new_array: Callable[[], Any]
+) -> list[FetchableTopicResponse]:
+    """Group the responses of partitions by topic, in the order of the topics' first partitions.
+
+    `new_array` must be `EncodedArray` if some of the responses are already encoded.
+    """
+    topics: dict[object, Any] = {}
+    for fetch, data in answers:
+        key = fetch.topic_id.int or fetch.topic
+        topic = topics.get(key)
+        if topic is None:
+            topic = topics[key] = FetchableTopicResponse(
+                topic=fetch.topic, topic_id=fetch.topic_id, partitions=new_array()
+            )
+        topic.partitions.append(data)
+    return list(topics.values())
+
+
+def _with_quiet_partitions(
+    session: ImplicitSession, answers: dict[PartitionFetch, PartitionData], version: int
+) -> list[Any]:
+    """Return the topics of a response that names every partition of an implicit session.
+
+    `answers` has the partitions that were read. Each other partition repeats its last response.
+    """
+    encode = compile_element_encoder(FetchResponse, PartitionData, version)
+    busy: dict[SessionTopic, FetchableTopicResponse] = {}
+    read_counts: dict[SessionTopic, int] = {}
+    unresolved = set()
+    for fetch, data in answers.items():
+        topic = session.topics[session.name_of(fetch)]
+        topic.response = None
+        read_counts[topic] = read_counts.get(topic, 0) + 1
+        if fetch.key not in session.dirty:
+            encode(data, partial(setattr, fetch, "quiet_response"))
+            topic.traffic = fetch.partition and fetch.partition.traffic
+        elif data.error_code in UNRESOLVED:
+            unresolved.add(fetch)
+        elif topic not in busy:
+            busy[topic] = FetchableTopicResponse(topic=fetch.topic, topic_id=fetch.topic_id)
+    topics = session.topics.values()
+    for topic in filter(attrgetter("traffic"), topics):
+        assert topic.traffic is not None
+        topic.traffic.fetch_requests += len(topic.fetches) - read_counts.get(topic, 0)
+    if unresolved:
+        fetches = sorted(session.in_request_order(session.topics), key=unresolved.__contains__)
+        return by_topic(zip(fetches, _responses(fetches, answers), strict=True), EncodedArray)
+    for topic, response in busy.items():
+        response.partitions = _responses(topic.fetches, answers)
+    return EncodedArray([topic.response or busy.get(topic) or _encode(topic) for topic in topics])
+
+
+def _responses(
+    fetches: list[PartitionFetch], answers: dict[PartitionFetch, PartitionData]
+) -> EncodedArray:
+    return EncodedArray(map(answers.get, fetches, map(_quiet_response, fetches)))
+
+
+def _encode(topic: SessionTopic) -> bytes:
+    """Encode and cache the response for a topic whose partitions are all quiet."""
+    before, after = topic.around
+    topic.response = b"".join((before, *map(_quiet_response, topic.fetches), after))
+    return topic.response
+
+
+def partition_data(index: int, result: PartitionRead | KafkaError) -> PartitionData:
+    """Build the response for one partition from its read result or error."""
+    if isinstance(result, KafkaError):
+        return PartitionData(
+            partition_index=index,
+            error_code=int(result.code),
+            high_watermark=-1,
+            records=b"",
+            aborted_transactions=[] if result.code in UNRESOLVED else None,
+        )
+    data = PartitionData()  # Setting attributes is faster than passing keyword arguments.
+    data.partition_index = index
+    data.high_watermark = result.high_watermark
+    data.last_stable_offset = result.last_stable_offset
+    data.log_start_offset = result.log_start_offset
+    data.preferred_read_replica = result.preferred_replica
+    data.records = result.records
+    data.aborted_transactions = None
+    if result.diverging is not None:
+        epoch, end_offset = result.diverging
+        data.diverging_epoch = EpochEndOffset(epoch=epoch, end_offset=end_offset)
+    if result.aborted is not None:
+        data.aborted_transactions = [
+            AbortedTransaction(producer_id=aborted.producer_id, first_offset=aborted.first_offset)
+            for aborted in result.aborted
+        ]
+    return data

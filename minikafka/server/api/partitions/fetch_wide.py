@@ -1,0 +1,111 @@
+"""Narrows down a Fetch request that names more partitions than can be read in one step (ADR 41).
+
+Such a *wide* request is examined in small steps. At most `MAX_PARTITIONS` of its partitions, those
+with records or errors first, then take part in an ordinary fetch. The responses of the others have
+no records, and are encoded in advance.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from itertools import chain, islice
+
+from minikafka.protocol.encoding import compile_element_encoder
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.messages.fetch import (
+    FetchableTopicResponse,
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+)
+from minikafka.protocol.packed_fetch import PackedTopics
+from minikafka.runtime.slices import Steps
+from minikafka.server.api.partitions.fetch_response import by_topic, partition_data
+from minikafka.server.replication.delayed_fetch import UNRESOLVED, FetchResult, FetchResults
+from minikafka.server.replication.fetched_partitions import (
+    MAX_PARTITIONS,
+    FetchedPartitions,
+    PartitionFetch,
+    key_of,
+)
+from minikafka.server.replication.reading import FetchParams, PartitionReader, without_records
+
+_ENCODED_PER_STEP = 500
+
+
+def is_wide(request: FetchRequest) -> bool:
+    """Return whether a request names more than `MAX_PARTITIONS` partitions, counting repeats."""
+    topics: object = request.topics
+    if type(topics) is PackedTopics:
+        count = topics.partition_count
+    else:
+        count = 0
+        for topic in request.topics:
+            count += len(topic.partitions)
+    for forgotten in request.forgotten_topics_data:
+        count += len(forgotten.partitions)
+    return count > MAX_PARTITIONS
+
+
+def narrow_down(
+    request: FetchRequest, reader: PartitionReader, params: FetchParams
+) -> Steps[tuple[FetchedPartitions, list[bytes]]]:
+    """Return the partitions of a wide request to fetch, and the encoded topics that hold the
+    responses of all its other partitions.
+    """
+    named = yield from _without_repeats(request)
+    others = _EncodedResponses(params.api_version)
+    urgent: FetchResults = []
+    quiet: FetchResults = []
+    for topic, wanted in named:
+        fetch = PartitionFetch(topic, wanted)
+        try:
+            read = reader.read(fetch, params, 0, True)
+        except KafkaError as error:
+            add = others.add if error.code in UNRESOLVED else urgent.append
+            add((fetch, error.with_traceback(None)))
+        else:
+            assert fetch.partition is not None, "a partition that was read must have a replica"
+            if read is not None:
+                read.release()
+            offsets = without_records(fetch.partition, [] if params.reads_committed else None)
+            (quiet if read is None else urgent).append((fetch, offsets))
+        yield
+    partitions, ranked = FetchedPartitions(params.replica_id), chain(urgent, quiet)
+    partitions.entries = {fetch.key: fetch for fetch, _ in islice(ranked, MAX_PARTITIONS)}
+    for result in ranked:
+        others.add(result)
+        yield
+    others.flush()
+    return partitions, others.topics
+
+
+def _without_repeats(request: FetchRequest) -> Steps[list[tuple[FetchTopic, FetchPartition]]]:
+    """Return the partitions of a request. If a partition is repeated, the last entry wins."""
+    named: dict[Hashable, tuple[FetchTopic, FetchPartition]] = {}
+    for topic in request.topics:
+        for wanted in topic.partitions:
+            named[key_of(topic.topic, topic.topic_id, wanted.partition)] = topic, wanted
+            yield
+    return list(named.values())
+
+
+class _EncodedResponses:
+    """Encodes the results of partitions that have no records, a few hundred at a time."""
+
+    def __init__(self, version: int) -> None:
+        self._encode = compile_element_encoder(FetchResponse, FetchableTopicResponse, version)
+        self._pending: FetchResults = []
+        self.topics: list[bytes] = []
+
+    def add(self, result: FetchResult) -> None:
+        self._pending.append(result)
+        if len(self._pending) >= _ENCODED_PER_STEP:
+            self.flush()
+
+    def flush(self) -> None:
+        answers = [(fetch, partition_data(fetch.index, read)) for fetch, read in self._pending]
+        for topic in by_topic(answers, list):
+            self._encode(topic, self.topics.append)
+        self._pending.clear()
