@@ -27,9 +27,11 @@ from minikafka.protocol.types import Buffer
 Run = tuple[bytes, bytes]
 """One element of a request's topics: the topic's name or id, and its concatenated entries."""
 
-MIN_PARTITIONS: Final = 16
+MIN_PARTITIONS: Final = 10
 """A request with fewer partitions is decoded as usual, because splitting it saves too little."""
 _MAX_REQUEST_BYTES: Final = 1 << 20
+_MAX_ELEMENTS: Final = 20_000
+"""A request with more topics and partitions is too large to be decoded later in a single step."""
 _MAX_NAME_BYTES: Final = 249
 _TOPIC_ID_BYTES: Final = 16
 _VERSION_OF_SESSIONS: Final = 7
@@ -119,35 +121,49 @@ class PackedFetchCodec:
 
         Raises `ValueError` if the array is unusual, for example because it has tagged fields.
         """
-        size, is_flexible, by_id = self._entry_bytes, self._is_flexible, self._by_id
-        runs: list[Run] = []
-        topic_count, at = self._read_count(body, at, _INT32)
-        for _ in range(topic_count):
-            name_bytes, name_at = (
-                (_TOPIC_ID_BYTES, at) if by_id else self._read_count(body, at, _INT16)
-            )
-            name_end = name_at + name_bytes
-            count, first = self._read_count(body, name_end, _INT32)
-            at = first + count * size
-            if count <= 0 or not 0 < name_bytes <= _MAX_NAME_BYTES or (is_flexible and body[at]):
-                raise ValueError("a topic is empty, has an invalid name or has tagged fields")
-            runs.append((body[name_at:name_end], body[first:at]))
-            at += is_flexible
+        size = self._entry_bytes
+        runs, end = (self._flexible_runs if self._is_flexible else self._classic_runs)(body, at)
         entries = b"".join(map(itemgetter(1), runs))
-        if at > len(body) or len(entries) < MIN_PARTITIONS * size:
-            raise ValueError("the request is truncated or has few partitions")
-        if is_flexible and entries[size - 1 :: size].strip(b"\0"):
+        count = len(entries) // size
+        if end > len(body) or not MIN_PARTITIONS <= count <= _MAX_ELEMENTS - len(runs):
+            raise ValueError("the request is truncated, or has too few or too many partitions")
+        if self._is_flexible and entries[size - 1 :: size].strip(b"\0"):
             raise ValueError("a partition has tagged fields")
-        return PackedTopics(self, runs, len(entries) // size), at
+        return PackedTopics(self, runs, count), end
 
-    def _read_count(self, body: bytes, at: int, fixed: Struct) -> tuple[int, int]:
-        """Return the length of the array or string at `at`, and the position of its contents."""
-        if not self._is_flexible:
-            return fixed.unpack_from(body, at)[0], at + fixed.size
-        count, at = body[at], at + 1
-        if count > 127:
-            count, at = uvarint(body, at, count)
-        return count - 1, at
+    def _classic_runs(self, body: bytes, at: int) -> tuple[list[Run], int]:
+        size, read_int16, read_int32 = self._entry_bytes, _INT16.unpack_from, _INT32.unpack_from
+        runs: list[Run] = []
+        (topic_count,), at = read_int32(body, at), at + 4
+        for _ in range(topic_count):
+            (name_bytes,) = read_int16(body, at)
+            name_end = at + 2 + name_bytes
+            (count,) = read_int32(body, name_end)
+            if count <= 0 or not 0 < name_bytes <= _MAX_NAME_BYTES:
+                raise ValueError("a topic is empty or has an invalid name")
+            name, at = body[at + 2 : name_end], name_end + 4 + count * size
+            runs.append((name, body[name_end + 4 : at]))
+        return runs, at
+
+    def _flexible_runs(self, body: bytes, at: int) -> tuple[list[Run], int]:
+        # Each length is a varint, and is one more than the number of bytes or elements.
+        size, by_id, name_bytes = self._entry_bytes, self._by_id, _TOPIC_ID_BYTES
+        runs: list[Run] = []
+        topic_count, at = uvarint(body, at + 1, body[at])
+        for _ in range(topic_count - 1):
+            if not by_id:
+                name_bytes, at = uvarint(body, at + 1, body[at])
+                name_bytes -= 1
+            name_end = at + name_bytes
+            count, first = body[name_end], name_end + 1
+            if count > 127:
+                count, first = uvarint(body, first, count)
+            end = first + (count - 1) * size
+            if count <= 1 or not 0 < name_bytes <= _MAX_NAME_BYTES or body[end]:
+                raise ValueError("a topic is empty, has an invalid name or has tagged fields")
+            runs.append((body[at:name_end], body[first:end]))
+            at = end + 1
+        return runs, at
 
     def _count(self, count: int, fixed: Struct = _INT32) -> bytes:
         return put_uvarint(count + 1) if self._is_flexible else fixed.pack(count)

@@ -25,7 +25,6 @@ from minikafka.server.coordinators.transaction_service import transaction_coordi
 from minikafka.server.replication.appending import RecordAppender
 from minikafka.server.replication.reading import PartitionReader
 from minikafka.server.replication.transaction_verification import TransactionVerification
-from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
 
 if TYPE_CHECKING:
     from minikafka.runtime.clock import AgeClock, WallClock
@@ -42,6 +41,7 @@ if TYPE_CHECKING:
     from minikafka.server.replication.fetch_session import FetchSessionCache
     from minikafka.server.replication.purgatory import Purgatory
     from minikafka.server.replication.replica_manager import ReplicaManager
+    from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
     from minikafka.server.security.node import NodeSecurity
     from minikafka.server.settings.broker import BrokerSettings
 
@@ -75,7 +75,9 @@ class NodeServices:
         self.loop = loop
         self.authorizer: StandardAuthorizer | None = None
         if settings.authorizer_class_name:
-            self.authorizer = StandardAuthorizer(
+            from minikafka.server.security.authorizer import standard_authorizer
+
+            self.authorizer = standard_authorizer.StandardAuthorizer(
                 settings, image, is_loaded=self.has_caught_up, audit=AuditLog(loop.time)
             )
 

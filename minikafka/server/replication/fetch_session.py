@@ -14,7 +14,6 @@ from minikafka.server.replication.fetch_metadata import (
 )
 from minikafka.server.replication.fetched_partitions import (
     CONSUMER,
-    MAX_PARTITIONS,
     FetchedPartitions,
     PartitionFetch,
     key_of,
@@ -147,7 +146,7 @@ class FetchSessionCache:
 
         The fetch session is created, updated or closed as the request specifies. An incremental
         request can raise `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH` or
-        `FETCH_SESSION_TOPIC_ID_ERROR`. A session that grows beyond `MAX_PARTITIONS` is evicted.
+        `FETCH_SESSION_TOPIC_ID_ERROR`.
         """
         session_id, epoch, replica_id = request.session_id, request.session_epoch, params.replica_id
         if epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
@@ -157,9 +156,6 @@ class FetchSessionCache:
             for topic in request.forgotten_topics_data:
                 for index in topic.partitions:
                     session.forget(key_of(topic.topic, topic.topic_id, index))
-            if len(session.entries) > MAX_PARTITIONS:
-                self.remove(session_id)
-                raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
             if session.entries:  # If the session is empty, fall back to a fetch without a session.
                 return session, True
         self.remove(session_id)

@@ -21,8 +21,6 @@ if TYPE_CHECKING:
 
 CONSUMER: Final = -1
 """The replica id that consumers send in fetch requests."""
-MAX_PARTITIONS: Final = 20_000
-"""The most partitions that a fetch reads in one event loop iteration, and that a session holds."""
 
 
 class PartitionFetch(RequestedPartition):

@@ -9,10 +9,10 @@ A session decides nothing about what may be read, and can be dropped between any
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container
 from functools import partial
 from itertools import filterfalse
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.server.replication.fetched_partitions import (
@@ -103,17 +103,20 @@ class ImplicitSession(FetchedPartitions):
     def _take_topic(
         self, codec: PackedFetchCodec, name: bytes, topic: SessionTopic, entries: bytes
     ) -> None:
-        if len(entries) != len(topic.entries):
+        is_resized = len(entries) != len(topic.entries)
+        if is_resized:
             topic.split = codec.splitter(entries)
             topic.around = codec.around_partitions(name, codec.count_of(entries))
         topic.entries, topic.response = entries, None
-        each, by_entry = topic.split(entries), topic.by_entry
-        named = set(each)
+        each, find = topic.split(entries), topic.by_entry.get
+        named = {*each}
         if len(named) < len(each):
             raise RepeatedPartitionError
-        if len(named) != len(by_entry) or not named.issuperset(by_entry):
-            self._replace_entries(codec, name, by_entry, each, named)
-        topic.fetches = [*map(by_entry.__getitem__, each)]
+        fetches: list[Any] = [*map(find, each)]
+        if is_resized or not all(fetches):
+            self._replace_entries(codec, name, topic.by_entry, each, named)
+            fetches = [*map(find, each)]
+        topic.fetches = fetches
 
     def _replace_entries(
         self,
@@ -144,14 +147,16 @@ class ImplicitSession(FetchedPartitions):
         """Return the key of a partition's topic in `topics`."""
         return fetch.topic_id.bytes if self._by_id else fetch.topic.encode()
 
-    def in_request_order(self, names: Container[bytes]) -> Iterator[PartitionFetch]:
-        """Yield the partitions of the topics in `names`, in the order of the request."""
+    def in_request_order(self, names: Container[bytes]) -> list[PartitionFetch]:
+        """Return the partitions of the topics in `names`, in the order of the request."""
+        fetches: list[PartitionFetch] = []
         taken: dict[bytes, int] = {}
         for name, entries in self._request.runs:
             if name in names:
                 first = taken.get(name, 0)
                 end = taken[name] = first + self._request.codec.count_of(entries)
-                yield from self.topics[name].fetches[first:end]
+                fetches += self.topics[name].fetches[first:end]
+        return fetches
 
     def to_read(self, is_incremental: bool) -> list[PartitionFetch]:
         """Return the dirty partitions in the order of the request, because the client chooses that

@@ -134,7 +134,8 @@ class PartitionReader:
         if read is None:
             return None
         log, offset = partition.log.reader, fetch.fetch_offset
-        end = log.end_of_read(offset, read.size)
+        # Records in memory come from `read_recent`, which reads all the way to the bound.
+        end = bound if type(read.records) is bytes else log.end_of_read(offset, read.size)
         read.aborted = log.aborted_transactions(offset, end)
         return read
 

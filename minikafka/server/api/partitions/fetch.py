@@ -29,7 +29,7 @@ from minikafka.protocol.packed_fetch import PackedFetchCodec, PackedTopics
 from minikafka.protocol.types import EncodedArray
 from minikafka.runtime.slices import Steps
 from minikafka.server.api.partitions.fetch_response import fetch_response
-from minikafka.server.api.partitions.fetch_wide import is_wide, narrow_down
+from minikafka.server.api.partitions.fetch_wide import MAX_PARTITIONS, narrow_down, width_of
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import Result, handles
 from minikafka.server.dispatch.throttling import MeteredContext
@@ -64,11 +64,8 @@ def refuse_fetch(
     # An implicit session may be left half updated if its request fails.
     context.services.fetch_sessions.implicit.remove(context.exchange.connection)
     results: FetchResults = []
-    if (
-        error.code not in _SESSION_ERRORS
-        and context.version < VERSION_OF_TOPIC_IDS
-        and not is_wide(request)
-    ):
+    by_name = context.version < VERSION_OF_TOPIC_IDS
+    if by_name and error.code not in _SESSION_ERRORS and width_of(request) <= MAX_PARTITIONS:
         results = _at_every_partition(request, error)
     response = fetch_response(context, FetchedPartitions(), results)
     response.error_code = int(error.code)
@@ -100,11 +97,24 @@ def fetch(context: RequestContext, request: FetchRequest) -> Result:
         if params.replica_id != CONSUMER and params.caller.denial(Permission.CLUSTER_ACTION):
             return _refuse_replica(context, request)
         services.fetch_sessions.guard(request, params.caller, params.replica_id)
-    if is_wide(request):
+    if _are_too_many(context, params, width_of(request)):
         return _fetch_wide(context, request, params)
     partitions, is_incremental = _partitions_of(context, request, params)
+    if is_incremental and _are_too_many(context, params, len(partitions.entries)):
+        services.fetch_sessions.remove(partitions.session_id)
+        raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
     _start(context, request, params, partitions, is_incremental)
     return None
+
+
+def _are_too_many(context: RequestContext, params: FetchParams, partition_count: int) -> bool:
+    """Return whether a number of partitions is too large for a session or for a single step.
+
+    A follower may always have as many partitions as this broker, because it needs its session.
+    """
+    return partition_count > MAX_PARTITIONS and (
+        params.replica_id == CONSUMER or partition_count > len(context.services.replicas)
+    )
 
 
 def _partitions_of(
@@ -176,7 +186,7 @@ def _refuse_replica(context: RequestContext, request: FetchRequest) -> FetchResp
     if request.session_epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
         raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
     error = KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-    if is_wide(request):
+    if width_of(request) > MAX_PARTITIONS:
         raise error
     return fetch_response(context, FetchedPartitions(), _at_every_partition(request, error))
 

@@ -24,28 +24,31 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.api.partitions.fetch_response import by_topic, partition_data
 from minikafka.server.replication.delayed_fetch import UNRESOLVED, FetchResult, FetchResults
 from minikafka.server.replication.fetched_partitions import (
-    MAX_PARTITIONS,
     FetchedPartitions,
     PartitionFetch,
     key_of,
 )
 from minikafka.server.replication.reading import FetchParams, PartitionReader, without_records
 
+MAX_PARTITIONS = 20_000
+"""The most partitions that a fetch reads in one event loop iteration, and that a session holds."""
 _ENCODED_PER_STEP = 500
 
 
-def is_wide(request: FetchRequest) -> bool:
-    """Return whether a request names more than `MAX_PARTITIONS` partitions, counting repeats."""
+def width_of(request: FetchRequest) -> int:
+    """Return the number of partitions that a request names, including repeats. A topic without
+    partitions counts as one.
+    """
     topics: object = request.topics
     if type(topics) is PackedTopics:
-        count = topics.partition_count
+        width = topics.partition_count
     else:
-        count = 0
+        width = 0
         for topic in request.topics:
-            count += len(topic.partitions)
+            width += len(topic.partitions) or 1
     for forgotten in request.forgotten_topics_data:
-        count += len(forgotten.partitions)
-    return count > MAX_PARTITIONS
+        width += len(forgotten.partitions) or 1
+    return width
 
 
 def narrow_down(
@@ -88,6 +91,7 @@ def _without_repeats(request: FetchRequest) -> Steps[list[tuple[FetchTopic, Fetc
         for wanted in topic.partitions:
             named[key_of(topic.topic, topic.topic_id, wanted.partition)] = topic, wanted
             yield
+        yield
     return list(named.values())
 
 

@@ -10,11 +10,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.server.metadata.delta import MetadataDelta
-from minikafka.server.replication.follower.fetcher import ReplicaFetcher
 from minikafka.server.replication.partition import NO_LEADER, Partition
 from minikafka.server.replication.throttling import ReplicationQuota
 
 if TYPE_CHECKING:
+    from minikafka.server.replication.follower.fetcher import ReplicaFetcher
     from minikafka.server.replication.follower.fetcher_context import FetcherContext
     from minikafka.server.settings.broker import BrokerSettings
 
@@ -105,6 +105,9 @@ class ReplicaFetcherManager:
         key = (partition.leader, number)
         found = self._fetchers.get(key)
         if found is None:
+            # Imported on first use, because a single node follows no partitions (ADR 16).
+            from minikafka.server.replication.follower.fetcher import ReplicaFetcher
+
             found = self._fetchers[key] = ReplicaFetcher(partition.leader, number, context)
         return found
 

@@ -17,9 +17,7 @@ from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.tasks import Scope
-from minikafka.server.log.compaction.compaction_pass import compact
 from minikafka.server.log.compaction.dirty_range import DirtySpan, dirty_span, is_due
-from minikafka.server.log.compaction.offset_map import OffsetMap
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
 from minikafka.server.log.partition_log import PartitionLog
@@ -168,6 +166,10 @@ class LogCleaner:
 
     async def _clean(self, filthiest: LogToClean, pace: CleanerPace) -> bool:
         """Run one compaction pass over a log. Return False after an I/O error."""
+        # Imported on first use, because no log is compacted during startup (ADR 16).
+        from minikafka.server.log.compaction.compaction_pass import compact
+        from minikafka.server.log.compaction.offset_map import OffsetMap
+
         log, directory, dirty = filthiest
         settings = self.settings
         size_before = log.segments.size_bytes
