@@ -11,7 +11,6 @@ from minikafka.server.controller_core import (
     configs,
     feature_updates,
     partitions,
-    producer_ids,
     topics,
 )
 from minikafka.server.controller_core.access import (
@@ -46,6 +45,5 @@ DECIDERS: Final[dict[ApiKey, Decide]] = {
     ApiKey.ALTER_PARTITION: alter_partition.alter_partition,
     ApiKey.UPDATE_FEATURES: feature_updates.update_features,
     ApiKey.UNREGISTER_BROKER: unregistration.unregister_broker,
-    ApiKey.ALLOCATE_PRODUCER_IDS: producer_ids.allocate_producer_ids,
     ApiKey.ASSIGN_REPLICAS_TO_DIRS: directories.assign_replicas_to_dirs,
 }
