@@ -4,9 +4,9 @@ minikafka is not on a package index, so installing `minikafka[...]` would fail o
 package. The hint therefore names the required packages directly.
 """
 
+import os
 import shlex
 import sys
-from pathlib import Path
 from typing import Final
 
 _COMPRESSION: Final = ("cramjam>=2.9", "lz4>=4.3")
@@ -38,19 +38,21 @@ def install_hint(extra: str) -> str:
     The instruction fits the tool that created the running environment: pip, pipx or uv.
     """
     quoted = [f'"{requirement}"' for requirement in REQUIREMENTS[extra]]
-    return f"the extra minikafka[{extra}]: {_instruction(Path(sys.prefix), quoted)}"
+    return f"the extra minikafka[{extra}]: {_instruction(sys.prefix, quoted)}"
 
 
-def _instruction(environment: Path, requirements: list[str]) -> str:
+def _instruction(environment: str, requirements: list[str]) -> str:
     packages = " ".join(requirements)
     options = " ".join(f"--with {requirement}" for requirement in requirements)
-    if (environment / "pipx_metadata.json").exists():
-        if environment.parent.name == "venvs":
-            return f"pipx inject {shlex.quote(environment.name)} {packages}"
+    # Every node imports this module, and importing pathlib would add 4 ms to its startup.
+    *_, parent, name = f"/{environment}".replace(os.sep, "/").split("/")
+    if os.access(f"{environment}/pipx_metadata.json", os.F_OK):
+        if parent == "venvs":
+            return f"pipx inject {shlex.quote(name)} {packages}"
         return f"repeat your `pipx run` command with {options}"
-    if (environment / "uv-receipt.toml").exists():
+    if os.access(f"{environment}/uv-receipt.toml", os.F_OK):
         return f"repeat your `uv tool install` command with {options}"
     # uvx runs a tool from a temporary environment in the `archive-vN` directory of uv's cache.
-    if environment.parent.name.startswith("archive-v"):
+    if parent.startswith("archive-v"):
         return f"repeat your `uvx` command with {options}"
     return f"pip install {packages}"

@@ -41,6 +41,7 @@ _PARKED = "the purgatory supervises the requests parked in it: one that fails is
 _COMPILED = "what is compiled of a class, once: never changes and belongs to no broker"
 _BY_NAME = "message modules load when first used: the start-up budget"
 _OPTIONAL = "an optional or costly package, loaded when first needed: the start-up budget"
+_NOT_AT_START = "a plain node starts without it: the start-up budget"
 _PERIODIC = "supervision: one failure must not end the periodic work for ever"
 _ASYNCIO = "what asyncio asks of a loop and of a transport"
 _CIRCLE = "a circle that is still to be opened"
@@ -154,6 +155,11 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/security/node.py", rules.imports, "SslFactory", _OPTIONAL),
     ("minikafka/server/security/tls/pkcs12.py", rules.imports, "cryptography", _OPTIONAL),
     ("minikafka/server/settings/broker.py", rules.imports, "difflib", _OPTIONAL),
+    ("*/broker_services/node_services.py", rules.imports, "standard_authorizer", _NOT_AT_START),
+    ("*/controller_core/commands.py", rules.imports, "DECIDERS", _NOT_AT_START),
+    ("*/coordinators/transaction_service.py", rules.imports, "coordinator_shard", _NOT_AT_START),
+    ("*/replication/follower/fetcher_manager.py", rules.imports, "ReplicaFetcher", _NOT_AT_START),
+    ("*/replication/storage/log_cleaner.py", rules.imports, "compaction", _NOT_AT_START),
 )
 
 

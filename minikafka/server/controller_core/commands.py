@@ -1,6 +1,6 @@
 """The table of controller commands, with one row for each API.
 
-A row holds everything that is specific to its command. The rest is common to all commands. A
+A row holds what is specific to its command. The rest is common to all commands. A
 command arrives on the controller listener or, if Kafka's brokers offer the API, on a client
 listener, from where the broker forwards it to the active controller (`api/controller/commands.py`).
 `ClusterController.decide` calls the function in the row. The runtime appends the resulting records
@@ -13,20 +13,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import KafkaError
-from minikafka.server.controller_core import (
-    configs,
-    feature_updates,
-    partitions,
-    producer_ids,
-    topics,
-)
-from minikafka.server.controller_core.access import (
-    acls,
-    client_quotas,
-    delegation_tokens,
-    scram_credentials,
-)
-from minikafka.server.controller_core.nodes import brokers, controllers, directories, unregistration
+from minikafka.server.controller_core import producer_ids
+from minikafka.server.controller_core.nodes import brokers, controllers
 from minikafka.server.controller_core.refusals import (
     Refusal,
     refuse_configs,
@@ -37,34 +25,44 @@ from minikafka.server.controller_core.refusals import (
     refuse_quotas,
     refuse_reassignments,
 )
-from minikafka.server.controller_core.replicas import alter_partition, elections, reassignments
 from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, Permission
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
     from minikafka.protocol.types import Message
+    from minikafka.server.controller_core.deciders import Decide
     from minikafka.server.controller_core.decision import ControllerRequestContext, Decision
     from minikafka.server.controller_core.state import ControllerState
     from minikafka.server.security.authorizer.caller import Caller
+
+
+def _decide_after_startup(
+    state: ControllerState, request: Any, context: ControllerRequestContext
+) -> Decision[Any]:
+    # Imported on first use, because these commands would add a twentieth to startup (ADR 16).
+    from minikafka.server.controller_core.deciders import DECIDERS
+
+    return DECIDERS[request.api_key](state, request, context)
 
 
 class Command(NamedTuple):
     """Describes how the controller authorizes, decides and rejects the requests of one API.
 
     Attributes:
-        decide: Reads the state and returns a decision, without changing the metadata.
         refusal: Fills in a response that has an error code for each element of the request. If
             None, the response has a top-level `error_code`.
         needs: The permissions on the cluster that the whole request requires.
         checks: The permissions that `decide` checks itself through `context.caller`.
+        decide: Reads the state and returns a decision, without changing the metadata. Only the
+            commands that a node needs to start set it. The others are listed in `deciders.py`.
     """
 
-    decide: Callable[[ControllerState, Any, ControllerRequestContext], Decision[Any]]
     refusal: Refusal | None = None
     ignores_timeout: bool = False
     needs: Sequence[Permission] | None = None
     checks: Sequence[Permission] = ()
+    decide: Decide = _decide_after_startup
 
 
 _OPERATOR: Final = (Permission.ALTER_CLUSTER,)
@@ -72,7 +70,6 @@ _NODE: Final = (Permission.CLUSTER_ACTION,)
 
 COMMANDS: Final[dict[ApiKey, Command]] = {
     ApiKey.CREATE_TOPICS: Command(
-        topics.create_topics,
         refuse_each("topics", "topics", "name"),
         checks=[
             Permission.CREATE_IN_CLUSTER,
@@ -81,55 +78,36 @@ COMMANDS: Final[dict[ApiKey, Command]] = {
         ],
     ),
     ApiKey.DELETE_TOPICS: Command(
-        topics.delete_topics,
         refuse_deletions,
         checks=[Permission.DELETE_IN_CLUSTER, Permission.DELETE_TOPIC, Permission.DESCRIBE_TOPIC],
     ),
-    ApiKey.CREATE_ACLS: Command(
-        acls.create_acls, refuse_each("creations", "results"), needs=_OPERATOR
-    ),
-    ApiKey.DELETE_ACLS: Command(
-        acls.delete_acls, refuse_each("filters", "filter_results"), needs=_OPERATOR
-    ),
-    ApiKey.ALTER_CONFIGS: Command(configs.alter_configs, refuse_configs, checks=ALTER_CONFIGS),
+    ApiKey.CREATE_ACLS: Command(refuse_each("creations", "results"), needs=_OPERATOR),
+    ApiKey.DELETE_ACLS: Command(refuse_each("filters", "filter_results"), needs=_OPERATOR),
+    ApiKey.ALTER_CONFIGS: Command(refuse_configs, checks=ALTER_CONFIGS),
     ApiKey.CREATE_PARTITIONS: Command(
-        partitions.create_partitions,
         refuse_each("topics", "results", "name"),
         checks=[Permission.ALTER_TOPIC],
     ),
-    ApiKey.CREATE_DELEGATION_TOKEN: Command(
-        delegation_tokens.create_delegation_token, checks=[Permission.CREATE_TOKENS_OF_USER]
-    ),
-    ApiKey.RENEW_DELEGATION_TOKEN: Command(delegation_tokens.renew_delegation_token, needs=[]),
-    ApiKey.EXPIRE_DELEGATION_TOKEN: Command(delegation_tokens.expire_delegation_token, needs=[]),
-    ApiKey.ELECT_LEADERS: Command(elections.elect_leaders, refuse_elections, needs=_OPERATOR),
-    ApiKey.INCREMENTAL_ALTER_CONFIGS: Command(
-        configs.incremental_alter_configs, refuse_configs, checks=ALTER_CONFIGS
-    ),
-    ApiKey.ALTER_PARTITION_REASSIGNMENTS: Command(
-        reassignments.alter_partition_reassignments, refuse_reassignments, needs=_OPERATOR
-    ),
+    ApiKey.CREATE_DELEGATION_TOKEN: Command(checks=[Permission.CREATE_TOKENS_OF_USER]),
+    ApiKey.RENEW_DELEGATION_TOKEN: Command(needs=[]),
+    ApiKey.EXPIRE_DELEGATION_TOKEN: Command(needs=[]),
+    ApiKey.ELECT_LEADERS: Command(refuse_elections, needs=_OPERATOR),
+    ApiKey.INCREMENTAL_ALTER_CONFIGS: Command(refuse_configs, checks=ALTER_CONFIGS),
+    ApiKey.ALTER_PARTITION_REASSIGNMENTS: Command(refuse_reassignments, needs=_OPERATOR),
     ApiKey.LIST_PARTITION_REASSIGNMENTS: Command(
-        reassignments.list_partition_reassignments,
         ignores_timeout=True,
         needs=[Permission.DESCRIBE_CLUSTER],
     ),
-    ApiKey.ALTER_CLIENT_QUOTAS: Command(
-        client_quotas.alter_client_quotas, refuse_quotas, needs=[Permission.ALTER_CLUSTER_CONFIGS]
-    ),
-    ApiKey.ALTER_USER_SCRAM_CREDENTIALS: Command(
-        scram_credentials.alter_user_scram_credentials, refuse_credentials, needs=_OPERATOR
-    ),
-    ApiKey.ALTER_PARTITION: Command(alter_partition.alter_partition, needs=_NODE),
-    ApiKey.UPDATE_FEATURES: Command(
-        feature_updates.update_features, ignores_timeout=True, needs=_OPERATOR
-    ),
-    ApiKey.BROKER_REGISTRATION: Command(brokers.register_broker, needs=_NODE),
-    ApiKey.BROKER_HEARTBEAT: Command(brokers.broker_heartbeat, needs=_NODE),
-    ApiKey.UNREGISTER_BROKER: Command(unregistration.unregister_broker, needs=_OPERATOR),
-    ApiKey.ALLOCATE_PRODUCER_IDS: Command(producer_ids.allocate_producer_ids, needs=_NODE),
-    ApiKey.CONTROLLER_REGISTRATION: Command(controllers.register_controller, needs=_NODE),
-    ApiKey.ASSIGN_REPLICAS_TO_DIRS: Command(directories.assign_replicas_to_dirs, needs=_NODE),
+    ApiKey.ALTER_CLIENT_QUOTAS: Command(refuse_quotas, needs=[Permission.ALTER_CLUSTER_CONFIGS]),
+    ApiKey.ALTER_USER_SCRAM_CREDENTIALS: Command(refuse_credentials, needs=_OPERATOR),
+    ApiKey.ALTER_PARTITION: Command(needs=_NODE),
+    ApiKey.UPDATE_FEATURES: Command(ignores_timeout=True, needs=_OPERATOR),
+    ApiKey.BROKER_REGISTRATION: Command(decide=brokers.register_broker, needs=_NODE),
+    ApiKey.BROKER_HEARTBEAT: Command(decide=brokers.broker_heartbeat, needs=_NODE),
+    ApiKey.UNREGISTER_BROKER: Command(needs=_OPERATOR),
+    ApiKey.ALLOCATE_PRODUCER_IDS: Command(decide=producer_ids.allocate_producer_ids, needs=_NODE),
+    ApiKey.CONTROLLER_REGISTRATION: Command(decide=controllers.register_controller, needs=_NODE),
+    ApiKey.ASSIGN_REPLICAS_TO_DIRS: Command(needs=_NODE),
 }
 
 

@@ -9,8 +9,6 @@ from typing import TYPE_CHECKING
 
 from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
-from minikafka.server.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
-from minikafka.server.coordinators.transaction.state import TransactionRules
 from minikafka.server.metadata.features import TRANSACTION_VERSION
 from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
 
@@ -18,6 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from minikafka.server.coordinators.decision import Waiter
+    from minikafka.server.coordinators.transaction.coordinator_shard import (
+        TransactionCoordinatorShard,
+    )
     from minikafka.server.settings.broker import BrokerSettings
 
 _NO_COMPRESSION = 0
@@ -40,7 +41,10 @@ def transaction_coordinators(
         return broker.image.features.get(TRANSACTION_VERSION, 0)
 
     def make_shard() -> TransactionCoordinatorShard:
-        rules = TransactionRules(
+        # Imported on first use, because most nodes start without transactions (ADR 16).
+        from minikafka.server.coordinators.transaction import coordinator_shard, state
+
+        rules = state.TransactionRules(
             max_timeout_ms=settings.transaction_max_timeout_ms,
             expiration_ms=settings.transactional_id_expiration_ms,
             timeout_check_interval_ms=(
@@ -50,7 +54,7 @@ def transaction_coordinators(
             new_producer_id=new_producer_id,
             markers=markers(),
         )
-        return TransactionCoordinatorShard(rules)
+        return coordinator_shard.TransactionCoordinatorShard(rules)
 
     return CoordinatorRuntime(
         TRANSACTION_STATE_TOPIC,

@@ -50,10 +50,13 @@ Codec = tuple[Decode[Message], Encode, int, int]
 """The codec of one API version: a tuple of the request decoder, the response encoder, the request
 header version and the response header version.
 """
+WrapDecoder = Callable[[Decode[Any], int], Decode[Any]]
 Item = TypeVar("Item")
 Answer = TypeVar("Answer")
 
-_registered: dict[tuple[ApiKey, str], tuple[Handler, Refusal, tuple[Permission, ...]]] = {}
+_registered: dict[
+    tuple[ApiKey, str], tuple[Handler, Refusal, tuple[Permission, ...], WrapDecoder]
+] = {}
 _NAMED_BY: Final[dict[ResourceType, Callable[[Any], str]]] = {
     ResourceType.CLUSTER: lambda request: CLUSTER_NAME,
     ResourceType.GROUP: attrgetter("group_id"),
@@ -80,6 +83,7 @@ def handles(
     refusal: Refusal = refuse_with_error_code,
     needs: Sequence[Permission] | None = None,
     checks: Sequence[Permission] = (),
+    wrap_decoder: WrapDecoder = lambda decode, version: decode,
 ) -> Callable[[Handler], Handler]:
     """Register the decorated function as its module's handler for the APIs in `keys`.
 
@@ -90,6 +94,8 @@ def handles(
     cluster or to the request's `group_id` or `transactional_id`. `checks` lists the permissions
     that the handler itself checks with `context.caller`, because they apply to individual items or
     have alternatives. An API that is open to all clients declares `needs=[]`.
+
+    `wrap_decoder(decode, version)` returns the request decoder to use instead of `decode`.
     """
     assert needs is not None or checks, f"{keys} must declare the permissions that it requires"
 
@@ -97,7 +103,7 @@ def handles(
         guarded = _guarded(handler, needs) if needs else handler
         for registration in ((key, handler.__module__) for key in keys):
             assert registration not in _registered, registration
-            _registered[registration] = (guarded, refusal, (*(needs or ()), *checks))
+            _registered[registration] = (guarded, refusal, (*(needs or ()), *checks), wrap_decoder)
         return handler
 
     return register
@@ -180,7 +186,16 @@ class Api:
     permissions and message codecs.
     """
 
-    __slots__ = ("codecs", "handler", "key", "max_version", "min_version", "refusal", "rights")
+    __slots__ = (
+        "codecs",
+        "handler",
+        "key",
+        "max_version",
+        "min_version",
+        "refusal",
+        "rights",
+        "wrap_decoder",
+    )
 
     def __init__(self, key: ApiKey, advertised: tuple[int, int], module: str) -> None:
         """Import `module`, and look up the request handler that it registers for the API key
@@ -188,7 +203,7 @@ class Api:
         """
         import_module(module)
         self.key = key
-        self.handler, self.refusal, self.rights = _registered[key, module]
+        self.handler, self.refusal, self.rights, self.wrap_decoder = _registered[key, module]
         # Produce is advertised from v0 for old librdkafka clients, but those versions are not
         # served.
         self.min_version = max(advertised[0], valid_versions(key)[0])
@@ -205,7 +220,7 @@ class Api:
         found = self.codecs.get(version)
         if found is None:
             found = self.codecs[version] = (
-                decoder(request_class(self.key), version),
+                self.wrap_decoder(decoder(request_class(self.key), version), version),
                 encoder(response_class(self.key), version),
                 request_header_version(self.key, version),
                 response_header_version(self.key, version),
