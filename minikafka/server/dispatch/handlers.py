@@ -54,10 +54,13 @@ Codec = tuple[Decode[Message], Encode, int, int]
 """The codec of one API version: a tuple of the request decoder, the response encoder, the request
 header version and the response header version.
 """
+WrapDecoder = Callable[[Decode[Any], int], Decode[Any]]
 Item = TypeVar("Item")
 Answer = TypeVar("Answer")
 
-_registered: dict[tuple[ApiKey, str], tuple[Handler, Refusal, tuple[Permission, ...]]] = {}
+_registered: dict[
+    tuple[ApiKey, str], tuple[Handler, Refusal, tuple[Permission, ...], WrapDecoder]
+] = {}
 _NAMED_BY: Final[dict[ResourceType, Callable[[Any], str]]] = {
     ResourceType.CLUSTER: lambda request: CLUSTER_NAME,
     ResourceType.GROUP: attrgetter("group_id"),
@@ -84,6 +87,7 @@ def handles(
     refusal: Refusal = refuse_with_error_code,
     needs: Sequence[Permission] | None = None,
     checks: Sequence[Permission] = (),
+    wrap_decoder: WrapDecoder = lambda decode, version: decode,
 ) -> Callable[[Handler], Handler]:
     """Register the decorated function as its module's handler for the APIs in `keys`.
 
@@ -94,6 +98,8 @@ def handles(
     cluster or to the request's `group_id` or `transactional_id`. `checks` lists the permissions
     that the handler itself checks with `context.caller`, because they apply to individual items or
     have alternatives. An API that is open to all clients declares `needs=[]`.
+
+    `wrap_decoder(decode, version)` returns the request decoder to use instead of `decode`.
     """
     assert needs is not None or checks, f"{keys} must declare the permissions that it requires"
 
@@ -101,7 +107,7 @@ def handles(
         guarded = _guarded(handler, needs) if needs else handler
         for registration in ((key, handler.__module__) for key in keys):
             assert registration not in _registered, registration
-            _registered[registration] = (guarded, refusal, (*(needs or ()), *checks))
+            _registered[registration] = (guarded, refusal, (*(needs or ()), *checks), wrap_decoder)
         return handler
 
     return register
@@ -192,7 +198,16 @@ class Api:
     permissions and message codecs.
     """
 
-    __slots__ = ("codecs", "handler", "key", "max_version", "min_version", "refusal", "rights")
+    __slots__ = (
+        "codecs",
+        "handler",
+        "key",
+        "max_version",
+        "min_version",
+        "refusal",
+        "rights",
+        "wrap_decoder",
+    )
 
     def __init__(self, key: ApiKey, advertised: tuple[int, int], module: str) -> None:
         """Import `module`, and look up the request handler that it registers for the API key
@@ -200,7 +215,7 @@ class Api:
         """
         import_module(module)
         self.key = key
-        self.handler, self.refusal, self.rights = _registered[key, module]
+        self.handler, self.refusal, self.rights, self.wrap_decoder = _registered[key, module]
         # The Metadata handler, which clients call often, already ignores repeats.
         if (limits := limits_of(key)).drops_repeats and key != ApiKey.METADATA:
             self.handler = _without_repeats(self.handler, limits.depth)
@@ -226,8 +241,9 @@ class Api:
         """
         found = self.codecs.get(version)
         if found is None:
+            decode = limited_decoder(request_class(self.key), version, limits_of(self.key).at_once)
             found = self.codecs[version] = (
-                limited_decoder(request_class(self.key), version, limits_of(self.key).at_once),
+                self.wrap_decoder(decode, version),
                 encoder(response_class(self.key), version),
                 request_header_version(self.key, version),
                 response_header_version(self.key, version),

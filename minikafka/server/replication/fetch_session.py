@@ -18,6 +18,7 @@ from minikafka.server.replication.fetched_partitions import (
     PartitionFetch,
     key_of,
 )
+from minikafka.server.replication.implicit_session import ImplicitSessionCache
 
 if TYPE_CHECKING:
     from random import Random
@@ -96,14 +97,19 @@ class FetchSession(FetchedPartitions):
 
 
 class FetchSessionCache:
-    """A broker's fetch sessions, limited by `max.incremental.fetch.session.cache.slots`."""
+    """A broker's fetch sessions, limited by `max.incremental.fetch.session.cache.slots`.
 
-    __slots__ = ("_by_id", "_random", "_slots")
+    `implicit` holds the sessions of consumers that ask for none. They have the same number of slots
+    to themselves, so that they never displace a session that a client has asked for.
+    """
+
+    __slots__ = ("_by_id", "_random", "_slots", "implicit")
 
     def __init__(self, slots: int, random_source: Random) -> None:
         self._slots = slots
         self._random = random_source
         self._by_id: dict[int, FetchSession] = {}  # The least recently used session comes first.
+        self.implicit = ImplicitSessionCache(slots)
 
     def __len__(self) -> int:
         return len(self._by_id)
