@@ -1,4 +1,4 @@
-"""Splits a Fetch request into the bytes of its partitions, without decoding them (ADR 48).
+"""Splits a Fetch request into the bytes of its partitions, without decoding them (ADR 49).
 
 A consumer without a fetch session names all its partitions in every request, and few of them differ
 from its previous request. Each partition is an *entry* of fixed size, so the broker can look an

@@ -1,4 +1,4 @@
-"""A fetch with an implicit session gets the same response as a fetch without one (ADR 48)."""
+"""A fetch with an implicit session gets the same response as a fetch without one (ADR 49)."""
 
 import asyncio
 from random import Random

@@ -1,4 +1,4 @@
-"""Implicit fetch sessions, for consumers that name all their partitions in every Fetch (ADR 48).
+"""Implicit fetch sessions, for consumers that name all their partitions in every Fetch (ADR 49).
 
 librdkafka, aiokafka and sarama do not use fetch sessions (KIP-227). The broker therefore keeps the
 partitions of such a connection's last request, and watches them as a fetch session would. Only
