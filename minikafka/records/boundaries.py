@@ -11,6 +11,7 @@ widths by table lookup. It falls back to `read_record` whenever the fields do no
 record ends.
 """
 
+from contextlib import suppress
 from itertools import repeat
 from typing import NamedTuple
 
@@ -138,6 +139,30 @@ def offsets_in_order(data: Buffer, count: int) -> bool:
         if data[at : at + len(expected)] != expected and read_varint(data, at)[0] != index:
             return False
     return True
+
+
+def has_more_than(data: Buffer, count: int, max_records: int, max_headers: int) -> bool:
+    """Return whether a batch body of `count` records has too many records or headers.
+
+    The work is bounded by the two limits. Record lengths are ignored, as Kafka ignores them in a
+    compressed batch, and counting ends at the first malformed field.
+    """
+    if count > max_records:
+        return True
+    at = header_count = 0
+    with suppress(IndexError, MalformedRecordError):
+        for _ in range(count):
+            _, at = read_varint(data, at)
+            _, at = read_varlong(data, at + 1)
+            _, at = read_varint(data, at)
+            for _field in ("key", "value"):
+                length, at = read_varint(data, at)
+                at += max(length, 0)
+            header_count += read_varint(data, at)[0]
+            if header_count > max_headers:
+                return True
+            at = skip_headers(data, at)
+    return False
 
 
 def read_record(data: Buffer, start: int) -> RecordParts:

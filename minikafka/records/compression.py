@@ -55,6 +55,7 @@ CODEC_MODULES = ("cramjam", "lz4.frame")
 
 _GZIP_WINDOW_BITS = 31
 _GZIP_MAGIC = b"\x1f\x8b\x08"
+_GZIP_CHUNK_BYTES = 4096
 
 _XERIAL_MAGIC = b"\x82SNAPPY\x00"
 _XERIAL_HEADER = _XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
@@ -118,23 +119,26 @@ def decompress(codec: int, data: Buffer, limit_bytes: int) -> bytes:
 def _decompress_gzip(data: Buffer, limit_bytes: int) -> bytes:
     parts: list[bytes] = []
     remaining_bytes = limit_bytes
-    rest: Buffer = data
-    while True:
-        member = zlib.decompressobj(_GZIP_WINDOW_BITS)
+    view, at, chunk_bytes = memoryview(data), 0, len(data)
+    member = zlib.decompressobj(_GZIP_WINDOW_BITS)
+    while at < len(view):
+        chunk = view[at : at + chunk_bytes]
         try:
             # Requesting one extra byte distinguishes reaching the limit from exceeding it.
-            part = member.decompress(rest, remaining_bytes + 1)
+            part = member.decompress(chunk, remaining_bytes + 1)
         except zlib.error as error:
             raise CorruptRecordError(f"gzip: {error}") from error
         remaining_bytes -= len(part)
         if remaining_bytes < 0:
             raise DecompressionLimitError(limit_bytes)
         parts.append(part)
-        if not member.eof:
-            raise CorruptRecordError("gzip: the compressed data is truncated")
-        rest = member.unused_data
-        if not rest.startswith(_GZIP_MAGIC):
-            return b"".join(parts)
+        at += len(chunk) - len(member.unused_data)
+        if member.eof:
+            if view[at : at + len(_GZIP_MAGIC)] != _GZIP_MAGIC:
+                return b"".join(parts)
+            # zlib copies the input that follows a member, which would take quadratic time.
+            member, chunk_bytes = zlib.decompressobj(_GZIP_WINDOW_BITS), _GZIP_CHUNK_BYTES
+    raise CorruptRecordError("gzip: the compressed data is truncated")
 
 
 def _compress_snappy(data: Buffer) -> bytes:

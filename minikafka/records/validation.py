@@ -46,7 +46,7 @@ from minikafka.records.batch import (
     read_header,
     rewrite_crc,
 )
-from minikafka.records.boundaries import offsets_in_order, walk_records
+from minikafka.records.boundaries import has_more_than, offsets_in_order, walk_records
 from minikafka.records.compression import Codec, decompress
 from minikafka.records.conversion import convert
 from minikafka.records.crc import crc32c
@@ -74,6 +74,14 @@ DECOMPRESSED_LIMIT_BYTES = 100 * 1024 * 1024
 """The maximum size of a produced batch after decompression.
 
 It equals the default of `socket.request.max.bytes`, which limits the size of uncompressed batches.
+"""
+
+MAX_EXPANDED_RECORDS = 100_000
+MAX_EXPANDED_HEADERS = 250_000
+"""The maximum numbers of records and headers in a batch that decompresses to more than
+`max.message.bytes`.
+
+One batch is validated in one step, and a megabyte can decompress to millions of records.
 """
 
 _LEAST_BATCH_LENGTH = 14
@@ -214,7 +222,7 @@ def _check_compressed(
     such a batch, but requires consecutive offset deltas.
     """
     try:
-        data = _decompressed(batch, header)
+        data = _decompressed(batch, header, rules)
     except MissingExtraError:
         if rules.compacted:
             raise
@@ -246,7 +254,7 @@ def _converted(
     """Validate a batch and rebuild it with the topic's codec. Return the batch and its header."""
     assert rules.codec is not None
     is_compressed = header.attributes & CODEC_MASK != Codec.NONE
-    data: Buffer = _decompressed(batch, header) if is_compressed else batch[HEADER_BYTES:]
+    data: Buffer = _decompressed(batch, header, rules) if is_compressed else batch[HEADER_BYTES:]
     try:
         smallest, largest = _check_records(data, header, rules, wall_ms, topic_partition)
     except MalformedRecordError as error:
@@ -260,15 +268,21 @@ def _converted(
     return new_batch, read_header(new_batch)
 
 
-def _decompressed(batch: memoryview, header: BatchHeader) -> bytes:
+def _decompressed(batch: memoryview, header: BatchHeader, rules: ProduceRules) -> bytes:
     try:
-        return decompress(
+        data = decompress(
             header.attributes & CODEC_MASK, batch[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES
         )
     except DecompressionLimitError as error:
         raise InvalidRecordsError(ErrorCode.MESSAGE_TOO_LARGE, before_log=True) from error
     except CorruptRecordError as error:
         raise InvalidRecordsError(ErrorCode.UNKNOWN_SERVER_ERROR) from error
+    if len(data) > rules.max_message_bytes and has_more_than(
+        data, header.record_count, MAX_EXPANDED_RECORDS, MAX_EXPANDED_HEADERS
+    ):
+        # A producer responds to this error by splitting the batch.
+        raise InvalidRecordsError(ErrorCode.MESSAGE_TOO_LARGE, before_log=True)
+    return data
 
 
 def _check_records(

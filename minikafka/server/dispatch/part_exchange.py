@@ -17,20 +17,23 @@ class PartExchange:
     """Takes the place of the `Exchange` for one part of a request, and receives the part's response
     before it is encoded.
 
-    `context` is the context for the part's handler. The result of the future `response` is None if
-    the part has no response or the connection is closed.
+    The result of the future `response` is None if the part has no response or the connection is
+    closed.
     """
 
     def __init__(self, whole: NodeContext) -> None:
         self._whole = whole
         self._on_closed: Callable[[], None] | None = None
         self.response: asyncio.Future[Message | None] = whole.services.loop.create_future()
-        context: Any = copy(whole)
-        context.exchange = self
-        context.encode = lambda response, append: append(response)
-        self.context = context
         self.connection = whole.exchange.connection
         whole.exchange.when_closed(self._lose)
+
+    def make_context(self) -> Any:
+        """Return a context through which the part's handler responds to this exchange."""
+        context: Any = copy(self._whole)
+        context.exchange = self
+        context.encode = lambda response, append: append(response)
+        return context
 
     @property
     def closed(self) -> bool:
@@ -63,6 +66,6 @@ class PartExchange:
 
     def _finish(self, response: Message | None) -> None:
         # Break the reference cycle, so that the response is freed as soon as it is merged.
-        self._on_closed = self.context = None
+        self._on_closed = None
         if not self.response.done():
             self.response.set_result(response)

@@ -89,7 +89,8 @@ _LIMITS: Final[dict[ApiKey, Limits]] = {
     ApiKey.STREAMS_GROUP_HEARTBEAT: _MEMBER,
     ApiKey.SHARE_FETCH: _MEMBER._replace(may_wait=True),
     ApiKey.SHARE_ACKNOWLEDGE: _MEMBER,
-    ApiKey.OFFSET_COMMIT: _SPLIT,
+    # Kafka writes a commit as one batch, so it is atomic. About 20,000 offsets fit into a batch.
+    ApiKey.OFFSET_COMMIT: _SPLIT._replace(at_once=20_000),
     ApiKey.OFFSET_DELETE: _SPLIT,
     ApiKey.OFFSET_FETCH: _DESCRIPTION,
     ApiKey.DELETE_GROUPS: _DESCRIPTION,

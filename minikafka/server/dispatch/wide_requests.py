@@ -11,7 +11,6 @@ take turns. Requests between nodes have turns of their own.
 from __future__ import annotations
 
 import asyncio
-import gc
 import logging
 from collections.abc import Callable, Generator, Iterable
 from typing import TYPE_CHECKING, Any, Final
@@ -19,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 from minikafka.protocol.apis import ApiKey, request_class
 from minikafka.protocol.codec import decode_in_steps
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, TooManyElements
+from minikafka.runtime.garbage import GarbageBound
 from minikafka.runtime.slices import Steps, in_slices, result_in_slices
 from minikafka.server.dispatch.context import ControllerContext, NodeContext
 from minikafka.server.dispatch.handlers import Api, Result, respond
@@ -50,7 +50,6 @@ _MAX_TURN_S: Final = 20.0
 """The time after which the next wide request starts although the current one has not finished, for
 example because it waits for a dead follower.
 """
-_COLLECT_FROM_BYTES: Final = 256 << 10
 _MAX_CREATED_TOPICS: Final = 5000
 """The number of topics that the controller creates for one request, at two records for each."""
 
@@ -79,6 +78,7 @@ class WideRequests:
         self._serve_decoded = serve_decoded
         self._handle = handle
         self._turns: dict[tuple[KafkaPrincipal, bool], _Turns] = {}
+        self._garbage = GarbageBound()
 
     def serve(self, api: Api, context: NodeContext, body: memoryview, count: int) -> None:
         """Start serving a request whose encoded `body` has at least `count` elements.
@@ -118,6 +118,7 @@ class WideRequests:
             async with turns.lock:
                 turns.waiting_bytes -= len(body)
                 if not _is_abandoned(context):
+                    self._garbage.collect_if_due()
                     await self._decode_and_serve(api, context, body, limit)
         except Exception as error:  # noqa: BLE001 -- supervision, see `_close`
             _close(context, error)
@@ -125,10 +126,6 @@ class WideRequests:
             turns.count -= 1
             if not turns.count:
                 del self._turns[key]
-        if len(body) >= _COLLECT_FROM_BYTES:
-            # Errors and pending responses leave reference cycles that hold the request's elements,
-            # and the collector's own schedule lets those of many wide requests pile up.
-            gc.collect()
 
     async def _decode_and_serve(
         self, api: Api, context: NodeContext, body: memoryview, limit: int
@@ -194,9 +191,10 @@ class WideRequests:
                 return
             if part is not request and getattr(part, "timeout_ms", 0) > 0:
                 part.timeout_ms = max(1, part.timeout_ms - (context.now_ms() - began_ms))
-            exchange = PartExchange(context)
-            self._handle(_api_for_part(api, context, part), exchange.context, part)
-            response = await exchange.response
+            # The traceback of a handler's error refers to the frames of its callers, and is often
+            # in a reference cycle. A separate task keeps the whole request out of that cycle.
+            serving = self._serve_part(_api_for_part(api, context, part), context, part)
+            response = await context.services.scope.spawn(serving, f"serve {api.key.name}")
             await in_slices(
                 iter(()) if response is None else merged.add(response, continued_levels)
             )
@@ -210,6 +208,15 @@ class WideRequests:
         else:
             await in_slices(merged.finish())
             respond(context, request, merged.response, api.refusal)
+
+    async def _serve_part(self, api: Api, context: NodeContext, part: Message) -> Message | None:
+        exchange = PartExchange(context)
+        try:
+            self._handle(api, exchange.make_context(), part)
+        except Exception as error:  # noqa: BLE001 -- supervision, see `_close`
+            _close(context, error)
+            return None
+        return await exchange.response
 
 
 def _prepare_for_splitting(request: Any, limits: Limits, image: MetadataImage) -> Steps[None]:

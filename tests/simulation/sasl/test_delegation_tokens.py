@@ -74,6 +74,17 @@ def password_of(token):
     return b64encode(token.hmac).decode()
 
 
+def test_renewers_of_a_token_are_limited_together():
+    async def check(node):
+        alice = await logged_in("alice")
+        renewer = CreatableRenewers(principal_type="User", principal_name="x" * 1000)
+        for count, code in ((32, ErrorCode.NONE), (33, ErrorCode.INVALID_REQUEST)):
+            token = await alice.call(CreateDelegationTokenRequest(renewers=[renewer] * count))
+            assert token.error_code == code
+
+    with_broker(TOKENS, check)
+
+
 def test_token_authenticates_as_its_owner_until_it_expires():
     async def check(node):
         alice, bob = await logged_in("alice"), await logged_in("bob")

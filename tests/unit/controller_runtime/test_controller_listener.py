@@ -13,7 +13,7 @@ from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.headers import RequestHeader
 from minikafka.protocol.messages.default_principal_data import DefaultPrincipalData
-from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest
+from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterRequest,
     DescribeClusterResponse,
@@ -98,6 +98,17 @@ async def test_envelope_contains_the_response_to_the_inner_request(stage: Contro
     inside, end = decode(response_class(ApiKey.DELETE_TOPICS), 6, answer.response_data, 5)
     assert inside.responses == []
     assert end == len(answer.response_data)
+
+
+@pytest.mark.parametrize(
+    ("count", "code"), [(12_001, ErrorCode.POLICY_VIOLATION), (30_001, ErrorCode.INVALID_REQUEST)]
+)
+async def test_envelope_applies_the_limits_of_the_inner_request(
+    stage: ControllerStage, count: int, code: ErrorCode
+) -> None:
+    body = encode(DeleteTopicsRequest(topics=[DeleteTopicState(name="t")] * count), 6)
+    answer = await envelope(stage, enclosed(ApiKey.DELETE_TOPICS, 6, body))
+    assert answer.error_code == code
 
 
 @pytest.mark.parametrize("key", sorted(DECIDED))

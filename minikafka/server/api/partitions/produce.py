@@ -10,9 +10,14 @@ own partition instead of the whole request.
 
 A request with acks=0 gets no response. If it fails, the broker closes the connection so that the
 client notices.
+
+A request whose batches take long to validate appends the rest of them in time slices (ADR 41).
 """
 
 from __future__ import annotations
+
+from collections.abc import Awaitable
+from itertools import islice
 
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -26,6 +31,8 @@ from minikafka.protocol.messages.produce import (
     TopicProduceResponse,
 )
 from minikafka.records.validation import InvalidRecordsError
+from minikafka.runtime.clock import WALL_TIME_NS
+from minikafka.runtime.slices import Steps, in_slices
 from minikafka.server.api.partitions.leader_hints import add_leader_hints
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import Result, handles
@@ -40,6 +47,10 @@ Batches = dict[RequestedPartition, "memoryview | None"]
 ProduceResults = list[tuple[RequestedPartition, Appended | KafkaError]]
 
 _VERSION_OF_LEADER_HINTS = 10
+_MAX_APPENDING_NS = 50_000_000
+"""The time after which a request lets other clients be served. It is much longer than a time slice,
+because the remaining batches must then be copied.
+"""
 _WITHOUT_LOG_START = (
     ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.KAFKA_STORAGE_ERROR,
@@ -85,11 +96,11 @@ def produce(context: RequestContext, request: ProduceRequest) -> Result:
     verified = verification.verify(request.transactional_id, allowed, context.version)
     if verified.done():
         return _append(context, request, batches, verified.result() | denied)
-    # Copy the batches, because the request's buffer is reused before verification completes.
-    copies = {key: batch and memoryview(bytearray(batch)) for key, batch in batches.items()}
+    copies = _copied(batches)
 
     async def append_when_verified() -> ProduceResponse | None:
-        return _append(context, request, copies, await verified | denied)
+        result = _append(context, request, copies, await verified | denied)
+        return await result if isinstance(result, Awaitable) else result
 
     return append_when_verified()
 
@@ -107,6 +118,13 @@ def _batches(request: ProduceRequest) -> Batches:
             requested = known.setdefault((topic_id.int or name, data.index), requested)
             batches[requested] = data.records  # type: ignore[assignment]  # decoded as a view
     return batches
+
+
+def _copied(batches: Batches) -> Batches:
+    """Copy batches that are needed after the handler has returned, when the connection reuses the
+    request's buffer.
+    """
+    return {key: batch and memoryview(bytearray(batch)) for key, batch in batches.items()}
 
 
 def _denied(context: RequestContext, request: ProduceRequest, batches: Batches) -> Verified:
@@ -133,28 +151,87 @@ def _denied(context: RequestContext, request: ProduceRequest, batches: Batches) 
 
 def _append(
     context: RequestContext, request: ProduceRequest, batches: Batches, verified: Verified
-) -> ProduceResponse | None:
-    append, acks = context.services.appender.append, request.acks
+) -> ProduceResponse | Awaitable[ProduceResponse | None] | None:
     results: ProduceResults = []
+    began_ns = WALL_TIME_NS.get()() if len(batches) > 1 else 0
+    for requested, records in batches.items():
+        if results and abs(WALL_TIME_NS.get()() - began_ns) > _MAX_APPENDING_NS:
+            rest = _copied(dict(islice(batches.items(), len(results), None)))
+            epochs = [_leader_epoch(each) for each, _ in results]
+            return _append_rest(context, request, rest, verified, results, epochs)
+        results.append((requested, _append_one(context, request, requested, records, verified)))
+    return _acknowledge(context, request, results)
+
+
+async def _append_rest(
+    context: RequestContext,
+    request: ProduceRequest,
+    rest: Batches,
+    verified: Verified,
+    results: ProduceResults,
+    epochs: list[int | None],
+) -> ProduceResponse | None:
+    """Append the remaining batches of a request in time slices.
+
+    `results` and `epochs` hold the result and the leader epoch of each earlier append.
+    """
+
+    def steps() -> Steps[None]:
+        for requested, records in rest.items():
+            results.append((requested, _append_one(context, request, requested, records, verified)))
+            epochs.append(_leader_epoch(requested))
+            yield
+
+    await in_slices(steps())
+    for position, (requested, result) in enumerate(results):
+        # If another broker has been the leader meanwhile, the batch may have been truncated.
+        if isinstance(result, Appended) and _leader_epoch(requested) != epochs[position]:
+            results[position] = requested, KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    return _acknowledge(context, request, results)
+
+
+def _leader_epoch(requested: RequestedPartition) -> int | None:
+    """Return the epoch in which this broker leads a partition, or None if it is not the leader."""
+    partition = requested.partition
+    return partition.leader_epoch if partition is not None and partition.is_leader else None
+
+
+def _append_one(
+    context: RequestContext,
+    request: ProduceRequest,
+    requested: RequestedPartition,
+    records: memoryview | None,
+    verified: Verified,
+) -> Appended | KafkaError:
+    state = verified.get(requested)
+    try:
+        if isinstance(state, KafkaError):
+            raise state
+        return context.services.appender.append(
+            requested, records, request.acks, context.version, context.client_id, state
+        )
+    except KafkaError as error:
+        if requested.partition is not None and requested.partition.traffic is not None:
+            requested.partition.traffic.produce_refused(error.code)
+        return error.with_traceback(None)  # The traceback would keep the request in a cycle.
+
+
+def _acknowledge(
+    context: RequestContext, request: ProduceRequest, results: ProduceResults
+) -> ProduceResponse | None:
+    """Return the response, or send it once the batches are replicated and flushed as required."""
+    acks = request.acks
     required_offsets: dict[Partition, int] = {}
     failure = None
-    for requested, records in batches.items():
-        try:
-            state = verified.get(requested)
-            if isinstance(state, KafkaError):
-                raise state
-            appended = append(requested, records, acks, context.version, context.client_id, state)
-        except KafkaError as error:
-            results.append((requested, failure := error))
-            if requested.partition is not None and requested.partition.traffic is not None:
-                requested.partition.traffic.produce_refused(error.code)
+    for requested, result in results:
+        if isinstance(result, KafkaError):
+            failure = result
             continue
-        results.append((requested, appended))
         assert requested.partition is not None, (
             "the partition must be known after a successful append"
         )
-        if not requested.partition.is_acknowledged(appended.required_offset, acks):
-            required_offsets[requested.partition] = appended.required_offset
+        if not requested.partition.is_acknowledged(result.required_offset, acks):
+            required_offsets[requested.partition] = result.required_offset
 
     def complete(errors: Errors) -> None:
         context.send_response(_response(context, results, errors))

@@ -1,0 +1,27 @@
+"""Bounds the memory that reference cycles hold after work that allocates very many objects."""
+
+import gc
+import sys
+from typing import Final
+
+_MIN_GROWTH_BLOCKS: Final = 1_500_000
+"""The growth of the heap, about 100 MiB, below which a full collection is not worth its pause."""
+
+
+class GarbageBound:
+    """Runs a full garbage collection when the heap has doubled since it was smallest.
+
+    A node collects its oldest objects very rarely, because the pause grows with the heap. Waiting
+    for the heap to double keeps the cost of the collections proportional to the work that left the
+    garbage, however large the heap is and however often `collect_if_due` is called.
+    """
+
+    def __init__(self) -> None:
+        self._smallest_blocks = sys.maxsize
+
+    def collect_if_due(self) -> None:
+        blocks = sys.getallocatedblocks()
+        self._smallest_blocks = min(self._smallest_blocks, blocks)
+        if blocks - self._smallest_blocks > max(self._smallest_blocks, _MIN_GROWTH_BLOCKS):
+            gc.collect()
+            self._smallest_blocks = sys.getallocatedblocks()

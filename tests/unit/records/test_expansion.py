@@ -1,0 +1,41 @@
+"""A small compressed batch cannot make the leader parse millions of records or headers."""
+
+import pytest
+from unit.records.raw import WALL_MS, batch, gzip, gzipped, record
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.records.compression import Codec, decompress
+from minikafka.records.errors import CorruptRecordError
+from minikafka.records.validation import InvalidRecordsError, ProduceRules, validate
+
+COMPACTED = ProduceRules(compacted=True)
+MANY_HEADERS = {"header_count": 600_000, "tail": b"\0\0" * 600_000}
+
+
+@pytest.mark.parametrize(
+    "records",
+    [
+        [record(value=bytes(10))] * 100_001,
+        [record(**MANY_HEADERS)],
+        [record(length=1), record(1, **MANY_HEADERS)],
+    ],
+    ids=["records", "headers", "headers after a wrong length"],
+)
+def test_too_many_records_or_headers_are_refused(records):
+    with pytest.raises(InvalidRecordsError) as caught:
+        validate(memoryview(bytearray(gzipped(records))), COMPACTED, WALL_MS)
+    assert caught.value.code == ErrorCode.MESSAGE_TOO_LARGE
+
+
+def test_batch_may_expand_far_beyond_the_maximum_size():
+    records = [record(n, value=bytes(10_000), headers=[(b"a", b"b")]) for n in range(1000)]
+    _, header = validate(memoryview(bytearray(gzipped(records))), COMPACTED, WALL_MS)
+    assert header.record_count == 1000
+
+
+def test_later_gzip_members_may_have_any_size():
+    parts = [b"first", b"", batch([record(n) for n in range(9000)]), b"last"]
+    data = b"".join(map(gzip, parts))
+    assert decompress(Codec.GZIP, data + b"trailing", 1 << 20) == b"".join(parts)
+    with pytest.raises(CorruptRecordError, match="truncated"):
+        decompress(Codec.GZIP, data[:-1], 1 << 20)
