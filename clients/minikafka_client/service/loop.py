@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, contextmanager
 from signal import Signals
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, Self
 
 from minikafka.runtime.tasks import Scope, call_in_loop
 from minikafka_client.cluster.lifetime import spawn_essential
@@ -20,6 +20,7 @@ from minikafka_client.consumer import Stall
 from minikafka_client.errors import ClientError, Closed
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.service.health import Health, State, Watchdog
+from minikafka_client.service.lifespan import Lifespan
 from minikafka_client.service.processor import RecordProcessor
 from minikafka_client.service.work import Work
 
@@ -73,6 +74,33 @@ class ServiceLoop(ABC):
         self._stopping = asyncio.Event()
         self._state: State = "new"
         self._failure: BaseException | None = None
+        self._lifespan: Lifespan | None = None
+        self._started: asyncio.Future[None] | None = None
+
+    async def __aenter__(self) -> Self:
+        """Start the service in the background, and return it once it has connected.
+
+        No signal handlers are installed, so `stop_signals` has no effect. An error that stops the
+        service later does not interrupt the block. It is logged and reported by `health` at once,
+        and is raised when the block ends.
+
+        Raises:
+            Closed: The service has already been run.
+            ClientError: The service could not start.
+        """
+        self._started = self._begin().create_future()
+        self._lifespan = Lifespan(self._run(stop_signals=()), self.stop)
+        await self._lifespan.wait_until(self._started)
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        """Shut the service down gracefully, even if the block has raised or was cancelled.
+
+        Raises:
+            ClientError: An error has stopped the service. See `run`.
+        """
+        assert self._lifespan is not None, "the block must have been entered"
+        await self._lifespan.close()
 
     async def run(self) -> None:
         """Handle records until `stop` is called or a stop signal arrives, and then shut down.
@@ -87,16 +115,8 @@ class ServiceLoop(ABC):
             Closed: The service has already been run.
             ClientError: The service could not start, or hit an error that is not retriable.
         """
-        if self._state != "new":
-            raise Closed("a Service runs only once: create a new one to run again")
-        self._state, self._loop = "starting", asyncio.get_running_loop()
-        try:
-            with _on_signals(self._stop_signals, self._signalled):
-                await self._serve()
-        finally:
-            self._state = "stopped" if self._failure is None else "failed"
-        if self._failure is not None:
-            raise self._failure
+        self._begin()
+        await self._run(self._stop_signals)
 
     def stop(self) -> None:
         """Begin a graceful shutdown of the service. The `run` method returns when it is complete.
@@ -151,6 +171,21 @@ class ServiceLoop(ABC):
         rest.
         """
 
+    def _begin(self) -> asyncio.AbstractEventLoop:
+        if self._state != "new":
+            raise Closed("a Service runs only once: create a new one to run again")
+        self._state, self._loop = "starting", asyncio.get_running_loop()
+        return self._loop
+
+    async def _run(self, stop_signals: Iterable[Signals]) -> None:
+        try:
+            with _on_signals(stop_signals, self._signalled):
+                await self._serve()
+        finally:
+            self._state = "stopped" if self._failure is None else "failed"
+        if self._failure is not None:
+            raise self._failure
+
     async def _serve(self) -> None:
         scope, dead_letters = Scope("minikafka-service", self._fail), self._processor.dead_letters
         async with AsyncExitStack() as shutdown:
@@ -185,6 +220,8 @@ class ServiceLoop(ABC):
         await self._consumer.start()
         if not self._stopping.is_set():
             self._state = "running"
+            if self._started is not None:
+                self._started.set_result(None)
             await self._read(scope)
 
     def _signalled(self) -> None:
@@ -197,6 +234,11 @@ class ServiceLoop(ABC):
     def _fail(self, task_name: str, failure: BaseException) -> None:
         if self._failure is None:
             self._failure = failure
+            # In an `async with` block, the error is raised only when the block ends.
+            if self._started is not None and self._started.done():
+                logger.error(
+                    "the service is stopping after an error: %s", failure, exc_info=failure
+                )
         else:
             logger.error(
                 "%s also failed while the service was stopping", task_name, exc_info=failure

@@ -33,7 +33,10 @@ _REPLACED_OPTIONS: Final = {
 
 
 class Service(ServiceLoop, Generic[K, V]):
-    """Calls a handler for each record of a consumer group, at least once. Start it with `run`.
+    """Calls a handler for each record of a consumer group, at least once.
+
+    Await `run` to run the service until it receives a signal, or use `async with` to run it in the
+    background of another application.
 
     Only finished records are committed. A record can be handled again after a crash or a rebalance,
     so the handler should be idempotent.
@@ -65,8 +68,8 @@ class Service(ServiceLoop, Generic[K, V]):
         max_pending: The maximum number of records of a partition that are held in memory, counted
             from its oldest unfinished record.
         max_request_bytes: The `max_request_bytes` of the producer that writes dead letters.
-        stop_signals: The signals that begin a graceful shutdown. They are handled only if the
-            service runs in the main thread.
+        stop_signals: The signals that begin a graceful shutdown. They are handled only while
+            `run` is awaited in the main thread.
         **options: The options of `Consumer`, except `auto_commit_ms` and
             `on_deserialization_error`. Here `start` defaults to `"earliest"`.
 
