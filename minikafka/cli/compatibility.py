@@ -18,10 +18,11 @@ _CONNECTION: Final = ("-b", "--bootstrap-server", "-X", "-F", "--command-config"
 _TOPIC_OPTIONS: Final = {
     "produce": ("-t", "--topic"),
     "consume": ("-t", "--topic"),
+    "dead-letters": ("--topic",),
     "topics": ("--topic",),
     "partitions": ("--topic",),
 }
-_TIME_OPTIONS: Final = ("-t", "--time", "--before", "--to-datetime")
+_TIME_OPTIONS: Final = ("-t", "--time", "--before", "--to-datetime", "--since", "--until")
 _ACTIONS: Final = {
     "topics": ("--list", "--describe", "--create", "--alter", "--delete"),
     "acls": ("--list", "--add", "--remove"),

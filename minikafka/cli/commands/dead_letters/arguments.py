@@ -1,0 +1,62 @@
+"""Argument parser for `minikafka dead-letters`."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+
+from minikafka.cli.connecting.arguments import add_admin_connection, add_yes
+
+
+def parser() -> ArgumentParser:
+    found = ArgumentParser(
+        "minikafka dead-letters",
+        description="List the records that services have given up on, and send them back to their "
+        "original topics.",
+    )
+    actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
+
+    listing = actions.add_parser("list", help="list dead letters with their origins and causes")
+    _add_selection(listing)
+    listing.add_argument(
+        "-n", "--count", type=int, metavar="N", help="list at most this many dead letters"
+    )
+
+    resending = actions.add_parser("resend", help="send dead letters back to their original topics")
+    _add_selection(resending)
+    resending.add_argument("--all", action="store_true", help="resend every dead letter")
+    resending.add_argument(
+        "--to", metavar="TOPIC", help="send to this topic instead of the original topics"
+    )
+    resending.add_argument(
+        "--dry-run", action="store_true", help="show what would be resent, and send nothing"
+    )
+    add_yes(resending)
+
+    for action in actions.choices.values():
+        add_admin_connection(action)
+    return found
+
+
+def _add_selection(action: ArgumentParser) -> None:
+    action.add_argument("topic", metavar="TOPIC", help="the dead-letter topic")
+    action.add_argument(
+        "positions",
+        nargs="*",
+        metavar="PARTITION:OFFSET",
+        help="a position in the dead-letter topic, as shown by list, or a range such as 0:5-9",
+    )
+    action.add_argument("--origin", metavar="TOPIC", help="only records that came from this topic")
+    action.add_argument("--group", help="only records that failed in this group")
+    action.add_argument(
+        "--cause",
+        metavar="TEXT",
+        help="only records whose error class or message contains this text, ignoring case",
+    )
+    action.add_argument(
+        "--since",
+        metavar="TIME",
+        help="only dead letters written at or after this time, such as -2h or 2026-01-31T12:00",
+    )
+    action.add_argument(
+        "--until", metavar="TIME", help="only dead letters written before this time"
+    )

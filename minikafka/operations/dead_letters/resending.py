@@ -1,0 +1,210 @@
+"""Plans and carries out the return of dead letters to their original topics.
+
+A resent record has the original key, value and headers, and goes to its original partition if that
+exists. It gets a new timestamp, because retention could delete a record with the old one at once.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections import Counter, OrderedDict
+from collections.abc import AsyncGenerator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+from zlib import crc32
+
+from minikafka.operations.dead_letters.formats import DeadLetter
+from minikafka.operations.dead_letters.scanning import Scan
+from minikafka.operations.errors import OperationError
+from minikafka.operations.topics import Topics, describe_topics
+from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
+from minikafka_client import BrokerError, ConfigError, Delivery, ErrorCode, Producer
+
+_REMEMBERED_ORIGINS: Final = 100_000
+_TOPICS_AT_MOST: Final = 10_000
+_FAILURES_NAMED: Final = 20
+_CHUNK_RECORDS: Final = 5_000
+_CHUNK_BYTES: Final = 512 << 10
+_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
+_CODECS: Final = ("gzip", "zstd", "lz4", "snappy")
+
+
+@dataclass
+class ResendPlan:
+    """The number of dead letters that a resend sends to each topic, and of those that it skips.
+
+    `to_topic` replaces the original topics if it is not None. `duplicates` counts the additional
+    dead letters of one original record. `without_origin` counts the records that name no original
+    topic, and `undeliverable` the dead letters whose topic does not exist or may not be described.
+    """
+
+    to_topic: str | None = None
+    counts: Counter[str] = field(default_factory=Counter)
+    duplicates: int = 0
+    without_origin: int = 0
+    undeliverable: int = 0
+    topics: Topics = field(default_factory=dict)
+
+
+async def plan_resend(scan: Scan, to_topic: str | None = None) -> ResendPlan:
+    """Count the selected dead letters by destination, without changing anything.
+
+    A destination that does not exist is recorded as a failure in the scan's survey, and is never
+    created. Raises OperationError if a record that was selected by its offset is missing or has no
+    destination.
+    """
+    plan = ResendPlan(to_topic)
+    async with contextlib.aclosing(_routed(scan, plan)) as routed:
+        async for _, topic in routed:
+            plan.counts[topic] += 1
+            if len(plan.counts) > _TOPICS_AT_MOST:
+                raise OperationError(
+                    f"the dead letters name more than {_TOPICS_AT_MOST:,} topics: select fewer"
+                )
+    scan.require_named_records()
+    if plan.counts:
+        plan.topics = await describe_topics(scan.survey, plan.counts)
+    for topic in plan.counts.keys() - plan.topics.keys():
+        plan.undeliverable += plan.counts.pop(topic)
+    return plan
+
+
+async def _routed(scan: Scan, plan: ResendPlan) -> AsyncGenerator[tuple[DeadLetter, str]]:
+    """Yield each dead letter to resend with its destination, and count the others in `plan`.
+
+    One record has several dead letters if it failed in several groups, or if a service crashed
+    before it had committed the record. Such copies are recognized among the most recent origins.
+    """
+    recent: OrderedDict[object, None] = OrderedDict()
+    named = {each[:2] for each in scan.selection.ranges if each.first == each.last}
+    async with contextlib.aclosing(scan.letters()) as letters:
+        async for letter in letters:
+            record, origin = letter.record, letter.origin
+            if origin is None:
+                if (record.partition, record.offset) not in named:
+                    plan.without_origin += 1
+                elif plan.to_topic is None:
+                    raise OperationError(
+                        f"the record at {letter.position} names no original topic: specify the "
+                        "topic to send it to"
+                    )
+                else:
+                    yield letter, plan.to_topic
+                continue
+            # A recreated topic uses the same offsets again, so the contents are compared too.
+            identity = (origin, crc32(record.value or b"", crc32(letter.key or b"")))
+            if origin.offset is not None and identity in recent:
+                plan.duplicates += 1
+                continue
+            recent[identity] = None
+            if len(recent) > _REMEMBERED_ORIGINS:
+                recent.popitem(last=False)
+            yield letter, plan.to_topic or origin.topic
+
+
+class Resender:
+    """Sends the dead letters of a plan, and counts the outcomes as they become known.
+
+    `client` holds `bootstrap` and the options for the producer. The counts remain valid if `resend`
+    fails or is cancelled. Records that were in flight at that time may have been written too.
+    """
+
+    def __init__(self, scan: Scan, plan: ResendPlan, client: Mapping[str, Any]) -> None:
+        self.resent: Counter[str] = Counter()
+        self.failed = 0
+        self.last_position: str | None = None
+        """The position of the last dead letter whose outcome is known."""
+        self._scan = scan
+        self._plan = plan
+        self._client = client
+        self._producers: dict[str | None, Producer] = {}
+
+    async def resend(self) -> None:
+        """Send the dead letters in order, and wait until the brokers have acknowledged them.
+
+        A record that a broker rejects does not stop the others. The first such failures are
+        recorded in the scan's survey. Raises ClientError if a topic stays unavailable.
+        """
+        chunk: list[tuple[DeadLetter, str]] = []
+        size_bytes = 0
+        routed = _routed(self._scan, ResendPlan(self._plan.to_topic))
+        try:
+            async with contextlib.aclosing(routed):
+                async for letter, topic in routed:
+                    if topic not in self._plan.topics:
+                        continue
+                    chunk.append((letter, topic))
+                    size_bytes += _size_bytes(letter)
+                    if len(chunk) >= _CHUNK_RECORDS or size_bytes >= _CHUNK_BYTES:
+                        await self._send_chunk(chunk)
+                        chunk, size_bytes = [], 0
+            await self._send_chunk(chunk)
+        finally:
+            for producer in self._producers.values():
+                await producer.close(0)
+
+    async def _send_chunk(self, chunk: list[tuple[DeadLetter, str]]) -> None:
+        producer = await self._producer(None)
+        deliveries = [self._send(producer, letter, topic) for letter, topic in chunk]
+        for (letter, topic), delivery in zip(chunk, deliveries, strict=True):
+            try:
+                await self._acknowledged(delivery, letter, topic)
+            except BrokerError as refusal:
+                self.failed += 1
+                if self.failed <= _FAILURES_NAMED:
+                    self._scan.survey.record_gap(letter.position, refusal)
+            else:
+                self.resent[topic] += 1
+            self.last_position = letter.position
+
+    async def _acknowledged(self, delivery: Delivery, letter: DeadLetter, topic: str) -> None:
+        """Wait for a record's delivery. If it is too large, try it with each installed codec.
+
+        A topic's size limit applies after compression, so the original may have fitted only then.
+        """
+        codecs = iter(_CODECS)
+        while True:
+            try:
+                await delivery
+                return
+            except BrokerError as refusal:
+                if refusal.code not in _TOO_LARGE:
+                    raise
+                for codec in codecs:
+                    with contextlib.suppress(ConfigError):  # The codec is not installed.
+                        delivery = self._send(await self._producer(codec), letter, topic)
+                        break
+                else:
+                    raise
+
+    def _send(self, producer: Producer, letter: DeadLetter, topic: str) -> Delivery:
+        origin, partition = letter.origin, None
+        # The original producer may have used another partitioner, and its keys must stay together.
+        if (
+            origin
+            and origin.topic == topic
+            and origin.partition in self._plan.topics[topic].partitions
+        ):
+            partition = origin.partition
+        return producer.send(
+            topic, letter.record.value, key=letter.key, headers=letter.headers, partition=partition
+        )
+
+    async def _producer(self, compression: Any) -> Producer:
+        if compression not in self._producers:
+            self._producers[compression] = Producer(
+                **self._client,
+                compression=compression,
+                allow_auto_create_topics=False,
+                # A chunk already limits the memory, and must fit even if one record is huge.
+                buffer_bytes=DECOMPRESSED_LIMIT_BYTES,
+                on_failure=lambda *_: None,
+            )
+            await self._producers[compression].start()
+        return self._producers[compression]
+
+
+def _size_bytes(letter: DeadLetter) -> int:
+    record = letter.record
+    headers = sum(len(name) + len(value or b"") for name, value in record.headers)
+    return len(record.key or b"") + len(record.value or b"") + headers

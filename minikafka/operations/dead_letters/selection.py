@@ -1,0 +1,61 @@
+"""The criteria by which an operator chooses dead letters."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from minikafka.operations.dead_letters.formats import DeadLetter
+
+
+class OffsetRange(NamedTuple):
+    """The offsets from `first` to `last`, inclusive, in a partition of the dead-letter topic."""
+
+    partition: int
+    first: int
+    last: int
+
+    def __str__(self) -> str:
+        more = "" if self.first == self.last else f"-{self.last}"
+        return f"{self.partition}:{self.first}{more}"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Selection:
+    """The dead letters that meet all of the given criteria. The default selects every record.
+
+    `cause` is a text to search for in the error's class and message, ignoring case. The times refer
+    to when the dead letter was written. `since_ms` is inclusive and `until_ms` is exclusive.
+    """
+
+    ranges: Sequence[OffsetRange] = ()
+    origin_topic: str | None = None
+    group: str | None = None
+    cause: str | None = None
+    since_ms: int | None = None
+    until_ms: int | None = None
+
+    def offsets(self, partition: int, log: range) -> list[range]:
+        """Return the selected parts of a partition's `log`, in order and without overlaps."""
+        if not self.ranges:
+            return [log] if log else []
+        parts: list[range] = []
+        for each in sorted(each for each in self.ranges if each.partition == partition):
+            start = max(each.first, parts[-1].stop if parts else log.start)
+            if part := range(start, min(each.last + 1, log.stop)):
+                if parts and parts[-1].stop == start:
+                    part = range(parts.pop().start, part.stop)
+                parts.append(part)
+        return parts
+
+    def matches(self, letter: DeadLetter) -> bool:
+        """Return whether a dead letter meets the criteria other than `ranges`."""
+        origin, time_ms = letter.origin, letter.record.timestamp_ms
+        return (
+            self.origin_topic in (None, origin and origin.topic)
+            and self.group in (None, letter.group)
+            and (self.cause is None or self.cause.casefold() in (letter.cause or "").casefold())
+            and (self.since_ms is None or time_ms >= self.since_ms)
+            and (self.until_ms is None or time_ms < self.until_ms)
+        )
