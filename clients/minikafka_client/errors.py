@@ -171,6 +171,17 @@ class BrokerError(ClientError):
         return self.code.retriable
 
 
+def is_transient(error: ClientError) -> bool:
+    """Return whether a long-running background task should try again after `error`.
+
+    Kafka does not define `UNKNOWN_SERVER_ERROR` as retriable, but a broker returns it for any
+    unexpected exception, for example when a request races with the deletion of a topic.
+    """
+    return error.retriable or (
+        isinstance(error, BrokerError) and error.code is ErrorCode.UNKNOWN_SERVER_ERROR
+    )
+
+
 class AuthorizationError(BrokerError):
     """The client is authenticated, but no ACL allows the requested operation."""
 

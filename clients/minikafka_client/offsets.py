@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -16,7 +16,7 @@ from minikafka.protocol.messages.list_offsets import (
 )
 from minikafka_client.cluster import COORDINATOR, Cluster
 from minikafka_client.cluster.versions import unsupported
-from minikafka_client.errors import BrokerError, ClientError, NotConnected
+from minikafka_client.errors import BrokerError, ClientError
 from minikafka_client.fetched import TopicPartition, describe
 
 LATEST: Final = -1
@@ -113,8 +113,12 @@ async def ask_leaders(
     found: dict[TopicPartition, FoundOffset],
     deadline: float,
     isolation_level: int,
+    on_response: Callable[[], None] = lambda: None,
 ) -> None:
     """Send one ListOffsets request to each leader, and add the resulting offsets to `found`.
+
+    The leaders are queried concurrently, and `on_response` is called after each leader's offsets
+    were added, so that the caller need not wait for a leader that does not respond.
 
     If any lookups failed, then raise one of the errors, preferring an error that is not retriable.
     The error is a BrokerError, NotConnected or Timeout.
@@ -132,7 +136,8 @@ async def ask_leaders(
             timestamp=stamp,
         )
         by_leader.setdefault(leader, {}).setdefault(topic, []).append(wanted)
-    for leader, topics in by_leader.items():
+
+    async def ask(leader: int, topics: Mapping[str, list[ListOffsetsPartition]]) -> None:
         try:
             answer = await cluster.ask(
                 _idle_connection(cluster, leader),
@@ -141,9 +146,9 @@ async def ask_leaders(
                 deadline,
                 at_most=_AT_MOST,
             )
-        except NotConnected as error:
+        except ClientError as error:
             failures.append(error)
-            continue
+            return
         for answered in answer.topics:
             for each in answered.partitions:
                 topic_partition = TopicPartition(answered.name, each.partition_index)
@@ -153,6 +158,9 @@ async def ask_leaders(
                     found[topic_partition] = FoundOffset(
                         each.offset, each.timestamp, each.leader_epoch
                     )
+        on_response()
+
+    await asyncio.gather(*(ask(*each) for each in by_leader.items()))
     raise_worst(failures)
 
 

@@ -262,6 +262,7 @@ class OffsetCommitter:
             async with self._until(deadline, "a rebalance"):
                 await coordinator.until_joined()
             refusals += self._drop_revoked(pending, unknown_topic_attempts)
+            refusals += self._drop_recreated(pending)
             generation = coordinator.generation
             failures = await self._attempt(pending, deadline)
             has_moved_on = not coordinator.is_in_generation(generation)
@@ -338,6 +339,19 @@ class OffsetCommitter:
             if refused
             else []
         )
+
+    def _drop_recreated(self, pending: PendingOffsets) -> list[ClientError]:
+        """Remove the offsets whose topic was recreated after they were chosen from `pending`.
+
+        A broker before Kafka 4.2 would store them for the new topic.
+        """
+        refusals = []
+        for topic_partition, each in list(pending.items()):
+            state = self._subscriptions.assigned.get(topic_partition)
+            if state is not None and each.topic_id not in (None, state.topic_id):
+                error = BrokerError(ErrorCode.UNKNOWN_TOPIC_ID, describe([topic_partition]))
+                refusals += self._drop_deleted(pending.pop(topic_partition), error)
+        return refusals
 
     def _drop_deleted(self, dropped: PendingOffset, error: ClientError) -> list[ClientError]:
         """Discard an offset that cannot be committed because its topic was deleted.

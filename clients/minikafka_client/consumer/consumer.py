@@ -11,11 +11,13 @@ import asyncio
 import re
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, Generic, Literal, Self, Unpack
+from uuid import UUID
 
 from minikafka_client.assignors import Assignor
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import CallOptions, ClientConfig, at_least
 from minikafka_client.consumer.hooks import RebalanceHook
+from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.consumer.runtime import ConsumerRuntime
 from minikafka_client.consumer.settings import (
     ISOLATION_LEVELS,
@@ -358,6 +360,25 @@ class Consumer(Generic[K, V]):
         subscriptions = self._open.subscriptions
         subscriptions.seek(subscriptions.get(topic_partition), int(offset))
 
+    def topic_id(self, topic_partition: tuple[str, int]) -> UUID | None:
+        """Return the id of the topic to which a partition's position belongs.
+
+        The id changes when the consumer notices that the topic was deleted and created again.
+        Offsets of records that were returned before the change must not be committed after it.
+
+        Args:
+            topic_partition: A `(topic, partition)` pair.
+
+        Returns:
+            The id, or None if the partition is not assigned or the id is unknown.
+
+        Raises:
+            Closed: The consumer is closed or has not been started.
+        """
+        assigned: Mapping[Any, PartitionState] = self._open.subscriptions.assigned
+        state = assigned.get(topic_partition)
+        return None if state is None else state.topic_id
+
     def seek_to_start(self, *partitions: tuple[str, int]) -> None:
         """Move the position of partitions to the start of the log.
 
@@ -624,6 +645,15 @@ class Consumer(Generic[K, V]):
         if self._runtime is None or self._runtime.cluster.closed:
             return {}
         return dict(self._runtime.stall_watch.stalls)
+
+    def missing_topics(self) -> list[str]:
+        """Return the subscribed topics that do not exist, for example because of a typing error.
+
+        The result is updated once per second. This method is thread-safe.
+        """
+        if self._runtime is None or self._runtime.cluster.closed:
+            return []
+        return list(self._runtime.missing_topics)
 
     def metrics(self) -> dict[str, float]:
         """Return the consumer's metrics by name, with latencies in milliseconds."""

@@ -226,9 +226,12 @@ class Fetcher:
                 self._handle_offset_not_in_log(state, UNKNOWN, "is out of range")
         elif data.error_code:
             code = error_code(data.error_code)
-            self._back_off(state, code.name)
-            if not code.retriable or code == ErrorCode.CORRUPT_MESSAGE:
+            if code is ErrorCode.UNKNOWN_SERVER_ERROR:  # Java's consumer fetches again too.
+                if state.fetch_failure != code.name:
+                    logger.warning("%s: fetching again after %s", _where(state), code.name)
+            elif not code.retriable or code == ErrorCode.CORRUPT_MESSAGE:
                 state.error = BrokerError(code, _where(state))
+            self._back_off(state, code.name)
         elif data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0:
             offset = min(data.diverging_epoch.end_offset, state.fetch_offset)
             self._handle_offset_not_in_log(

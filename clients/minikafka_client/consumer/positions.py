@@ -70,6 +70,15 @@ class PositionResolver:
         cluster = self._cluster
         versions = {state: state.version for state in states}
         found: dict[TopicPartition, FoundOffset] = {}
+
+        def apply_found() -> None:
+            for state in _still_wanted(versions):
+                if state.topic_partition in found:
+                    state.begin_at(found[state.topic_partition].offset)
+            # Wake the fetcher only now, so that all partitions of a leader join its first fetch,
+            # which may be a long poll.
+            self._subscriptions.fetch_due.set()
+
         try:
             if unseen := {state.topic_partition.topic for state in states} - cluster.topics.keys():
                 await cluster.refresh(unseen, cluster.remaining(deadline))
@@ -79,18 +88,13 @@ class PositionResolver:
                 for state in _still_wanted(versions)
                 if not state.awaits_committed
             }
-            await ask_leaders(cluster, asked, found, deadline, self._isolation_level)
+            await ask_leaders(cluster, asked, found, deadline, self._isolation_level, apply_found)
             raise_worst(failures.values())
         except ClientError:
             cluster.refresh_soon()
             raise
         finally:
-            for state in _still_wanted(versions):
-                if state.topic_partition in found:
-                    state.begin_at(found[state.topic_partition].offset)
-            # Wake the fetcher only now, so that all partitions join the first fetch, which may be a
-            # long poll.
-            self._subscriptions.fetch_due.set()
+            apply_found()
 
     async def _apply_committed(
         self, versions: dict[PartitionState, int], deadline: float

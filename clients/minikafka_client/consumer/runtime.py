@@ -87,6 +87,10 @@ class ConsumerRuntime:
         return self._committer
 
     @property
+    def missing_topics(self) -> list[str]:
+        return self._topics.missing_topics
+
+    @property
     def in_hook(self) -> bool:
         """Whether the calling code runs inside a rebalance hook."""
         return self._member is not None and self._member.handover.hooks.is_caller
@@ -195,6 +199,7 @@ class ConsumerRuntime:
             for refusal in self._topics.permanent_errors():
                 self.errors.report("reading a topic", refusal)
             await asyncio.sleep(_REVIEW_EVERY_S)
+            self._topics.note_missing_topics()
             self._topics.log_missing_partitions()
             self.stall_watch.sample(self.subscriptions.assigned.values())
             if self._committer is not None:

@@ -34,6 +34,9 @@ class TopicTracker:
         self._settings = settings
         self._is_manual = False
         self._missing: set[TopicPartition] = set()
+        self._unknown: set[str] = set()
+        self.missing_topics: list[str] = []
+        """The subscribed topics that did not exist in two consecutive checks."""
         # These do not count as new: the partitions that existed at startup, and the topics that the
         # consumer was not authorized to see then.
         self._old_partitions: dict[TopicPartition, UUID | None] = {}
@@ -77,6 +80,16 @@ class TopicTracker:
             for info in infos
             if info is not None and info.error_code and not info.error_code.retriable
         ]
+
+    def note_missing_topics(self) -> None:
+        """Update `missing_topics`. A topic that is being created is missing in only one check."""
+        unknown = {
+            name
+            for name in self.subscribed()
+            if (info := self._cluster.topics.get(name)) is not None
+            and info.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        }
+        self.missing_topics, self._unknown = sorted(unknown & self._unknown), unknown
 
     def log_missing_partitions(self) -> None:
         """Log one warning for assigned partitions that do not exist in their topic."""

@@ -15,7 +15,7 @@ from typing import Final, Protocol
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client.cluster import Cluster
-from minikafka_client.errors import BrokerError, ClientError
+from minikafka_client.errors import BrokerError, ClientError, is_transient
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.group.settings import GroupSettings
 from minikafka_client.group_coordinator import GroupCoordinator
@@ -81,6 +81,7 @@ class Membership(ABC):
         self._heartbeat_due = Wakeup()
         self._reconciliation_due = Wakeup()
         self._session_end: float | None = None
+        self._server_errors_end: float | None = None
 
     @property
     def watched_topics(self) -> Collection[str]:
@@ -155,20 +156,30 @@ class Membership(ABC):
 
     def _renew_session(self) -> None:
         self._session_end = self._cluster.deadline(self._settings.session_timeout_ms / 1000)
+        self._server_errors_end = None
 
     def _recover_from(self, error: ClientError) -> None:
         """Handle the error of a failed request to the group coordinator.
 
         If the group has removed this member, drop its partitions and prepare to rejoin. Do the same
         after a retriable error if the session timeout has passed. Raise any other error that is not
-        retriable.
+        retriable, but `UNKNOWN_SERVER_ERROR` only if it persists for a session timeout.
         """
         if isinstance(error, BrokerError) and error.code in _FENCED:
             self._fence(error, "the group has removed this member; was the event loop blocked?")
-        elif not error.retriable:
+        elif not error.retriable and not self._tolerates(error):
             raise error
         elif self._session_end is not None and self._cluster.deadline(0) > self._session_end:
             self._fence(error, "the coordinator has not answered for a whole session timeout")
+
+    def _tolerates(self, error: ClientError) -> bool:
+        if not is_transient(error):
+            return False
+        if self._server_errors_end is None:
+            logger.warning("trying again after an error of the coordinator: %s", error)
+            timeout_s = self._settings.session_timeout_ms / 1000
+            self._server_errors_end = self._cluster.deadline(timeout_s)
+        return self._cluster.deadline(0) < self._server_errors_end
 
     def _fence(self, cause: ClientError, reason: str) -> None:
         logger.warning(

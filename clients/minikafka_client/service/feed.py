@@ -18,6 +18,7 @@ from minikafka_client.errors import (
     ClientError,
     Closed,
     ConfigError,
+    is_transient,
 )
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.service.scheduler import Scheduler
@@ -62,7 +63,7 @@ class Feed:
         scheduler: Scheduler,
     ) -> None:
         self.windows: dict[tuple[str, int], PartitionWindow] = {}
-        self.problem: str | None = None
+        self._coordinator_problem: str | None = None
         """The reason why the last request to the group's coordinator failed, or None."""
         self._settings = settings
         self._scheduler = scheduler
@@ -75,27 +76,35 @@ class Feed:
         )
         self._rebalance_timeout_ms: float = options["rebalance_timeout_ms"]
 
+    @property
+    def problem(self) -> str | None:
+        """The reason why the service cannot commit, or cannot find one of its topics, or None."""
+        if missing := self.consumer.missing_topics():
+            return f"topic {missing[0]} does not exist: check its name, or create it"
+        return self._coordinator_problem
+
     # --- reading
 
     async def read(self) -> None:
         """Read records and schedule them for the service's handler, until the consumer is stopped.
 
-        A partition with too many pending records is paused. The consumer's retriable errors are
+        A partition with too many pending records is paused. The consumer's transient errors are
         logged. Other errors, and any error that has stopped the consumer, are raised.
         """
         while True:
             try:
                 async for record in self.consumer:
                     window = self.windows[record.topic, record.partition]
+                    window.follow_topic(self.consumer.topic_id(window.topic_partition))
                     self._scheduler.submit(window, record)
                     if window.fill >= 1:
                         window.paused = True
                         self.consumer.pause(window.topic_partition)
                 return
             except ClientError as error:
-                if not error.retriable or self.consumer.failure is not None:
+                if not is_transient(error) or self.consumer.failure is not None:
                     raise
-                logger.warning("continuing to read after a retriable error: %s", error)
+                logger.warning("continuing to read after a transient error: %s", error)
 
     def resume_if_drained(self, window: PartitionWindow) -> None:
         """Resume a paused partition once its pending records have dropped to half of their
@@ -133,13 +142,13 @@ class Feed:
                     if now() - last_contact < _PROBE_INTERVAL_S:
                         continue
                     await self.consumer.committed([], _COORDINATOR_TIMEOUT_MS)
-                self.problem, last_contact = None, now()
+                self._coordinator_problem, last_contact = None, now()
             except (AuthenticationError, AuthorizationError):
                 raise
             except ClientError as error:
-                if self.problem is None:
+                if self._coordinator_problem is None:
                     logger.warning("offsets cannot be committed at present: %s", error)
-                self.problem = str(error)
+                self._coordinator_problem = str(error)
 
     async def _commit(self, windows: list[PartitionWindow], timeout_ms: float) -> bool:
         """Commit the offsets of the records that the handler has finished in the given partitions.
@@ -148,6 +157,9 @@ class Feed:
         """
         for window in windows:
             await self._follow_position(window)
+        for window in windows:
+            window.follow_topic(self.consumer.topic_id(window.topic_partition))
+        topic_ids = {window: window.topic_id for window in windows}
         offsets = {
             window: offset
             for window in windows
@@ -159,8 +171,23 @@ class Feed:
             by_partition = {window.topic_partition: offset for window, offset in offsets.items()}
             await self.consumer.commit(by_partition, timeout_ms=timeout_ms)
         for window, offset in offsets.items():
-            window.committed_offset = offset
+            if window.topic_id == topic_ids[window]:
+                window.committed_offset = offset
         return bool(offsets)
+
+    async def _commit_finally(self, windows: list[PartitionWindow]) -> None:
+        """Commit partitions that the service is giving up, and only log a failure."""
+        for is_last in (False, True):
+            try:
+                await self._commit(windows, self._rebalance_timeout_ms / 4)
+                return
+            except ClientError as error:
+                # The consumer has already retried the retriable errors until the timeout.
+                if is_last or error.retriable or not is_transient(error):
+                    logger.warning(
+                        "the commit failed, so finished records will be handled again: %s", error
+                    )
+                    return
 
     async def _follow_position(self, window: PartitionWindow) -> None:
         """Use the consumer's position as a partition's offset to commit if no records are pending.
@@ -175,6 +202,7 @@ class Feed:
             and consumer.lag(topic_partition) is not None
         ):
             position = await consumer.position(topic_partition, _COORDINATOR_TIMEOUT_MS)
+            window.follow_topic(consumer.topic_id(topic_partition))
             if not window.jobs:
                 window.finished_offset = position
 
@@ -195,12 +223,7 @@ class Feed:
         try:
             await self._scheduler.drain(windows, drain_ms / 1000)
             await self._call(self._hooks["on_revoked"], partitions)
-            try:
-                await self._commit(windows, self._rebalance_timeout_ms / 4)
-            except ClientError as error:
-                logger.warning(
-                    "the commit failed, so finished records will be handled again: %s", error
-                )
+            await self._commit_finally(windows)
         finally:
             for topic_partition in partitions:
                 del self.windows[topic_partition]

@@ -19,7 +19,13 @@ from minikafka.runtime.entropy import random_source
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.callbacks import NeverRuns, check_hook, complete_call
 from minikafka_client.config import at_least, parse_bootstrap
-from minikafka_client.errors import ClientError, ConfigError, DeserializationError, HandlerError
+from minikafka_client.errors import (
+    ClientError,
+    ConfigError,
+    DeserializationError,
+    HandlerError,
+    is_transient,
+)
 from minikafka_client.fetched import ConsumerRecord
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.observability.tracing import Tracer, records_spans
@@ -146,7 +152,7 @@ class RecordProcessor:
                 raise
             return self._back_off(job, "the application has cancelled the record's task")
         except ClientError as error:
-            if not error.retriable and (
+            if not is_transient(error) and (
                 error is job.failure or not isinstance(error, HandlerError)
             ):
                 raise

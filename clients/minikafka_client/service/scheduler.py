@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable, Collection
 from contextvars import copy_context
 from heapq import heappop, heappush
 from itertools import count
+from math import inf
 from typing import Final
 
 from minikafka.runtime.tasks import Scope
@@ -52,6 +53,7 @@ class Scheduler:
         self._ready: list[tuple[int, Job]] = []
         self._running: dict[Job, asyncio.Task[None]] = {}
         self._retries: dict[Job, tuple[float, asyncio.TimerHandle]] = {}
+        self._probes: dict[PartitionWindow, asyncio.TimerHandle] = {}
         self._changed = asyncio.Event()
 
     @property
@@ -114,6 +116,8 @@ class Scheduler:
     def _cancel(self, windows: Collection[PartitionWindow]) -> list[asyncio.Task[None]]:
         for window in windows:
             window.stop_after(-1)
+            if (timer := self._probes.pop(window, None)) is not None:
+                timer.cancel()
         cancelled = []
         for job in [each for each in self.in_progress if each.window in windows]:
             logger.warning(
@@ -136,14 +140,40 @@ class Scheduler:
     def _start_ready(self) -> None:
         while self._ready and len(self._running) < self._concurrency:
             number, job = heappop(self._ready)
-            if number <= job.window.cutoff:
-                job.window.last_started = max(job.window.last_started, number)
-                job.started = min(job.started, asyncio.get_running_loop().time())
-                self._running[job] = self._scope.spawn(self._run(job), "handler")
+            window, now = job.window, asyncio.get_running_loop().time()
+            if number > window.cutoff:
+                continue
+            if job.started == inf and not window.slowdown.admit(job, now):
+                heappush(window.held_back, (number, job))
+                self._schedule_probe(window)
+                continue
+            window.last_started = max(window.last_started, number)
+            job.started = min(job.started, now)
+            self._running[job] = self._scope.spawn(self._run(job), "handler")
         self._changed.set()
+
+    def _release_held_back(self, window: PartitionWindow, now: float) -> None:
+        """Make the records that a partition's slowdown now admits ready to start."""
+        held = window.held_back
+        while held and window.slowdown.admit(held[0][1], now):
+            heappush(self._ready, heappop(held))
+        if held:
+            self._schedule_probe(window)
+
+    def _schedule_probe(self, window: PartitionWindow) -> None:
+        if window not in self._probes:
+            loop, due = asyncio.get_running_loop(), window.slowdown.next_probe_s
+            self._probes[window] = loop.call_at(due, self._probe, window, due)
+
+    def _probe(self, window: PartitionWindow, due: float) -> None:
+        del self._probes[window]
+        # A timer can fire slightly before it is due.
+        self._release_held_back(window, max(due, asyncio.get_running_loop().time()))
+        self._start_ready()
 
     async def _run(self, job: Job) -> None:
         loop, window = asyncio.get_running_loop(), job.window
+        is_first = job.backoff is None
         try:
             delay_s = await self._attempt(job)
             if job.is_abandoned:
@@ -151,7 +181,15 @@ class Scheduler:
             if delay_s is not None:
                 timer = loop.call_later(delay_s, self._enqueue, job)
                 self._retries[job] = (loop.time() + delay_s, timer)
+                if is_first and window.slowdown.failed(job, loop.time()):
+                    logger.warning(
+                        "%s-%d: slowing down until a record succeeds, because several have failed",
+                        *window.topic_partition,
+                    )
                 return
+            window.slowdown.finished(job)
+            if window.held_back:
+                self._release_held_back(window, loop.time())
             if (successor := window.finish(job)) is not None:
                 heappush(self._ready, (successor.number, successor))
             self._on_progress(window)

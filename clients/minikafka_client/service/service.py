@@ -17,6 +17,7 @@ from minikafka_client.fetched import TopicPartition
 from minikafka_client.options.constructor import native_options
 from minikafka_client.options.translation import translate_call
 from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
+from minikafka_client.service.blocked_partitions import BlockedPartitions
 from minikafka_client.service.dead_letters import DeadLetters
 from minikafka_client.service.feed import Feed, FeedSettings
 from minikafka_client.service.loop import Condition, ServiceLoop
@@ -121,6 +122,7 @@ class Service(ServiceLoop, Generic[K, V]):
         make_consumer = partial(Consumer, bootstrap, *names, group=group)
         self._feed = Feed(make_consumer, options, settings, self._scheduler)
         self._consumer = self._feed.consumer
+        self._blocked = BlockedPartitions(has_handler_timeout=handler_timeout_ms is not None)
 
     def lag(self) -> dict[TopicPartition, int]:
         """Return the number of unread and unfinished records in each assigned partition.
@@ -132,13 +134,14 @@ class Service(ServiceLoop, Generic[K, V]):
     def _condition(self) -> Condition:
         feed = self._feed
         assignment = [window.topic_partition for window in [*feed.windows.values()]]
-        return Condition(
-            feed.problem, self._scheduler.in_progress, feed.consumer.stalls(), assignment
-        )
+        problem = feed.problem or self._blocked.problem
+        return Condition(problem, self._scheduler.in_progress, feed.consumer.stalls(), assignment)
 
     async def _read(self, scope: Scope) -> None:
         self._scheduler.start()
         spawn_essential(scope, self._task_cancelled, self._feed.commit_periodically(), "commits")
+        watching = self._blocked.run(self._feed.windows.values)
+        spawn_essential(scope, self._task_cancelled, watching, "blocked partitions")
         await self._feed.read()
 
     def _begin_drain(self, timeout_s: float) -> None:

@@ -7,8 +7,10 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 from math import inf
 from typing import Final, Literal, TypeAlias
+from uuid import UUID
 
 from minikafka_client.fetched import ConsumerRecord, TopicPartition
+from minikafka_client.service.slowdown import Slowdown
 from minikafka_client.service.work import Work
 
 Order: TypeAlias = Literal["key", "partition", "none"]
@@ -29,6 +31,8 @@ class Job(Work):
     number: int
     window: PartitionWindow
     finished: bool = False
+    is_obsolete: bool = False
+    """Whether the record's topic was deleted and recreated, so that its offset means nothing."""
 
 
 class PartitionWindow:
@@ -52,6 +56,10 @@ class PartitionWindow:
         """
         self.drain_deadline = inf
         self.paused = False
+        self.topic_id: UUID | None = None
+        self.slowdown = Slowdown()
+        self.held_back: list[tuple[int, Job]] = []
+        """A heap of the records that could start if `slowdown` admitted them."""
         self._order = order
         self._max_records = max_records
         self._size_bytes = 0
@@ -71,6 +79,31 @@ class PartitionWindow:
         process.
         """
         return bool(self.jobs) and self.jobs[0].number <= self.cutoff
+
+    @property
+    def blocker(self) -> Job | None:
+        """The oldest record, if the partition is paused although most of its records are finished.
+
+        Otherwise the value is None.
+        """
+        return (
+            self.jobs[0]
+            if self.paused and 0 < 2 * self.unfinished_count <= len(self.jobs)
+            else None
+        )
+
+    def follow_topic(self, topic_id: UUID | None) -> None:
+        """Forget the partition's offsets if `topic_id` shows that the topic was recreated.
+
+        The records of the deleted topic are still handled, but are never committed.
+        """
+        if topic_id is None or topic_id == self.topic_id:
+            return
+        if self.topic_id is not None:
+            self.finished_offset = self.committed_offset = None
+            for job in self.jobs:
+                job.is_obsolete = True
+        self.topic_id = topic_id
 
     def add(self, job: Job) -> bool:
         """Add a record to the partition's pending records, and return whether it may be handled
@@ -95,9 +128,10 @@ class PartitionWindow:
         job.finished = True
         self.unfinished_count -= 1
         while self.jobs and self.jobs[0].finished:
-            record = self.jobs.popleft().record
-            self._size_bytes -= _size_bytes(record)
-            self.finished_offset = record.offset + 1
+            oldest = self.jobs.popleft()
+            self._size_bytes -= _size_bytes(oldest.record)
+            if not oldest.is_obsolete:
+                self.finished_offset = oldest.record.offset + 1
         key = self._lane_key(job)
         lane = self._lanes[key]
         lane.popleft()

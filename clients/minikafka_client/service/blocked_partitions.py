@@ -1,0 +1,61 @@
+"""Detects the partitions that a service cannot read further because of one long record."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from minikafka_client.service.window import Job, PartitionWindow
+
+logger = logging.getLogger(__name__)
+
+_REPORTED_AFTER_CHECKS: Final = 5
+_CHECK_INTERVAL_S: Final = 1.0
+
+
+class BlockedPartitions:
+    """Logs each blocked partition once, and describes one of them in `problem`.
+
+    If the application has set a handler timeout, it expects long records. A record in its first
+    attempt is then logged, but is not a problem.
+    """
+
+    def __init__(self, *, has_handler_timeout: bool) -> None:
+        self.problem: str | None = None
+        self._has_handler_timeout = has_handler_timeout
+        self._checks: dict[Job, tuple[int, int]] = {}
+        """For each blocking record, the number of unfinished records in its partition, and the
+        number of consecutive checks that have found this number.
+        """
+        self._logged: set[Job] = set()
+
+    async def run(self, windows: Callable[[], Iterable[PartitionWindow]]) -> None:
+        """Check the partitions once per second, until cancelled."""
+        while True:
+            await asyncio.sleep(_CHECK_INTERVAL_S)
+            self._check(windows())
+
+    def _check(self, windows: Iterable[PartitionWindow]) -> None:
+        earlier, self._checks, problem = self._checks, {}, None
+        for window in windows:
+            if (job := window.blocker) is None:
+                continue
+            unfinished, checks = earlier.get(job, (0, 0))
+            checks = checks + 1 if unfinished == window.unfinished_count else 1
+            self._checks[job] = (window.unfinished_count, checks)
+            if checks < _REPORTED_AFTER_CHECKS:
+                continue
+            text = (
+                "{}-{} is blocked at offset {}: ".format(*job.record[:3])
+                + "the records behind it have reached max_pending or 8 MiB, and "
+                + (job.obstacle or "its handler is still running")
+            )
+            if job not in self._logged:
+                self._logged.add(job)
+                logger.warning("%s", text)
+            if job.obstacle is not None or not self._has_handler_timeout:
+                problem = text
+        self._logged.intersection_update(self._checks)
+        self.problem = problem
