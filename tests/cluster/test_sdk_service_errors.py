@@ -9,7 +9,15 @@ from harness.waiting import eventually
 
 from minikafka.records import compression
 from minikafka.testing import Cluster
-from minikafka_client import Admin, ConfigError, ConsumerRecord, Producer, Retry, Service
+from minikafka_client import (
+    Admin,
+    BrokerError,
+    ConfigError,
+    ConsumerRecord,
+    Producer,
+    Retry,
+    Service,
+)
 
 UNKNOWN = "UNKNOWN_SERVER_ERROR"
 
@@ -68,6 +76,14 @@ async def test_one_error_does_not_end_the_service(kafka: Cluster, api: str, code
     async with kafka.faults.error(api, code, client=name, count=1, skip=skip) as fault, service:
         await eventually(is_done)
     assert (fault.hits, await committed(kafka, name)) == (1, 3)
+
+
+async def test_a_lasting_error_of_the_coordinator_ends_the_service(kafka: Cluster) -> None:
+    name = uuid4().hex
+    options = {"group": name, "client_id": name, "session_timeout_ms": 300}
+    async with kafka.faults.error("JoinGroup", UNKNOWN, client=name):
+        with pytest.raises(BrokerError, match=UNKNOWN):
+            await Service(id, kafka.bootstrap, name, **options).run()
 
 
 async def test_a_batch_without_its_codec_is_never_committed(

@@ -22,8 +22,10 @@ from minikafka_client import (
     BrokerError,
     ConfigError,
     ErrorCode,
+    NewTopic,
     PatternType,
     PermissionType,
+    Producer,
     ResourceType,
 )
 
@@ -194,3 +196,31 @@ def test_the_quotas_command(secured: Secured) -> None:
     secured.wait_for_output(f"quotas describe {whose}", [])
     assert "must be a number" in secured.run(f"quotas alter {whose} --set a=nan", code=2)
     assert "INVALID_REQUEST" in secured.run(f"quotas alter {whose} --set nothing=1", code=1)
+
+
+async def test_resending_dead_letters_needs_only_read_and_write(secured: Secured) -> None:
+    async with Admin(secured.open) as admin, Producer(secured.open) as producer:
+        for topic in ("mail", "mail.dead", "salaries"):
+            await admin.create_topic(NewTopic(topic, 1))
+        for origin in (b"mail", b"salaries"):
+            await producer.send("mail.dead", b"", headers={"dead-letter.topic": origin})
+        await admin.create_acls(
+            [
+                Acl(AclResourceType.TOPIC, "mail.dead", "User:erin", AclOperation.READ),
+                Acl(AclResourceType.TOPIC, "mail", "User:erin", AclOperation.WRITE),
+            ]
+        )
+        # The broker applies metadata in order, so the ACLs are in effect once the user is.
+        await load_examples("client/admin.md").add_user(admin, "erin", "secret")
+    await secured.wait_for_login("erin", "secret", "SCRAM-SHA-512", works=True)
+    erin = secured._replace(properties=secured.properties.with_name("erin.properties"))
+    erin.properties.write_text(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"
+        "sasl.username=erin\nsasl.password=secret\n"
+    )
+    outcome = erin.run("dead-letters resend mail.dead 0:0")
+    assert outcome["topics"] == [{"topic": "mail", "records": 1}]
+    refusal = erin.run("dead-letters resend mail.dead 0:1", code=1)
+    assert "salaries: TOPIC_AUTHORIZATION_FAILED" in refusal
+    async with Admin(secured.open) as admin:
+        await load_examples("client/admin.md").remove_user(admin, "erin")

@@ -16,15 +16,10 @@ _CHECK_INTERVAL_S: Final = 1.0
 
 
 class BlockedPartitions:
-    """Logs each blocked partition once, and describes one of them in `problem`.
+    """Logs each blocked partition once, and describes one of them in `problem`."""
 
-    If the application has set a handler timeout, it expects long records. A record in its first
-    attempt is then logged, but is not a problem.
-    """
-
-    def __init__(self, *, has_handler_timeout: bool) -> None:
+    def __init__(self) -> None:
         self.problem: str | None = None
-        self._has_handler_timeout = has_handler_timeout
         self._checks: dict[Job, tuple[int, int]] = {}
         """For each blocking record, the number of unfinished records in its partition, and the
         number of consecutive checks that have found this number.
@@ -55,7 +50,6 @@ class BlockedPartitions:
             if job not in self._logged:
                 self._logged.add(job)
                 logger.warning("%s", text)
-            if job.obstacle is not None or not self._has_handler_timeout:
-                problem = text
+            problem = problem or text
         self._logged.intersection_update(self._checks)
         self.problem = problem

@@ -20,6 +20,7 @@ from minikafka_client.serialization.records import DeserializerLike, K, RecordDe
 from minikafka_client.service.blocked_partitions import BlockedPartitions
 from minikafka_client.service.dead_letters import DeadLetters
 from minikafka_client.service.feed import Feed, FeedSettings
+from minikafka_client.service.health import Health
 from minikafka_client.service.loop import Condition, ServiceLoop
 from minikafka_client.service.processor import Handler, RecordProcessor, Retry, handler_tracer
 from minikafka_client.service.scheduler import Scheduler
@@ -65,7 +66,8 @@ class Service(ServiceLoop, Generic[K, V]):
             rebalance, it is capped at half of `rebalance_timeout_ms`.
         commit_interval_ms: The time between commits of the finished records.
         stuck_after_ms: The time without progress after which `health` reports a record, a partition
-            or the event loop as stuck.
+            or the event loop as stuck. It does not apply to a handler that is within
+            `handler_timeout_ms`.
         max_pending: The maximum number of records of a partition that are held in memory, counted
             from its oldest unfinished record.
         max_request_bytes: The `max_request_bytes` of the producer that writes dead letters.
@@ -122,7 +124,7 @@ class Service(ServiceLoop, Generic[K, V]):
         make_consumer = partial(Consumer, bootstrap, *names, group=group)
         self._feed = Feed(make_consumer, options, settings, self._scheduler)
         self._consumer = self._feed.consumer
-        self._blocked = BlockedPartitions(has_handler_timeout=handler_timeout_ms is not None)
+        self._blocked = BlockedPartitions()
 
     def lag(self) -> dict[TopicPartition, int]:
         """Return the number of unread and unfinished records in each assigned partition.
@@ -131,11 +133,23 @@ class Service(ServiceLoop, Generic[K, V]):
         """
         return self._feed.lag()
 
+    def health(self) -> Health:
+        """Return the service's current `Health`. This sends no request and is thread-safe.
+
+        A partition that is blocked by one long record is reported as a problem. If
+        `handler_timeout_ms` is set, such a record is expected, and the service stays healthy.
+        """
+        health, blocked = super().health(), self._blocked.problem
+        if not health.healthy or blocked is None:
+            return health
+        return health._replace(healthy=self._processor.timeout_ms is not None, problem=blocked)
+
     def _condition(self) -> Condition:
         feed = self._feed
         assignment = [window.topic_partition for window in [*feed.windows.values()]]
-        problem = feed.problem or self._blocked.problem
-        return Condition(problem, self._scheduler.in_progress, feed.consumer.stalls(), assignment)
+        return Condition(
+            feed.problem, self._scheduler.in_progress, feed.consumer.stalls(), assignment
+        )
 
     async def _read(self, scope: Scope) -> None:
         self._scheduler.start()

@@ -157,8 +157,9 @@ async def test_a_partition_that_one_long_record_blocks_is_reported(
     async with service_of(world, handle, max_pending=10, handler_timeout_ms=timeout_ms) as service:
         await within(10, lambda: f"{world.name}-0 is blocked at offset 2" in caplog.text)
         assert service.health().healthy == (timeout_ms is not None)
+        assert "blocked at offset 2" in service.health().problem
         done.set()
-        await within(3, lambda: service.health().healthy and service.health().lag == 0)
+        await within(3, lambda: service.health().problem is None and service.health().lag == 0)
     assert len([each for each in caplog.records if each.levelno >= logging.WARNING]) == 1
 
 
@@ -170,3 +171,15 @@ async def test_a_record_within_its_explicit_timeout_is_healthy(world: World) -> 
         while service.metrics()["records-handled-total"] < 2:
             assert service.health().problem is None
             await asyncio.sleep(0.5)
+
+
+@scenario(simulated="1")
+async def test_the_block_ends_in_time_while_the_brokers_are_unreachable(world: World) -> None:
+    await world.create(records=1)
+    now, node = asyncio.get_running_loop().time, world.nodes[0]
+    async with service_of(world, lambda _: asyncio.sleep(3600)) as service:
+        await eventually(lambda: service.health().in_progress)
+        node.loop.network.cut("client", node.machine.name)
+        began = now()
+    assert now() - began < 26
+    node.loop.network.heal("client", node.machine.name)
