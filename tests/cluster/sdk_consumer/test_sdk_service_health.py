@@ -103,6 +103,6 @@ async def test_health_reports_a_failing_on_assigned(world: World) -> None:
 async def test_health_reports_a_missing_dead_letter_topic(world: World) -> None:
     await world.create(records=1)
     async with serving(world, int, retry=Retry(1), dead_letter_topic="dead") as service:
-        await until_health_reports(service, "its dead letter is not written to dead")
+        await until_health_reports(service, "the dead-letter topic dead does not exist")
         await world.admin.create_topic(NewTopic("dead", 1))
         await eventually(lambda: service.health().healthy)
