@@ -32,6 +32,7 @@ Run a cluster:
 Produce and consume:
   produce       send records from stdin as lines, in a custom format or as JSON
   consume       print records as lines, in a custom format or as JSON
+  dead-letters  list dead letters and send them back to their original topics
 
 Administer a cluster:
   topics        create, describe, alter and delete topics
@@ -68,6 +69,7 @@ _TOOLS: Final = (
     "console",
     "produce",
     "consume",
+    "dead-letters",
     "topics",
     "partitions",
     "groups",
