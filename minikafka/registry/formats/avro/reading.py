@@ -1,0 +1,197 @@
+"""Rewrites an Avro schema so that every name is a full name and the keys are in Java's order.
+
+Apache's Python library loses properties and the null namespace, so the printed form cannot be
+derived from its objects. This module also makes the checks that Java has and the library lacks.
+"""
+
+import re
+from typing import Any, Final
+
+from avro.constants import PRIMITIVE_TYPES
+
+from minikafka.registry.formats import json_text
+from minikafka.registry.formats.schema import InvalidSchemaError, SchemaTooLargeError
+
+Node = Any
+"""A type in JSON form: a name, a list for a union, or a dictionary."""
+
+MAX_FIELD_COUNT: Final = 10_000
+"""The library needs quadratic time for the fields of a record."""
+
+RECORD_TYPES: Final = ("record", "error")
+NAMED_TYPES: Final = (*RECORD_TYPES, "enum", "fixed")
+ELEMENT_KEYS: Final = {"array": "items", "map": "values"}
+_TYPE_KEYS: Final = frozenset(
+    {"type", "name", "namespace", "doc", "fields", "symbols", "size", "items", "values", "aliases"}
+)
+_FIELD_KEYS: Final = frozenset({"name", "type", "doc", "default", "order", "aliases"})
+_NAME: Final = re.compile(r"[^\W\d]\w*")
+_JSON_TYPES: Final = {str: "a string", list: "an array", int: "an integer"}
+
+
+def namespace_of(full_name: str) -> str:
+    return full_name.rpartition(".")[0]
+
+
+def type_name(node: Node) -> str:
+    """Return the name by which a union tells its branches apart."""
+    if isinstance(node, dict):
+        return str(node.get("name", node["type"]))
+    return "union" if isinstance(node, list) else str(node)
+
+
+class SchemaReader:
+    """Reads one schema, and adds its named types to the `definitions` of its dependencies."""
+
+    def __init__(self, definitions: dict[str, Node], *, normalize: bool, strict: bool) -> None:
+        self._definitions = definitions
+        self._normalize = normalize
+        self._strict = strict
+        self._own_names: set[str] = set()
+        self.fields: list[Node] = []
+
+    def read(self, text: str) -> Node:
+        return self._type(json_text.load(text, allow_comments=True), "")
+
+    def _type(self, source: Any, namespace: str) -> Node:
+        if isinstance(source, str):
+            return self._reference(source, namespace)
+        if isinstance(source, list):
+            return self._union(source, namespace)
+        if not isinstance(source, dict):
+            raise InvalidSchemaError(f"{json_text.dump(source)} is not an Avro type.")
+        kind = _required(source, "type", str)
+        if kind in NAMED_TYPES:
+            return self._named(source, namespace)
+        properties = self._properties(source, _TYPE_KEYS)
+        if key := ELEMENT_KEYS.get(kind):
+            return {"type": kind, key: self._type(_required(source, key), namespace), **properties}
+        if kind in PRIMITIVE_TYPES and properties:
+            return {"type": kind, **properties}
+        return self._reference(kind, namespace)
+
+    def _reference(self, name: str, namespace: str) -> str:
+        if name in PRIMITIVE_TYPES:
+            return name
+        for candidate in (_full_name(name, namespace), name):
+            if candidate in self._definitions:
+                return candidate
+        raise InvalidSchemaError(
+            f"The type {name!r} is undefined. Define it before its first use, or add a reference."
+        )
+
+    def _union(self, source: list[Any], namespace: str) -> Node:
+        branches = [self._type(branch, namespace) for branch in source]
+        seen = set()
+        for name in map(type_name, branches):
+            if name in seen:
+                raise InvalidSchemaError(f"A union contains the type {name!r} twice.")
+            seen.add(name)
+        return branches
+
+    def _named(self, source: dict[str, Any], namespace: str) -> Node:
+        if isinstance(source.get("namespace"), str):
+            namespace = source["namespace"]
+        name = _full_name(_required(source, "name", str), namespace)
+        for part in name.split("."):
+            self._check_name(part)
+        if name in PRIMITIVE_TYPES:
+            raise InvalidSchemaError(f"A named type cannot have the name {name!r}.")
+        if name in self._own_names:
+            raise InvalidSchemaError(f"The type {name!r} is defined twice.")
+        self._own_names.add(name)
+        node = {"type": source["type"], "name": name, **_doc(source)}
+        # The type is known before its fields are read, because they may refer to it.
+        earlier = self._definitions.setdefault(name, node)
+        node |= self._body(source, namespace_of(name))
+        if aliases := self._aliases(source):
+            node["aliases"] = [*dict.fromkeys(_full_name(a, namespace_of(name)) for a in aliases)]
+        if earlier != node:
+            raise InvalidSchemaError(f"A reference defines the type {name!r} differently.")
+        return node
+
+    def _body(self, source: dict[str, Any], namespace: str) -> dict[str, Any]:
+        if source["type"] == "enum":
+            body = {"symbols": _strings(source, "symbols")}
+            for symbol in body["symbols"]:
+                self._check_name(symbol)
+            if isinstance(source.get("default"), str):
+                body["default"] = source["default"]
+            return body | self._properties(source, _TYPE_KEYS | {"default"})
+        properties = self._properties(source, _TYPE_KEYS)
+        if source["type"] == "fixed":
+            return {"size": _required(source, "size", int), **properties}
+        fields = _required(source, "fields", list)
+        if len(fields) > MAX_FIELD_COUNT:
+            raise SchemaTooLargeError(f"A record has more than {MAX_FIELD_COUNT:,} fields.")
+        return {"fields": [self._field(field, namespace) for field in fields], **properties}
+
+    def _field(self, source: Any, namespace: str) -> Node:
+        if not isinstance(source, dict):
+            raise InvalidSchemaError(f"The field {json_text.dump(source)} is not an object.")
+        name = _required(source, "name", str)
+        self._check_name(name)
+        field = {"name": name, "type": self._type(_required(source, "type"), namespace)}
+        field |= _doc(source)
+        if "default" in source:
+            field["default"] = self._value(_default(source["default"], field["type"]))
+        if "order" in source and (order := _required(source, "order", str).lower()) != "ascending":
+            field["order"] = order
+        if aliases := self._aliases(source):
+            field["aliases"] = aliases
+        field |= self._properties(source, _FIELD_KEYS)
+        self.fields.append(field)
+        return field
+
+    def _aliases(self, source: dict[str, Any]) -> list[str]:
+        aliases = dict.fromkeys(_strings(source, "aliases") if "aliases" in source else ())
+        return sorted(aliases) if self._normalize else list(aliases)
+
+    def _properties(self, source: dict[str, Any], reserved: frozenset[str]) -> dict[str, Any]:
+        properties = {key: value for key, value in source.items() if key not in reserved}
+        return dict(self._value(properties))
+
+    def _value(self, value: Any) -> Any:
+        if self._normalize and isinstance(value, dict):
+            return {key: self._value(value[key]) for key in sorted(value)}
+        if self._normalize and isinstance(value, list):
+            return [self._value(item) for item in value]
+        return value
+
+    def _check_name(self, name: str) -> None:
+        if self._strict and not _NAME.fullmatch(name):
+            raise InvalidSchemaError(
+                f"The name {name!r} is invalid. A name consists of letters, digits and "
+                "underscores, and does not start with a digit."
+            )
+
+
+def _full_name(name: str, namespace: str) -> str:
+    return (name if "." in name else f"{namespace}.{name}").removeprefix(".")
+
+
+def _doc(source: dict[str, Any]) -> dict[str, str]:
+    return {"doc": source["doc"]} if isinstance(source.get("doc"), str) else {}
+
+
+def _default(value: Any, node: Node) -> Any:
+    """Convert a quoted number that is the default of a float or a double, as Java does."""
+    is_quoted = isinstance(value, str) and re.fullmatch(r"-?\d{1,99}(\.\d*)?([eE]-?\d\d?)?", value)
+    return json_text.Real(value) if is_quoted and type_name(node) in ("float", "double") else value
+
+
+def _required(source: dict[str, Any], key: str, kind: type | None = None) -> Any:
+    if key not in source:
+        raise InvalidSchemaError(f'"{key}" is missing in {json_text.dump(source)}.')
+    if kind and type(source[key]) is not kind:
+        raise InvalidSchemaError(
+            f'"{key}" must be {_JSON_TYPES[kind]} in {json_text.dump(source)}.'
+        )
+    return source[key]
+
+
+def _strings(source: dict[str, Any], key: str) -> list[str]:
+    values: list[Any] = _required(source, key, list)
+    if not all(isinstance(value, str) for value in values):
+        raise InvalidSchemaError(f'"{key}" must contain only strings: {json_text.dump(values)}.')
+    return values

@@ -1,0 +1,60 @@
+"""Limits the size of schemas and the work of parsing and comparing them."""
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from itertools import islice
+from typing import Final
+
+from minikafka.registry.formats.schema import SchemaTooLargeError, shortened
+
+MAX_SCHEMA_BYTES: Final = 1_000_000
+MAX_TOTAL_BYTES: Final = 4_000_000
+"""The limit for a schema together with all its dependencies."""
+MAX_DEPENDENCY_COUNT: Final = 1000
+MAX_DEPTH: Final = 128
+"""The limit for nested brackets in a schema, and for nested types in a comparison."""
+MAX_STEP_COUNT: Final = 500_000
+MAX_REASON_COUNT: Final = 50
+
+
+class Budget:
+    """Counts the steps of one computation, so that its limit does not depend on a clock."""
+
+    def __init__(self) -> None:
+        self._step_count = 0
+        self._depth = 0
+
+    def spend(self, step_count: int = 1) -> None:
+        self._step_count += step_count
+        if self._step_count > MAX_STEP_COUNT:
+            raise SchemaTooLargeError(f"The check needs more than {MAX_STEP_COUNT:,} steps.")
+
+    @contextmanager
+    def nested(self) -> Iterator[None]:
+        """Spend one step on a level of recursion."""
+        self.spend()
+        if self._depth >= MAX_DEPTH:
+            raise SchemaTooLargeError(f"Types are nested more than {MAX_DEPTH} levels deep.")
+        self._depth += 1
+        try:
+            yield
+        finally:
+            self._depth -= 1
+
+
+@contextmanager
+def bounded_recursion() -> Iterator[None]:
+    """Report an exhausted stack as a limit, because libraries recurse without a `Budget`."""
+    try:
+        yield
+    except RecursionError:
+        raise SchemaTooLargeError("Types are nested too deeply.") from None
+
+
+def bounded_reasons(compare: Callable[[], Iterable[str]]) -> list[str]:
+    """Return the first reasons of a comparison. One that exceeds a limit counts as incompatible."""
+    try:
+        with bounded_recursion():
+            return [shortened(reason) for reason in islice(compare(), MAX_REASON_COUNT)]
+    except SchemaTooLargeError as error:
+        return [f"TOO_COMPLEX: The schemas could not be compared. {error}"]

@@ -1,0 +1,87 @@
+"""Parses a schema of any type. The libraries of a format are imported when it is first used."""
+
+from collections.abc import Sequence
+from importlib import import_module
+from typing import Final
+
+from minikafka.extras import install_hint
+from minikafka.registry.formats.limits import (
+    MAX_DEPENDENCY_COUNT,
+    MAX_SCHEMA_BYTES,
+    MAX_TOTAL_BYTES,
+    bounded_recursion,
+)
+from minikafka.registry.formats.schema import (
+    Dependency,
+    InvalidSchemaError,
+    ParsedSchema,
+    SchemaTooLargeError,
+)
+
+_PACKAGES: Final = {"AVRO": "avro", "JSON": "json_schema", "PROTOBUF": "protobuf"}
+SCHEMA_TYPES: Final = tuple(_PACKAGES)
+
+
+def parse_schema(
+    schema_type: str,
+    text: str,
+    dependencies: Sequence[Dependency] = (),
+    *,
+    normalize: bool = False,
+    strict: bool = True,
+) -> ParsedSchema:
+    """Validate a schema and print it in the form that is stored.
+
+    `dependencies` are all transitive references, each after those that it depends on. With
+    `normalize`, the printed form is sorted wherever the order has no meaning.
+
+    Pass `strict=False` for a schema that is already stored or is being imported. Other registries
+    accept mistakes that do not prevent a comparison, such as an Avro default of the wrong type.
+
+    Raises `InvalidSchemaError`, which is a `SchemaTooLargeError` if a limit is exceeded.
+    """
+    if schema_type not in _PACKAGES:
+        raise InvalidSchemaError(
+            f"The schema type {schema_type!r} is unknown. Use one of {', '.join(SCHEMA_TYPES)}."
+        )
+    if not text.strip():
+        raise InvalidSchemaError("The schema is empty.")
+    distinct = list(dict.fromkeys(dependencies))
+    _check_sizes(text, distinct)
+    try:
+        module = import_module(f"minikafka.registry.formats.{_PACKAGES[schema_type]}.schema")
+    except ModuleNotFoundError as error:
+        raise InvalidSchemaError(
+            f"For {schema_type} schemas, the registry needs {install_hint('registry')}"
+        ) from error
+    with bounded_recursion():
+        parsed: ParsedSchema = module.parse(text, distinct, normalize=normalize, strict=strict)
+    # The printed form can be longer than the request, and it is parsed again later.
+    _check_sizes(parsed.text, distinct)
+    return parsed
+
+
+def _check_sizes(text: str, dependencies: Sequence[Dependency]) -> None:
+    size = _size_bytes(text)
+    if size > MAX_SCHEMA_BYTES:
+        raise SchemaTooLargeError(
+            f"The schema has {size:,} bytes, and the limit is {MAX_SCHEMA_BYTES:,}."
+        )
+    if len(dependencies) > MAX_DEPENDENCY_COUNT:
+        raise SchemaTooLargeError(
+            f"The schema depends on {len(dependencies):,} other schemas, "
+            f"and the limit is {MAX_DEPENDENCY_COUNT:,}."
+        )
+    size += sum(_size_bytes(each.name) + _size_bytes(each.text) for each in dependencies)
+    if size > MAX_TOTAL_BYTES:
+        raise SchemaTooLargeError(
+            f"The schema and its references have {size:,} bytes, "
+            f"and the limit is {MAX_TOTAL_BYTES:,}."
+        )
+
+
+def _size_bytes(text: str) -> int:
+    try:
+        return len(text.encode())
+    except UnicodeEncodeError:
+        raise InvalidSchemaError("The schema contains an unpaired Unicode surrogate.") from None
