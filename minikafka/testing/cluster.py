@@ -33,6 +33,7 @@ from minikafka.testing.processes.options import (
     topic_arguments,
     versions_by_key,
 )
+from minikafka.testing.processes.registry import RegistryProcess
 from minikafka.testing.running import attach_events, register_cluster
 from minikafka.testing.security.access import Access
 from minikafka.testing.security.options import ADMIN, Security, security_options
@@ -82,6 +83,10 @@ class Cluster:
             string as "kind" and any of these keys: "tls" (False for SASL without encryption),
             "users" (a list of names, or passwords by name) and "rights" (ACLs by user, such as
             `{"shop": ["read,write topic orders"]}`).
+        registry: Whether to start a schema registry with the cluster; see `registry_url`. This
+            needs the extra `registry`.
+        registry_port: The port of the schema registry. Any other value than 0, which selects a free
+            port, implies `registry`.
         launcher: A `Launcher` to share with other clusters, which makes them start faster. The
             caller must close it.
 
@@ -119,6 +124,8 @@ class Cluster:
         advertised_host: str = HOST,
         fsync: bool = False,
         security: Security | None = None,
+        registry: bool = False,
+        registry_port: int = 0,
         launcher: Launcher | None = None,
     ) -> None:
         self.options = ClusterOptions(
@@ -130,6 +137,8 @@ class Cluster:
             port=port,
             fsync=fsync,
             security=security_options(security),
+            registry=bool(registry or registry_port),
+            registry_port=registry_port,
         )
         self._launcher = launcher
         self._resources: ExitStack | None = None
@@ -152,7 +161,9 @@ class Cluster:
             raise ClusterError("the cluster is already running")
         with ExitStack() as resources:
             ports, metrics = reserve_ports(self.options.configs, self.options.port, resources)
-            nodes, self.keys = _launch(self.options, ports, metrics, self._launcher, resources)
+            nodes, self.keys, self._registry = _launch(
+                self.options, ports, metrics, self._launcher, resources
+            )
             host = self.options.advertised_host
             self.addresses = {node: f"{host}:{own.client}" for node, own in ports.items()}
             self.metrics_addresses = {node: f"{HOST}:{port}" for node, port in metrics.items()}
@@ -170,6 +181,8 @@ class Cluster:
             for name, keywords in self.options.topics.items():
                 self.create_topic(name, **keywords)
             self._initial = self._state.snapshot() if self.options.topics else self._state.empty
+            if self.options.registry:
+                self._registry.start()
             nodes.events.begin()
             register_cluster(self, self.bootstrap, nodes.events, resources)
             self._resources = resources.pop_all()
@@ -215,6 +228,26 @@ class Cluster:
         """
         make = real_import("minikafka.testing.security.client_settings").client_settings
         return dict(make(client, self.bootstrap, self.keys, user, password))
+
+    def start_registry(self) -> str:
+        """Start the cluster's schema registry, unless it is already running.
+
+        The registry runs until the cluster is closed. It serves plain HTTP without authentication,
+        also for a cluster with `security`. Snapshots and resets include its schemas, but it never
+        gives an id to a second schema, because clients cache them.
+
+        Returns:
+            The URL of the registry.
+
+        Raises:
+            ClusterError: The extra `registry` is not installed.
+        """
+        return self._registry.start()
+
+    @property
+    def registry_url(self) -> str | None:
+        """The URL of the cluster's schema registry, or None if none has been started."""
+        return self._registry.url
 
     # -- topics, groups, roles --------------------------------------------------------------------
 
@@ -517,8 +550,8 @@ class Cluster:
         """Save the state of the cluster, so that `restore` can return to it.
 
         The snapshot contains topics, records, committed offsets, the progress of share groups,
-        dynamic configs, quotas, credentials, delegation tokens, ACLs, feature levels and the
-        brokers' time.
+        dynamic configs, quotas, credentials, delegation tokens, ACLs, feature levels, the
+        schemas of the registry and the brokers' time.
 
         Returns:
             A snapshot that is valid for this cluster until the cluster is closed.
@@ -557,7 +590,11 @@ class Cluster:
         if os.path.dirname(snapshot.directory) != self._nodes.directory:
             raise ValueError("cannot restore a snapshot that was taken of another cluster")
         self._active_faults.end_all()
-        return self._state.restore(snapshot, _as_collection(keep), spare_producers=spare_producers)
+        closed = self._state.restore(
+            snapshot, _as_collection(keep), spare_producers=spare_producers
+        )
+        self._registry.reload()
+        return closed
 
     def reset(
         self, *, keep: str | Collection[str] = (), spare_producers: bool = False
@@ -599,6 +636,7 @@ class AsyncCluster:
     start = awaitable(Cluster.start)
     close = awaitable(Cluster.close)
     client_settings = awaitable(Cluster.client_settings)
+    start_registry = awaitable(Cluster.start_registry)
     create_topic = awaitable(Cluster.create_topic)
     topics = awaitable(Cluster.topics)
     records = awaitable(Cluster.records)
@@ -625,12 +663,12 @@ def _launch(
     metrics_ports: Mapping[int, int],
     launcher: Launcher | None,
     resources: ExitStack,
-) -> tuple[Nodes, Keys | None]:
+) -> tuple[Nodes, Keys | None, RegistryProcess]:
     """Start the nodes of a test cluster and wait until they serve requests. Closing the exit stack
     `resources` kills them.
 
-    Return the object that controls the nodes, and the object that holds the cluster's certificates
-    and security settings. The latter is None if the cluster is not secured.
+    Return the objects that control the nodes, hold the cluster's certificates and security settings
+    (None if the cluster is not secured), and control the schema registry.
     """
     if launcher is None:
         launcher = Launcher()
@@ -666,8 +704,13 @@ def _launch(
         nodes.set_on_all("log.show_all")
     for node in nodes.ids:
         nodes.start(node)
+    internal = ",".join(f"{HOST}:{own.internal}" for own in ports.values())
+    registry = RegistryProcess(launcher, directory, internal, options.registry_port)
+    resources.callback(registry.close)
+    if options.registry:
+        registry.fork()  # It loads its code while the nodes start.
     nodes.wait_until_in_sync()
-    return nodes, keys
+    return nodes, keys, registry
 
 
 def _remove(launcher: Launcher, directory: str) -> None:

@@ -51,14 +51,18 @@ _OPTIONS = {
     "env": (
         "NAME[=TEMPLATE]",
         "Set an environment variable to the cluster's address before conftest.py is imported. A "
-        "template can use {bootstrap}, {host} and {port}. Can be repeated.",
+        "template can use {bootstrap}, {host}, {port} and {registry}. Can be repeated.",
     ),
+    "registry_env": (
+        "NAME",
+        "Start a schema registry, and set an environment variable to its URL before conftest.py is "
+        "imported. Can be repeated.",
+    ),
+    "registry_port": ("N", "Start a schema registry on this port."),
 }
 _SELECTING_OPTIONS = ("collectonly", "keyword", "markexpr", "deselect", "lf")
 _CLIENT_FIXTURES = ("kafka_producer", "kafka_consumer", "kafka_admin")
-_TEST_WITH_FIXTURE = (
-    rb"def (?:%b)\((?:[^()]*,)?\s*(kafka(?:_cluster|_topic|_producer|_consumer|_admin)?)\s*[,:)]"
-)
+_TEST_WITH_FIXTURE = rb"def (?:%b)\((?:[^()]*,)?\s*(kafka(?:_cluster|_topic|_producer|_consumer|_admin|_registry)?)\s*[,:)]"
 _BEGAN_S: Any = object()
 _FILES_READ: Any = object()
 _FILES_READ_MAX = 16
@@ -385,6 +389,12 @@ def kafka_session(_minikafka_pool: ClusterPool, pytestconfig: pytest.Config) -> 
 def kafka_topic(_minikafka: Cluster, _minikafka_pool: ClusterPool) -> str:
     """Create a topic with default settings and return its name. Each test gets a different name."""
     return _minikafka.create_topic(f"topic{next(_minikafka_pool.topic_numbers)}")
+
+
+@pytest.fixture
+def kafka_registry(_minikafka: Cluster) -> str:
+    """Provide the URL of a schema registry for the test's cluster. It is reset after the test."""
+    return _minikafka.start_registry()
 
 
 @pytest.fixture

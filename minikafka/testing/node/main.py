@@ -11,7 +11,7 @@ import inspect
 import os
 import socket
 import traceback
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from minikafka.protocol.errors import KafkaError
@@ -26,6 +26,9 @@ from minikafka.testing.node.agent import Agent
 from minikafka.testing.node.network import Network, NodeLoop
 
 _YOUNG_OBJECTS: Final = 20_000
+
+Commands = Callable[[str], Callable[..., Any]]
+"""Returns the function that executes the command with a given name."""
 
 
 def run_node(control: socket.socket, fields: Any, conditions: Mapping[str, Any]) -> None:
@@ -53,26 +56,27 @@ def run_node(control: socket.socket, fields: Any, conditions: Mapping[str, Any])
             agent.command(command)(*arguments)
         scope = Scope("node", exit_on_failure)
         scope.spawn(agent.run(), "broker")
-        await _serve(control, agent)
+        await serve_commands(control, agent.command)
 
     loop.run_until_complete(run())
 
 
-async def _serve(control: socket.socket, agent: Agent) -> None:
+async def serve_commands(control: socket.socket, find: Commands) -> None:
+    """Execute the commands that arrive on `control`, one at a time, until it closes."""
     reader, writer = await asyncio.open_unix_connection(sock=control)
     unpacker = new_unpacker()
     try:
         while data := await reader.read(READ_BYTES):
             unpacker.feed(data)
             for number, command, arguments in unpacker:
-                writer.write(pack((number, *await _execute(agent, command, arguments))))
+                writer.write(pack((number, *await _execute(find, command, arguments))))
     except ConnectionError:
         return  # The test process was killed during a call.
 
 
-async def _execute(agent: Agent, command: str, arguments: Any) -> tuple[str | None, object]:
+async def _execute(find: Commands, command: str, arguments: Any) -> tuple[str | None, object]:
     try:
-        result = agent.command(command)(*arguments)
+        result = find(command)(*arguments)
         return None, await result if inspect.isawaitable(result) else result
     except MissingExtraError as error:  # Retrying would not help.
         return ClusterError.__name__, error.message

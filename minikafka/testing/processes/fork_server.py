@@ -16,6 +16,7 @@ import signal
 import socket
 import sys
 import traceback
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
@@ -81,13 +82,20 @@ class ForkServer:
         """Fork a node process and return its pid. The node receives its commands on the socket
         whose descriptor the test process sent along with this command.
         """
+        return self._fork(run_node, arguments)
+
+    def fork_registry(self, *arguments: Any) -> int:
+        """Fork the process of a schema registry, in the same way as a node."""
+        return self._fork(_run_registry, arguments)
+
+    def _fork(self, run: Callable[..., None], arguments: tuple[Any, ...]) -> int:
         with socket.socket(fileno=self._descriptors.pop()) as control:
             pid = os.fork()
             if pid == 0:
                 try:
                     self._control.close()
                     signal.signal(signal.SIGTERM, signal.SIG_DFL)
-                    run_node(control, *arguments)
+                    run(control, *arguments)
                 except BaseException:
                     traceback.print_exc()
                     raise
@@ -118,6 +126,12 @@ class ForkServer:
         for pid in list(self._children):
             self.kill(pid)
         remove_paths((self._directory,))
+
+
+def _run_registry(control: socket.socket, directory: str) -> None:
+    from minikafka.testing.node.registry import run_registry
+
+    run_registry(control, directory)
 
 
 def _remove_abandoned(temporary: str) -> None:

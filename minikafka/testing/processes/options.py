@@ -35,6 +35,8 @@ class ClusterOptions(NamedTuple):
     port: int
     fsync: bool
     security: SecurityOptions | None
+    registry: bool = False
+    registry_port: int = 0
 
 
 def node_configs(

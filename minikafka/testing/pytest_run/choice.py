@@ -87,7 +87,7 @@ def _deeply_merged(outer: Mapping[Any, Any], inner: Mapping[Any, Any]) -> dict[A
 
 
 def _without_addresses(run: Arguments) -> dict[str, Any]:
-    """Return the `Cluster` arguments of the pytest run without the fixed port and advertised
+    """Return the `Cluster` arguments of the pytest run without the fixed ports and advertised
     listeners, which a second cluster cannot share.
     """
 
@@ -95,7 +95,8 @@ def _without_addresses(run: Arguments) -> dict[str, Any]:
         return {key: value for key, value in config.items() if key != "advertised.listeners"}
 
     by_node = {node: cleared(config) for node, config in run.get("broker_config", {}).items()}
-    return {**run, "port": 0, "config": cleared(run.get("config", {})), "broker_config": by_node}
+    ports = {"port": 0, "registry_port": 0}
+    return {**run, **ports, "config": cleared(run.get("config", {})), "broker_config": by_node}
 
 
 class SessionCheck:

@@ -23,12 +23,14 @@ class ConfiguredRun:
         self._pool = pool
         self._port = pool.run.cluster.get("port")
         if _is_xdist_worker():
-            pool.run = pool.run._replace(cluster={**pool.run.cluster, "port": 0})
+            pool.run = pool.run._replace(
+                cluster={**pool.run.cluster, "port": 0, "registry_port": 0}
+            )
         try:
             self._cluster = pool.share()
+            config.add_cleanup(pool.export(self._cluster).undo)
         except (ValueError, ClusterError) as error:
             raise pytest.UsageError(f"minikafka: {error}") from None
-        config.add_cleanup(pool.export(self._cluster).undo)
 
     def pytest_report_header(self) -> str:
         """Return a line for pytest's header with the test cluster's address and the names of the

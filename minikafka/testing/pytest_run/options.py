@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-_ADDRESS_PARTS: Final = ("bootstrap", "host", "port")
+_ADDRESS_PARTS: Final = ("bootstrap", "host", "port", "registry")
 _PLACEHOLDER: Final = re.compile(r"\{(\w+)\}")
 
 
@@ -23,14 +23,19 @@ class RunOptions(NamedTuple):
         """Whether tests can reach the cluster without a fixture, through an environment variable or
         a fixed port.
         """
-        return bool(self.env or self.cluster.get("port"))
+        return bool(self.env or self.cluster.get("port") or self.cluster.get("registry_port"))
 
-    def variables(self, bootstrap: str) -> dict[str, str]:
+    @property
+    def exports_registry(self) -> bool:
+        """Whether an environment variable contains the URL of the schema registry."""
+        return any("{registry}" in template for template in self.env.values())
+
+    def variables(self, bootstrap: str, registry: str = "") -> dict[str, str]:
         """Return the environment variables with their templates filled in for the cluster at
-        `bootstrap`.
+        `bootstrap`, whose schema registry has the URL `registry`.
         """
         host, port = bootstrap.split(",")[0].split(":")
-        parts = dict(zip(_ADDRESS_PARTS, (bootstrap, host, port), strict=True))
+        parts = dict(zip(_ADDRESS_PARTS, (bootstrap, host, port, registry), strict=True))
         return {
             name: _PLACEHOLDER.sub(lambda found: parts[found[1]], template)
             for name, template in self.env.items()
@@ -49,7 +54,7 @@ def parse_run_options(given: Mapping[str, Sequence[str]]) -> RunOptions:
             values[name] = _PARSERS[name](lines)
         except ValueError as error:
             raise ValueError(f"minikafka_{name}: {error}") from None
-    env = values.pop("env", {})
+    env = values.pop("env", {}) | values.pop("registry_env", {})
     return RunOptions(values, env)
 
 
@@ -99,16 +104,17 @@ def _topics(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
     return topics
 
 
-def _templates(lines: Iterable[str]) -> dict[str, str]:
+def _templates(lines: Iterable[str], default: str = "{bootstrap}") -> dict[str, str]:
     templates: dict[str, str] = {}
     for line in lines:
-        templates |= _pairs([line]) if "=" in line else dict.fromkeys(line.split(), "{bootstrap}")
+        templates |= _pairs([line]) if "=" in line else dict.fromkeys(line.split(), default)
     for name, template in templates.items():
         if not re.fullmatch(r"[\w.-]+", name):
             raise ValueError(f"{name!r} is not a valid name for an environment variable")
         if unknown := set(_PLACEHOLDER.findall(template)).difference(_ADDRESS_PARTS):
             raise ValueError(
-                f"unknown placeholder {{{min(unknown)}}}; use {{bootstrap}}, {{host}} or {{port}}"
+                f"unknown placeholder {{{min(unknown)}}}; "
+                "use {bootstrap}, {host}, {port} or {registry}"
             )
     return templates
 
@@ -125,4 +131,6 @@ _PARSERS: Final[Mapping[str, Callable[[Sequence[str]], Any]]] = {
     "advertised_host": lambda lines: lines[-1],
     "security": lambda lines: {"kind": lines[-1]},
     "env": _templates,
+    "registry_env": lambda lines: _templates(lines, "{registry}"),
+    "registry_port": lambda lines: _number(lines[-1]),
 }

@@ -72,8 +72,9 @@ class ClusterPool:
 
         Return an object whose `undo` method restores the previous environment.
         """
+        registry = cluster.start_registry() if self.run.exports_registry else ""
         environment = pytest.MonkeyPatch()
-        for name, value in self.run.variables(cluster.bootstrap).items():
+        for name, value in self.run.variables(cluster.bootstrap, registry).items():
             environment.setenv(name, value)
         return environment
 
@@ -106,7 +107,9 @@ class ClusterPool:
                 self._clusters.append(cluster)
                 return cluster
         for cluster in list(self._clusters):
-            wants_its_port = wanted.options.port and cluster.options.port
+            wants_its_port = (wanted.options.port and cluster.options.port) or (
+                wanted.options.registry_port and cluster.options.registry_port
+            )
             is_full = len(self._clusters) >= _CLUSTERS_MAX
             if cluster is not self.shared and (is_full or wants_its_port):
                 self._discard(cluster)

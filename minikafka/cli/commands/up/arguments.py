@@ -61,6 +61,14 @@ def parser() -> ArgumentParser:
         metavar="PORT",
         help="the port of the web console, or 0 for any free port",
     )
+    found.add_argument("--registry", action="store_true", help="also serve a schema registry")
+    found.add_argument(
+        "--registry-port",
+        type=int,
+        metavar="PORT",
+        help="the port of the schema registry, or 0 for any free port (default: 8081, or a free "
+        "port if that is in use)",
+    )
     _add_test_cluster(found)
     found.add_argument(
         "--exit-with-parent",

@@ -12,12 +12,13 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any, Final
 
 from minikafka.cli.exits import FAILED, OK, USAGE
 from minikafka.runtime.line_writer import LineWriter
 from minikafka.runtime.parent import call_when_orphaned, stop_signals
+from minikafka.runtime.tasks import Scope
 
 _WRONG_SETTINGS: Final = USAGE
 _FIRST_DELAY_S: Final = 0.5
@@ -80,9 +81,21 @@ class Supervised:
 
 
 class Supervisor:
-    """Runs a set of broker processes and restarts those that exit."""
+    """Runs a set of broker processes and restarts those that exit.
 
-    def __init__(self, brokers: Sequence[Supervised], data_directory: str) -> None:
+    `registry` serves a schema registry. It runs from when all brokers are ready until they are told
+    to stop.
+    """
+
+    def __init__(
+        self,
+        brokers: Sequence[Supervised],
+        data_directory: str,
+        registry: Callable[[], Coroutine[Any, Any, object]] | None = None,
+    ) -> None:
+        self._registry = registry
+        self._registry_task: asyncio.Task[object] | None = None
+        self._scope = Scope("up", self._on_registry_failure)
         self._brokers = list(brokers)
         self._data_directory = data_directory
         self._stopping = False
@@ -112,6 +125,7 @@ class Supervisor:
             await self._ended
         finally:
             self._kill()
+            await self._scope.close()
             self._messages.flush()
         return self._code
 
@@ -142,6 +156,13 @@ class Supervisor:
                 "Press Ctrl-C to stop.\n"
             )
             sys.stdout.flush()
+            if self._registry is not None and not self._stopping:
+                self._registry_task = self._scope.spawn(self._registry(), "registry")
+
+    def _on_registry_failure(self, _: str, error: BaseException) -> None:
+        self._log(f"the schema registry has failed: {error}")
+        self._code = FAILED
+        self._stop()
 
     def _on_child_exit(self) -> None:
         for broker in self._brokers:
@@ -186,6 +207,8 @@ class Supervisor:
         running after 30 seconds are killed.
         """
         self._stopping = True
+        if self._registry_task is not None:
+            self._registry_task.cancel()
         for broker in self._brokers:
             if broker.process is not None:
                 broker.process.terminate()

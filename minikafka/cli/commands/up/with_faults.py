@@ -50,14 +50,24 @@ def run_with_faults(
     parent: int | None,
     has_console: bool = False,
     console_port: int | None = None,
+    registry_port: int | None = None,
 ) -> int:
     """Run a test cluster until a signal arrives or the process `parent` exits.
+
+    The cluster has a schema registry unless `registry_port` is None.
 
     Raises UsageError for invalid settings and ToolError if the cluster cannot start.
     """
     try:
         with (
-            Cluster(brokers, config=config, security=security, port=port) as cluster,
+            Cluster(
+                brokers,
+                config=config,
+                security=security,
+                port=port,
+                registry=registry_port is not None,
+                registry_port=registry_port or 0,
+            ) as cluster,
             _listen(cluster, http_port) as api,
             _console(cluster, console_port) if has_console else nullcontext() as url,
         ):

@@ -1,0 +1,1 @@
+"""The `minikafka registry` command, which serves a schema registry for a cluster."""

@@ -1,0 +1,54 @@
+"""Argument parser for `minikafka registry`."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from typing import Final
+
+from minikafka.cli.connecting.arguments import add_connection
+
+DEFAULT_PORT: Final = 8081
+
+
+def parser() -> ArgumentParser:
+    found = ArgumentParser(
+        "minikafka registry",
+        description="Serve a schema registry that keeps its schemas in a topic of the cluster.",
+    )
+    add_connection(found)
+    found.add_argument(
+        "--port",
+        type=int,
+        default=DEFAULT_PORT,
+        help=f"the port to listen on, or 0 for any free port (default: {DEFAULT_PORT})",
+    )
+    found.add_argument(
+        "--host",
+        default="127.0.0.1",
+        help="the address to listen on (default: 127.0.0.1); on a non-loopback address, also use "
+        "--password-file and --tls-cert",
+    )
+    found.add_argument(
+        "--password-file",
+        metavar="FILE",
+        help="require HTTP basic authentication; each line of the file has the form USER:PASSWORD",
+    )
+    found.add_argument(
+        "--tls-cert", metavar="FILE", help="serve HTTPS with the certificate chain in this PEM file"
+    )
+    found.add_argument(
+        "--tls-key",
+        metavar="FILE",
+        help="the certificate's unencrypted private key (default: in the file of --tls-cert)",
+    )
+    found.add_argument(
+        "--topic", default="_schemas", help="the topic that stores the schemas (default: _schemas)"
+    )
+    found.add_argument(
+        "--replication-factor",
+        type=int,
+        metavar="N",
+        help="the number of replicas if the topic has to be created (default: 3, or the number of "
+        "running brokers if that is lower)",
+    )
+    return found

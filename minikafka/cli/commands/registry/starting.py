@@ -1,0 +1,55 @@
+"""Starts the schema registry for `minikafka registry` and `minikafka up`.
+
+The registry is imported only when it is started, so that other commands do not load it.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from minikafka.cli.exits import ToolError
+from minikafka.extras import missing_package
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
+
+
+def listen(host: str, port: int) -> socket.socket:
+    """Open the registry's port. Raises ToolError if that fails or the extra is not installed."""
+    if reason := missing_package("registry"):
+        raise ToolError(reason)
+    try:
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        return socket.create_server((host, port), family=family)
+    except (OSError, OverflowError) as error:
+        reason = getattr(error, "strerror", None) or str(error)
+        raise ToolError(f"the registry cannot listen on {host}:{port}: {reason}") from error
+
+
+def url_of(listener: socket.socket, scheme: str = "http") -> str:
+    host, port = listener.getsockname()[:2]
+    name = socket.gethostname() if host in ("0.0.0.0", "::") else host
+    return f"{scheme}://{f'[{name}]' if ':' in name else name}:{port}"
+
+
+async def serve_registry(
+    listener: socket.socket,
+    on_ready: Callable[[], object] = lambda: None,
+    passwords: Mapping[str, str] | None = None,
+    tls: SSLContext | None = None,
+    **store: Any,
+) -> NoReturn:
+    """Serve a registry until the calling task is cancelled.
+
+    The keyword arguments in `store` are passed to `StoreOptions`. Raises ClientError if the
+    registry cannot use the cluster.
+    """
+    from minikafka.registry.api.server import RegistryServer
+    from minikafka.registry.store.topic import StoreOptions
+
+    async with RegistryServer(listener, StoreOptions(**store), passwords, tls) as server:
+        await server.load()
+        on_ready()
+        await server.wait()

@@ -1,0 +1,23 @@
+"""Implements `minikafka up --registry`, which serves a schema registry beside the brokers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, NoReturn
+
+from minikafka.cli.commands.registry.starting import listen, serve_registry, url_of
+
+
+@contextmanager
+def planned_registry(
+    host: str, port: int, bootstrap: str
+) -> Iterator[Callable[[], Coroutine[Any, Any, NoReturn]]]:
+    """Open the registry's port and print its URL. Yield the function that serves it.
+
+    Requests wait until that function runs. Raises ToolError if the port cannot be used.
+    """
+    with listen(host, port) as listener:
+        print(f"minikafka: the schema registry is at {url_of(listener)}", flush=True)
+        yield partial(serve_registry, listener, bootstrap=bootstrap, client={})

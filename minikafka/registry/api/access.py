@@ -1,0 +1,50 @@
+"""Decides who may use the registry: basic authentication, and no pages of other websites."""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from collections.abc import Mapping
+from hmac import compare_digest
+
+from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.runtime.web_origins import is_from_other_site, is_loopback, names_loopback
+
+
+class Access:
+    """The checks that every request must pass.
+
+    Args:
+        host: The address on which the registry listens.
+        passwords: The users' passwords by name, or None to serve anyone.
+    """
+
+    def __init__(self, host: str, passwords: Mapping[str, str] | None) -> None:
+        self._is_local = is_loopback(host)
+        self._credentials = (
+            None
+            if passwords is None
+            else [f"{user}:{password}".encode() for user, password in passwords.items()]
+        )
+
+    def check(self, headers: Mapping[str, str]) -> None:
+        """Raise `FORBIDDEN` or `UNAUTHORIZED` unless a request with these headers is allowed."""
+        if is_from_other_site(headers):
+            text = "The registry does not accept requests from other sites."
+            raise RegistryError(Code.FORBIDDEN, text)
+        if self._credentials is not None:
+            shown = _basic_credentials(headers.get("Authorization", ""))
+            if not any(compare_digest(shown, each) for each in self._credentials):
+                raise RegistryError(Code.UNAUTHORIZED, "Unauthorized")
+        # After DNS rebinding, another site's page appears to have the registry's origin. On a
+        # public address any name is possible, but only browsers send Origin.
+        elif (self._is_local or "Origin" in headers) and not names_loopback(headers):
+            text = "Without authentication, this request must address the registry as localhost."
+            raise RegistryError(Code.FORBIDDEN, text)
+
+
+def _basic_credentials(header: str) -> bytes:
+    scheme, _, encoded = header.partition(" ")
+    try:
+        return b64decode(encoded) if scheme.lower() == "basic" else b""
+    except ValueError:
+        return b""

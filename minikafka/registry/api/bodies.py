@@ -1,0 +1,173 @@
+"""Reads the bodies of requests. Unknown fields are ignored, and null counts as absent."""
+
+from __future__ import annotations
+
+import json
+from typing import Any, Final, NoReturn, TypeVar
+
+from minikafka.registry.core.content import (
+    AVRO,
+    LATEST,
+    NUMBER_MAX,
+    Json,
+    Reference,
+    canonical,
+)
+from minikafka.registry.core.contracts import RULE_LISTS
+from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.core.proposal import SchemaRequest
+from minikafka.registry.core.settings import CONFIG_FIELDS, LEVEL, LEVELS, MODES
+from minikafka.registry.formats.limits import MAX_DEPENDENCY_COUNT
+
+T = TypeVar("T")
+
+BODY_MAX_BYTES: Final = 8 << 20
+CONTRACT_MAX_CHARACTERS: Final = 256 << 10
+"""The size limit of the metadata and of the rule set, as JSON."""
+_CONTRACT_MAX_DEPTH: Final = 8
+_TYPE_NAMES: Final = {
+    str: "a string",
+    int: "an integer",
+    bool: "true or false",
+    list: "an array",
+    dict: "an object",
+}
+
+
+def document_of(body: bytes) -> Json:
+    """Decode a request body, which must be a JSON object. Raises `BAD_REQUEST`."""
+    try:
+        document = json.loads(body, parse_constant=_not_a_number)
+        # JSON can express lone surrogates and infinite numbers, which cannot be stored.
+        json.dumps(document, ensure_ascii=False, allow_nan=False).encode()
+    except (ValueError, RecursionError) as error:
+        raise RegistryError(Code.BAD_REQUEST, f"The body is not valid JSON: {error}") from None
+    if not isinstance(document, dict):
+        raise RegistryError(Code.BAD_REQUEST, "The body must be a JSON object")
+    return document
+
+
+def _not_a_number(text: str) -> NoReturn:
+    raise ValueError(f"{text} is not a number")
+
+
+def schema_request(body: Json, *, normalize: bool) -> SchemaRequest:
+    """Read a request that contains a schema. Raises `INVALID_SCHEMA` or `INVALID_RULE_SET`."""
+    references = _field(body, "references", list) or []
+    if len(references) > MAX_DEPENDENCY_COUNT:
+        text = f"Invalid schema: it has more than {MAX_DEPENDENCY_COUNT} references"
+        raise RegistryError(Code.SCHEMA_TOO_LARGE, text)
+    return SchemaRequest(
+        _field(body, "schema", str),
+        (_field(body, "schemaType", str) or AVRO).upper(),
+        tuple(map(_reference, references)),
+        _metadata(body, "metadata"),
+        _rule_set(body, "ruleSet"),
+        _number(body, "id", Code.INVALID_SCHEMA),
+        _number(body, "version", Code.INVALID_VERSION),
+        normalize,
+    )
+
+
+def config_changes(body: Json) -> Json:
+    """Read the fields of a config, under the names of its record. Raises `INVALID_LEVEL`."""
+    body = {**body, LEVEL: body.get("compatibility") or body.get(LEVEL)}
+    changes: dict[str, Any] = {}
+    for name, kind in CONFIG_FIELDS.items():
+        if name.endswith("Metadata"):
+            changes[name] = _metadata(body, name)
+        elif name.endswith("RuleSet"):
+            changes[name] = _rule_set(body, name)
+        else:
+            changes[name] = _field(body, name, kind, Code.INVALID_LEVEL)
+    changes = {name: value for name, value in changes.items() if value is not None}
+    if LEVEL in changes:
+        changes[LEVEL] = changes[LEVEL].upper()
+    if not changes or changes.get(LEVEL, LEVELS[0]) not in LEVELS:
+        text = f"Invalid compatibility level. Valid values are {', '.join(LEVELS)}."
+        raise RegistryError(Code.INVALID_LEVEL, text)
+    return changes
+
+
+def mode(body: Json) -> str:
+    """Read a mode. Raises `INVALID_MODE`."""
+    name = (_field(body, "mode", str, Code.INVALID_MODE) or "").upper()
+    if name not in MODES:
+        raise RegistryError(
+            Code.INVALID_MODE, f"Invalid mode. Valid values are {', '.join(MODES)}."
+        )
+    return name
+
+
+def _field(body: Json, name: str, kind: type[T], code: Code = Code.INVALID_SCHEMA) -> T | None:
+    value = body.get(name)
+    if value is not None and type(value) is not kind:
+        raise RegistryError(code, f"The field '{name}' must be {_TYPE_NAMES[kind]}")
+    return value
+
+
+def _number(body: Json, name: str, code: Code) -> int | None:
+    """Read an id or a version. Clients send 0 or -1 to leave the choice to the registry."""
+    number = _field(body, name, int, code) or 0
+    if not LATEST <= number <= NUMBER_MAX:
+        raise RegistryError(code, f"The field '{name}' must be between 1 and {NUMBER_MAX}")
+    return number if number > 0 else None
+
+
+def _reference(fields: object) -> Reference:
+    if isinstance(fields, dict):
+        name, subject = _field(fields, "name", str), _field(fields, "subject", str)
+        version = _field(fields, "version", int)
+        if name and subject and version is not None:
+            return Reference(name, subject, version)
+    text = "Invalid schema: each reference must have a name, a subject and a version"
+    raise RegistryError(Code.INVALID_SCHEMA, text)
+
+
+def _metadata(body: Json, name: str) -> Json | None:
+    metadata = _contract(body, name, Code.INVALID_SCHEMA)
+    if metadata is None:
+        return None
+    properties = _field(metadata, "properties", dict) or {}
+    lists = [*(_field(metadata, "tags", dict) or {}).values(), metadata.get("sensitive", [])]
+    has_lists = all(type(each) is list and all(type(s) is str for s in each) for each in lists)
+    if not has_lists or any(isinstance(each, dict | list) for each in properties.values()):
+        text = f"In '{name}', tags and sensitive must list strings, and properties must be strings"
+        raise RegistryError(Code.INVALID_SCHEMA, text)
+    if not properties:
+        return metadata
+    # Clients decode properties as strings, so a number or a boolean must not be returned to them.
+    texts = {
+        key: each if type(each) is str else json.dumps(each) for key, each in properties.items()
+    }
+    return {**metadata, "properties": texts}
+
+
+def _rule_set(body: Json, name: str) -> Json | None:
+    code = Code.INVALID_RULE_SET
+    rule_set = _contract(body, name, code)
+    for kind in RULE_LISTS:
+        rules = _field(rule_set or {}, kind, list, code) or []
+        names = {_field(each, "name", str, code) for each in rules if isinstance(each, dict)}
+        if len(names - {None, ""}) < len(rules):
+            raise RegistryError(code, f"Each rule in '{kind}' must have a name of its own")
+    return rule_set
+
+
+def _contract(body: Json, name: str, code: Code) -> Json | None:
+    """Read metadata or a rule set, without the nulls that clients send for unused fields."""
+
+    def cleaned(value: Any, depth: int) -> Any:
+        if depth > _CONTRACT_MAX_DEPTH:
+            raise RegistryError(code, f"The field '{name}' is nested too deeply")
+        if isinstance(value, dict):
+            return {
+                key: cleaned(each, depth + 1) for key, each in value.items() if each is not None
+            }
+        return [cleaned(each, depth + 1) for each in value] if isinstance(value, list) else value
+
+    document: Json | None = cleaned(_field(body, name, dict, code), 0)
+    if len(canonical(document)) > CONTRACT_MAX_CHARACTERS:
+        text = f"The field '{name}' has more than {CONTRACT_MAX_CHARACTERS} characters"
+        raise RegistryError(Code.SCHEMA_TOO_LARGE, text)
+    return document

@@ -1,0 +1,93 @@
+"""The arguments of one request, as the handlers read them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Final, TypeVar
+
+from minikafka.registry.api import bodies
+from minikafka.registry.core.analysis import Analyses
+from minikafka.registry.core.content import LATEST, NUMBER_MAX, Json
+from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.core.proposal import SchemaRequest
+from minikafka.registry.core.settings import resolve_alias
+from minikafka.registry.core.state import RegistryState
+from minikafka.registry.core.subjects import DEFAULT_CONTEXT, qualified
+
+T = TypeVar("T")
+
+INTEGER: Final = re.compile(r"-?[0-9]{1,10}")
+
+
+@dataclass
+class Call:
+    """One request. Its properties and methods raise RegistryError for an invalid argument.
+
+    Attributes:
+        path: The values of the route's placeholders.
+        query: The values of each query parameter.
+        context: The context that the path names with the prefix `/contexts/NAME`, if any.
+        accepts_new_fields: Whether the client tolerates response fields that it does not know.
+    """
+
+    path: Mapping[str, str]
+    query: Mapping[str, Sequence[str]]
+    content: bytes = b""
+    context: str | None = None
+    accepts_new_fields: bool = False
+    analyses: Analyses = field(default_factory=Analyses)
+
+    @cached_property
+    def body(self) -> Json:
+        return bodies.document_of(self.content)
+
+    @cached_property
+    def schema(self) -> SchemaRequest:
+        return bodies.schema_request(self.body, normalize=self.flag("normalize"))
+
+    @property
+    def scope(self) -> str:
+        """The subject in the path, or else the context or the whole registry."""
+        return self.qualified(self.path.get("subject", ""))
+
+    def subject(self, state: RegistryState) -> str:
+        """Return the subject in the path, or the one for which it is an alias."""
+        return resolve_alias(state, self.scope)
+
+    def qualified(self, subject: str) -> str:
+        return qualified(subject, self.context or DEFAULT_CONTEXT)
+
+    @property
+    def version(self) -> int:
+        """The version number in the path, or `LATEST`."""
+        text = self.path["version"]
+        if text.lower() in ("latest", str(LATEST)):
+            return LATEST
+        if not INTEGER.fullmatch(text) or not 0 < int(text) <= NUMBER_MAX:
+            raise RegistryError(
+                Code.INVALID_VERSION,
+                f"The specified version '{text}' is not a valid version id. Allowed values are "
+                'between [1, 2^31-1] and the string "latest"',
+            )
+        return int(text)
+
+    def text(self, name: str, default: str = "") -> str:
+        return self.query.get(name, [default])[0]
+
+    def flag(self, *names: str) -> bool:
+        """Return whether one of these query parameters is `true`, in any case."""
+        return any(self.text(name).lower() == "true" for name in names)
+
+    def page(self, items: Sequence[T]) -> list[T]:
+        """Return the part of a list that the parameters `offset` and `limit` select."""
+        offset, limit = max(self._integer("offset", 0), 0), self._integer("limit", -1)
+        return list(items[offset:] if limit < 0 else items[offset : offset + limit])
+
+    def _integer(self, name: str, default: int) -> int:
+        text = self.text(name) or str(default)
+        if not INTEGER.fullmatch(text):
+            raise RegistryError(Code.BAD_REQUEST, f"The parameter '{name}' must be an integer")
+        return int(text)

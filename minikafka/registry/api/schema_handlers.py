@@ -1,0 +1,179 @@
+"""The handlers for subjects, versions and schemas. They only read the state.
+
+Old Java clients fail on a field that they do not know. A response therefore has the fields that
+were added later, such as `guid`, only if the client accepts new fields.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from minikafka.registry.api.call import Call
+from minikafka.registry.core import deletion, queries, registration
+from minikafka.registry.core.analysis import Format
+from minikafka.registry.core.content import SCHEMA_TYPES, Json
+from minikafka.registry.core.records import Decision, Version
+from minikafka.registry.core.references import source_of
+from minikafka.registry.core.settings import resolve_alias
+from minikafka.registry.core.state import RegistryState
+from minikafka.registry.core.subjects import ALL_CONTEXTS, context_of
+
+
+class SchemaText(NamedTuple):
+    """A response whose body is a schema itself, instead of a JSON string that contains it."""
+
+    text: str
+
+
+def _text(state: RegistryState, call: Call, version: Version) -> str:
+    if wanted := call.text("format"):
+        source = source_of(state, version.subject, version.content)
+        return call.analyses.result(Format(source, wanted))
+    return version.content.text
+
+
+def _schema(call: Call, version: Version) -> dict[str, Any]:
+    return ({"guid": version.guid} if call.accepts_new_fields else {}) | version.content.to_json()
+
+
+def _listed(call: Call, version: Version) -> dict[str, Any]:
+    head = {"subject": version.subject, "version": version.version, "id": version.id}
+    tail = {"deleted": version.is_deleted} if call.accepts_new_fields else {}
+    return {**head, **_schema(call, version), **tail}
+
+
+def _described(state: RegistryState, call: Call, version: Version) -> Json:
+    return _listed(call, version) | {"schema": _text(state, call, version)}
+
+
+def _visible(call: Call, versions: Sequence[Version]) -> list[Version]:
+    shown = [each for each in versions if call.flag("deleted") or not each.is_deleted]
+    return sorted(shown, key=lambda each: (each.subject, each.version))
+
+
+# -- /subjects ------------------------------------------------------------------------------------
+
+
+def list_subjects(state: RegistryState, call: Call) -> list[str]:
+    prefix = call.qualified(call.text("subjectPrefix", "" if call.context else ALL_CONTEXTS))
+    only_deleted = call.flag("deletedOnly", "deleted_only")
+    found = queries.subjects(state, prefix, deleted=only_deleted or call.flag("deleted"))
+    return call.page([each for each in found if not (only_deleted and state.versions(each))])
+
+
+def list_versions(state: RegistryState, call: Call) -> list[int]:
+    only_deleted = call.flag("deletedOnly", "deleted_only")
+    found = queries.versions(
+        state, call.subject(state), deleted=only_deleted or call.flag("deleted")
+    )
+    return call.page([each.version for each in found if each.is_deleted or not only_deleted])
+
+
+def _version(state: RegistryState, call: Call) -> Version:
+    return queries.version(state, call.subject(state), call.version, deleted=call.flag("deleted"))
+
+
+def get_version(state: RegistryState, call: Call) -> Json:
+    return _described(state, call, _version(state, call))
+
+
+def get_version_text(state: RegistryState, call: Call) -> SchemaText:
+    return SchemaText(_text(state, call, _version(state, call)))
+
+
+def list_referrers(state: RegistryState, call: Call) -> list[int]:
+    referrers = _visible(call, state.referring_to(_version(state, call)))
+    return call.page(sorted({each.id for each in referrers}))
+
+
+def get_latest_with_metadata(state: RegistryState, call: Call) -> Json:
+    wanted = dict(zip(call.query.get("key", ()), call.query.get("value", ()), strict=False))
+    found = queries.latest_with(state, call.subject(state), wanted, deleted=call.flag("deleted"))
+    return _described(state, call, found)
+
+
+def look_up(state: RegistryState, call: Call) -> Json:
+    found = registration.look_up(
+        state, call.analyses, call.subject(state), call.schema, deleted=call.flag("deleted")
+    )
+    return _described(state, call, found)
+
+
+def register(state: RegistryState, call: Call) -> Decision[Json]:
+    records, version = registration.register(state, call.analyses, call.subject(state), call.schema)
+    # Clients would cache a schema in this response in place of the one that they sent.
+    more = {"version": version.version, "guid": version.guid} if call.accepts_new_fields else {}
+    return Decision(records, {"id": version.id, **more})
+
+
+def check_compatibility(state: RegistryState, call: Call) -> Json:
+    number = call.version if "version" in call.path else None
+    reasons = registration.check_compatibility(
+        state, call.analyses, call.subject(state), call.schema, number
+    )
+    return {"is_compatible": not reasons} | ({"messages": reasons} if call.flag("verbose") else {})
+
+
+def delete_version(state: RegistryState, call: Call) -> Decision[int]:
+    permanent = call.flag("permanent")
+    return deletion.delete_version(state, call.subject(state), call.version, permanent=permanent)
+
+
+def delete_subject(state: RegistryState, call: Call) -> Decision[list[int]]:
+    return deletion.delete_subject(state, call.subject(state), permanent=call.flag("permanent"))
+
+
+# -- /schemas -------------------------------------------------------------------------------------
+
+
+def list_schemas(state: RegistryState, call: Call) -> list[Json]:
+    prefix, deleted = call.qualified(call.text("subjectPrefix")), call.flag("deleted")
+    first = -1 if call.flag("latestOnly") else 0
+    found = [
+        each
+        for subject in queries.subjects(state, prefix, deleted=deleted)
+        for each in state.versions(subject, deleted=deleted)[first:]
+    ]
+    return [_listed(call, each) for each in call.page(found)]
+
+
+def list_types(state: RegistryState, call: Call) -> Sequence[str]:
+    return SCHEMA_TYPES
+
+
+def _with_id(state: RegistryState, call: Call) -> list[Version]:
+    subject = resolve_alias(state, call.qualified(call.text("subject")))
+    return queries.with_id(state, int(call.path["id"]), subject)
+
+
+def get_by_id(state: RegistryState, call: Call) -> Json:
+    found = _with_id(state, call)[-1]
+    fields = _schema(call, found) | {"schema": _text(state, call, found)}
+    if call.flag("fetchMaxId"):
+        fields["maxId"] = state.highest_ids[context_of(found.subject)]
+    return fields
+
+
+def get_text_by_id(state: RegistryState, call: Call) -> SchemaText:
+    return SchemaText(_text(state, call, _with_id(state, call)[-1]))
+
+
+def list_subjects_by_id(state: RegistryState, call: Call) -> list[str]:
+    return call.page(sorted({each.subject for each in _visible(call, _with_id(state, call))}))
+
+
+def list_versions_by_id(state: RegistryState, call: Call) -> list[Json]:
+    found = call.page(_visible(call, _with_id(state, call)))
+    return [{"subject": each.subject, "version": each.version} for each in found]
+
+
+def get_by_guid(state: RegistryState, call: Call) -> Json:
+    found = queries.with_guid(state, call.path["guid"])[-1]
+    return _schema(call, found) | {"schema": _text(state, call, found)}
+
+
+def list_ids_by_guid(state: RegistryState, call: Call) -> list[Json]:
+    found = queries.with_guid(state, call.path["guid"])
+    ids = sorted({(context_of(each.subject), each.id) for each in found})
+    return [{"context": context, "id": schema_id} for context, schema_id in ids]

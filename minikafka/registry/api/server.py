@@ -1,0 +1,173 @@
+"""The registry's HTTP server, which connects the routes with the store and the parsers."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import socket
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
+from ssl import SSLContext
+from typing import Final, NoReturn, Self
+
+from aiohttp import web
+
+from minikafka.registry.api.access import Access
+from minikafka.registry.api.bodies import BODY_MAX_BYTES
+from minikafka.registry.api.call import Call
+from minikafka.registry.api.routes import Command, Query, find_route
+from minikafka.registry.api.schema_handlers import SchemaText
+from minikafka.registry.core.analysis import AnalysisNeededError, Parser
+from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.formats.schema import shortened
+from minikafka.registry.store.store import Store
+from minikafka.registry.store.topic import StoreOptions
+from minikafka.runtime.tasks import Scope
+from minikafka.runtime.web_server import WebServer
+
+_LOG: Final = logging.getLogger("minikafka.registry")
+_MEDIA_TYPES: Final = (
+    "application/vnd.schemaregistry.v1+json",
+    "application/vnd.schemaregistry+json",
+    "application/json",
+)
+_UNTYPED: Final = "application/octet-stream"
+_HEADERS: Final = {"X-Content-Type-Options": "nosniff"}
+_CHALLENGE: Final = {"WWW-Authenticate": 'Basic realm="minikafka", charset="UTF-8"'}
+
+
+class RegistryServer:
+    """A schema registry. Use it as an async context manager.
+
+    It accepts requests at once, and they wait until the state is loaded.
+
+    Args:
+        listener: A bound socket, which the server closes.
+        options: Where the registry keeps its state.
+        passwords: The passwords by user for basic authentication, or None to serve anyone.
+        tls: The context for serving HTTPS, or None for HTTP.
+
+    Raises:
+        ConfigError: The client options are invalid.
+    """
+
+    def __init__(
+        self,
+        listener: socket.socket,
+        options: StoreOptions,
+        passwords: Mapping[str, str] | None = None,
+        tls: SSLContext | None = None,
+    ) -> None:
+        self.store = Store(options)
+        self._listener, self._tls = listener, tls
+        self._access = Access(listener.getsockname()[0], passwords)
+        self._parser = Parser()
+        # The event loop answers lookups while this thread parses and compares schemas.
+        self._parser_thread = ThreadPoolExecutor(1, "minikafka-registry")
+        self._scope = Scope("registry", lambda name, error: None)  # `wait` raises the failure.
+        application = web.Application(client_max_size=BODY_MAX_BYTES)
+        application.router.add_route("*", r"/{path:[\s\S]*}", self._respond)
+        self._web = WebServer(
+            application, access_log=None, handler_cancellation=True, shutdown_timeout=1
+        )
+
+    async def __aenter__(self) -> Self:
+        self._following = self._scope.spawn(self.store.follow(), "follow")
+        await self._web.start(self._listener, self._tls)
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._web.close()
+        await self._scope.close()
+        await self.store.close()
+        self._parser_thread.shutdown(wait=False, cancel_futures=True)
+
+    async def load(self) -> None:
+        """Wait until the state is loaded, and the topic has been created or checked.
+
+        This waits for an unavailable cluster without a time limit. Raises ClientError if retrying
+        cannot help.
+        """
+        opening = self._scope.spawn(self.store.open(), "open")
+        done, _ = await asyncio.wait([opening, self._following], return_when="FIRST_COMPLETED")
+        done.pop().result()
+
+    async def wait(self) -> NoReturn:
+        """Wait until the calling task is cancelled, or raise the bug that stopped the registry."""
+        await asyncio.shield(self._following)
+        raise AssertionError("the store follows its topic until it is cancelled")
+
+    async def _respond(self, request: web.Request) -> web.Response:
+        try:
+            self._access.check(request.headers)
+            route, values, context = find_route(request.method, request.raw_path.partition("?")[0])
+            query = {name: request.query.getall(name) for name in request.query}
+            content = await _content(request) if request.method in ("POST", "PUT") else b""
+            call = Call(values, query, content, context, _accepts_new_fields(request.headers))
+            return _response(request, await self._run(route, call))
+        except RegistryError as error:
+            code, message = error.code, str(error)
+            if code.status != Code.NO_SUCH_ROUTE:  # Clients routinely ask for what is missing.
+                _LOG.warning("%s: %s", _summary(request), shortened(message))
+        except Exception:  # noqa: BLE001  # Clients break on an error in any other shape.
+            _LOG.exception("%s failed", _summary(request))
+            code, message = Code.INTERNAL_ERROR, "Internal Server Error"
+        response = _response(request, {"error_code": code, "message": message}, code.status)
+        if code is Code.UNAUTHORIZED:
+            response.headers.update(_CHALLENGE)
+        return response
+
+    async def _run(self, route: Query | Command, call: Call) -> object:
+        """Run a handler, and run it again after each analysis of a schema that it turns out to
+        need.
+        """
+        loop = asyncio.get_running_loop()
+        while True:
+            try:
+                if isinstance(route, Command):
+                    command = route.handler
+                    return await self.store.write(lambda state: command(state, call))
+                return await self.store.read(
+                    lambda state: route.handler(state, call), is_immutable=route.is_immutable
+                )
+            except AnalysisNeededError as needed:
+                analysis = needed.analysis
+            result = await loop.run_in_executor(self._parser_thread, analysis.run, self._parser)
+            call.analyses.add(analysis, result)
+
+
+async def _content(request: web.Request) -> bytes:
+    if request.content_type not in (*_MEDIA_TYPES, _UNTYPED):
+        text = f"HTTP 415 Unsupported Media Type. Send the header Content-Type: {_MEDIA_TYPES[0]}"
+        raise RegistryError(Code.UNSUPPORTED_MEDIA_TYPE, text)
+    try:
+        return await request.read()
+    except web.HTTPRequestEntityTooLarge:
+        text = f"The request is larger than {BODY_MAX_BYTES} bytes"
+        raise RegistryError(Code.SCHEMA_TOO_LARGE, text) from None
+    except (web.RequestPayloadError, ConnectionError):
+        raise RegistryError(Code.BAD_REQUEST, "The request's body cannot be read") from None
+
+
+def _accepts_new_fields(headers: Mapping[str, str]) -> bool:
+    # Confluent's Python client sends only its version with a GET, and needs the GUID there too.
+    is_declared = headers.get("Confluent-Accept-Unknown-Properties", "").lower() == "true"
+    return is_declared or "Confluent-Client-Version" in headers
+
+
+def _response(request: web.Request, result: object, status: int = 200) -> web.Response:
+    if result is None:
+        return web.Response(status=web.HTTPNoContent.status_code)
+    text = (
+        result.text if isinstance(result, SchemaText) else json.dumps(result, separators=(",", ":"))
+    )
+    accepted = request.headers.get("Accept", "")
+    media_type = next((each for each in _MEDIA_TYPES if each in accepted), _MEDIA_TYPES[0])
+    return web.Response(
+        body=text.encode(), status=status, content_type=media_type, headers=_HEADERS
+    )
+
+
+def _summary(request: web.Request) -> str:
+    return shortened(f"{request.method} {request.raw_path} from {request.remote}")

@@ -1,0 +1,56 @@
+"""The handlers for configs, modes and contexts. They only read the state."""
+
+from minikafka.registry.api import bodies
+from minikafka.registry.api.call import Call
+from minikafka.registry.core import deletion, queries, settings
+from minikafka.registry.core.content import Json
+from minikafka.registry.core.records import Decision
+from minikafka.registry.core.state import RegistryState
+from minikafka.registry.core.subjects import context_named
+
+
+def get_root(state: RegistryState, call: Call) -> Json:
+    """Answer a health check. Like every handler, this one runs only once the state is loaded."""
+    return {}
+
+
+def _inherits(call: Call) -> bool:
+    return call.flag("defaultToGlobal") or "subject" not in call.path
+
+
+def get_config(state: RegistryState, call: Call) -> Json:
+    return settings.config_of(state, call.scope, inherited=_inherits(call))
+
+
+def put_config(state: RegistryState, call: Call) -> Decision[Json]:
+    changes = bodies.config_changes(call.body)
+    echo = {"compatibility" if key == settings.LEVEL else key: changes[key] for key in changes}
+    return Decision(settings.update_config(state, call.scope, changes).records, echo)
+
+
+def delete_config(state: RegistryState, call: Call) -> Decision[Json]:
+    return settings.delete_config(state, call.scope)
+
+
+def get_mode(state: RegistryState, call: Call) -> Json:
+    return {"mode": settings.mode_of(state, call.scope, inherited=_inherits(call))}
+
+
+def put_mode(state: RegistryState, call: Call) -> Decision[Json]:
+    mode = bodies.mode(call.body)
+    records, _ = settings.set_mode(state, call.scope, mode, force=call.flag("force"))
+    return Decision(records, {"mode": mode})
+
+
+def delete_mode(state: RegistryState, call: Call) -> Decision[Json]:
+    records, mode = settings.delete_mode(state, call.scope)
+    return Decision(records, {"mode": mode})
+
+
+def list_contexts(state: RegistryState, call: Call) -> list[str]:
+    prefix = context_named(call.text("contextPrefix"))
+    return call.page([each for each in queries.contexts(state) if each.startswith(prefix)])
+
+
+def delete_context(state: RegistryState, call: Call) -> Decision[None]:
+    return deletion.delete_context(state, context_named(call.path["context"]))

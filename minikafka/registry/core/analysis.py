@@ -1,0 +1,171 @@
+"""The work on schemas that is too slow for the event loop: printing and comparing them.
+
+A decision must see one consistent state, so it cannot wait for a parser. It asks `Analyses` for a
+result instead. If the result is missing, the caller computes it in a thread and decides again.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from dataclasses import dataclass
+from typing import Any, Final, Protocol, TypeVar
+
+from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.core.references import Source
+from minikafka.registry.formats.parsing import parse_schema
+from minikafka.registry.formats.schema import InvalidSchemaError, ParsedSchema, SchemaTooLargeError
+
+T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
+
+_CACHED_CHARACTERS: Final = 4 << 20
+_SMALLEST_ENTRY_CHARACTERS: Final = 1000
+
+
+class Parser:
+    """Parses schemas and keeps the most recently used ones. Only one thread may use it."""
+
+    def __init__(self) -> None:
+        self._parsed: OrderedDict[tuple[Source, bool, bool], ParsedSchema] = OrderedDict()
+        self._characters = 0
+
+    def parse(
+        self, source: Source, *, normalize: bool = False, strict: bool = False
+    ) -> ParsedSchema:
+        """Return a parsed schema. Raises `INVALID_SCHEMA` or `SCHEMA_TOO_LARGE`."""
+        key = source, normalize, strict
+        if key in self._parsed:
+            self._parsed.move_to_end(key)
+            return self._parsed[key]
+        try:
+            parsed = self._parsed[key] = parse_schema(*source, normalize=normalize, strict=strict)
+        except InvalidSchemaError as error:
+            raise _refusal(error) from None
+        self._characters += _size(source)
+        while self._characters > _CACHED_CHARACTERS:
+            (oldest, _, _), _ = self._parsed.popitem(last=False)
+            self._characters -= _size(oldest)
+        return parsed
+
+
+def _size(source: Source) -> int:
+    texts = [source.text, *(each.text for each in source.dependencies)]
+    return max(sum(map(len, texts)), _SMALLEST_ENTRY_CHARACTERS)
+
+
+def _refusal(error: InvalidSchemaError) -> RegistryError:
+    code = Code.SCHEMA_TOO_LARGE if isinstance(error, SchemaTooLargeError) else Code.INVALID_SCHEMA
+    return RegistryError(code, f"Invalid schema: {error}")
+
+
+class Analysis(Protocol[T_co]):
+    """A hashable question about schemas. Its answer does not depend on the registry's state."""
+
+    def run(self, parser: Parser) -> T_co:
+        """Return the answer, or raise RegistryError to fail the request."""
+
+
+class AnalysisNeededError(Exception):
+    """A decision cannot continue until the result of `analysis` has been added to its `Analyses`."""
+
+    def __init__(self, analysis: Analysis[object]) -> None:
+        self.analysis = analysis
+
+
+class Analyses:
+    """The results that have been computed for one request."""
+
+    def __init__(self) -> None:
+        self._results: dict[Analysis[object], Any] = {}
+
+    def result(self, analysis: Analysis[T]) -> T:
+        """Return the result of an analysis. Raises AnalysisNeededError if it is missing."""
+        if analysis not in self._results:
+            raise AnalysisNeededError(analysis)
+        result: T = self._results[analysis]
+        return result
+
+    def add(self, analysis: Analysis[T], result: T) -> None:
+        self._results[analysis] = result
+
+
+@dataclass(frozen=True)
+class Print:
+    """Validates a schema, and returns the text that is stored for it and its flaw, if it has one.
+
+    A flaw is a mistake that other registries accept. Such a schema can be imported and found, but
+    not registered.
+    """
+
+    source: Source
+    normalize: bool
+
+    def run(self, parser: Parser) -> tuple[str, str | None]:
+        try:
+            return parser.parse(self.source, normalize=self.normalize, strict=True).text, None
+        except RegistryError as error:
+            if error.code is not Code.INVALID_SCHEMA:
+                raise
+            return parser.parse(self.source, normalize=self.normalize).text, str(error)
+
+
+@dataclass(frozen=True)
+class Reprint:
+    """Returns the texts that this registry would store for schemas, or None for invalid ones."""
+
+    sources: tuple[Source, ...]
+
+    def run(self, parser: Parser) -> list[str | None]:
+        texts: list[str | None] = []
+        for source in self.sources:
+            try:
+                texts.append(parser.parse(source).text)
+            except RegistryError:
+                texts.append(None)
+        return texts
+
+
+@dataclass(frozen=True)
+class Format:
+    """Returns a schema in the form that a client requested with the parameter `format`."""
+
+    source: Source
+    format: str
+
+    def run(self, parser: Parser) -> str:
+        try:
+            return parser.parse(self.source).formatted(self.format)
+        except InvalidSchemaError as error:
+            raise _refusal(error) from None
+
+
+@dataclass(frozen=True)
+class Compare:
+    """Returns the reasons why a schema violates a compatibility level.
+
+    `earlier` holds version numbers with their schemas. The reasons concern the first one that is
+    incompatible.
+    """
+
+    level: str
+    source: Source
+    earlier: tuple[tuple[int, Source], ...]
+
+    def run(self, parser: Parser) -> list[str]:
+        new = parser.parse(self.source)
+        for number, source in self.earlier:
+            try:
+                reasons = self._reasons(new, parser.parse(source))
+            except (RegistryError, InvalidSchemaError) as error:
+                reasons = [f"The schemas cannot be compared: {error}"]
+            if reasons:
+                return [f"Version {number}, {self.level}: {each}" for each in reasons]
+        return []
+
+    def _reasons(self, new: ParsedSchema, old: ParsedSchema) -> list[str]:
+        reasons = []
+        if self.level.startswith(("BACKWARD", "FULL")):
+            reasons += [f"new schema as the reader: {each}" for each in new.incompatibilities(old)]
+        if self.level.startswith(("FORWARD", "FULL")):
+            reasons += [f"old schema as the reader: {each}" for each in old.incompatibilities(new)]
+        return reasons

@@ -1,0 +1,122 @@
+"""Works out which content a request means, and which versions of its subject have that content."""
+
+from typing import NamedTuple
+
+from minikafka.registry.core.analysis import Analyses, Print, Reprint
+from minikafka.registry.core.content import AVRO, Content, Json, Reference, canonical, expanded
+from minikafka.registry.core.contracts import merge_metadata, merge_rule_sets
+from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.core.records import Version
+from minikafka.registry.core.references import pinned, source_of
+from minikafka.registry.core.settings import IMPORT, effective_config, effective_mode
+from minikafka.registry.core.state import RegistryState
+from minikafka.registry.core.subjects import context_of
+
+
+class SchemaRequest(NamedTuple):
+    """A schema as a client sent it. None stands for a field that the client left out."""
+
+    text: str | None
+    schema_type: str = AVRO
+    references: tuple[Reference, ...] = ()
+    metadata: Json | None = None
+    rule_set: Json | None = None
+    id: int | None = None
+    version: int | None = None
+    normalize: bool = False
+
+
+class Proposal(NamedTuple):
+    """The content that a request would store, and the subject's versions that satisfy the request.
+
+    `matches` includes soft-deleted versions, and starts with the best match.
+    """
+
+    content: Content
+    matches: list[Version]
+
+
+def propose(
+    state: RegistryState, analyses: Analyses, subject: str, request: SchemaRequest
+) -> Proposal:
+    """Interpret a request for a subject. Raises `INVALID_SCHEMA` or `SCHEMA_TOO_LARGE`.
+
+    A request without metadata or rules inherits those of the latest version, and it matches
+    versions with any. A serializer that knows only the schema therefore never drops a rule.
+    """
+    config, latest = effective_config(state, subject), state.versions(subject)[-1:]
+    if request.text is not None:
+        sent = Content(
+            request.schema_type, request.text, pinned(state, subject, request.references)
+        )
+    elif latest and (request.metadata is not None or request.rule_set is not None):
+        sent = latest[0].content.bare
+    else:
+        raise RegistryError(Code.INVALID_SCHEMA, "Invalid schema: the field 'schema' is missing")
+    normalize = request.normalize or bool(config.get("normalize"))
+    schema, same, flaw = _identify(state, analyses, subject, sent, normalize=normalize)
+    plain = schema._replace(
+        metadata=canonical(request.metadata), rule_set=canonical(request.rule_set)
+    )
+    if effective_mode(state, subject) == IMPORT and request.id is not None:
+        return Proposal(plain, [each for each in same if each.content == plain])
+    if flaw is not None and not same:
+        raise RegistryError(Code.INVALID_SCHEMA, flaw)
+    content = _with_contract(latest[0].content if latest else schema, schema, request, config)
+    matches = [
+        each
+        for each in same
+        if (request.metadata is None or each.content.metadata in (plain.metadata, content.metadata))
+        and (
+            request.rule_set is None or each.content.rule_set in (plain.rule_set, content.rule_set)
+        )
+    ]
+    matches.sort(key=lambda each: (each.is_deleted, each.content != plain, -each.version))
+    return Proposal(content, matches)
+
+
+def _identify(
+    state: RegistryState, analyses: Analyses, subject: str, sent: Content, *, normalize: bool
+) -> tuple[Content, list[Version], str | None]:
+    """Return a schema as it is stored, the subject's versions that have it, and its flaw."""
+
+    def stored(content: Content) -> list[Version]:
+        found = state.with_schema(context_of(subject), content)
+        return [each for each in found if each.subject == subject]
+
+    # Clients must find what they were given, even if only another registry's parser accepts it.
+    if not normalize and any(not each.is_deleted for each in stored(sent)):
+        return sent, stored(sent), None
+    text, flaw = analyses.result(Print(source_of(state, subject, sent), normalize))
+    printed = sent._replace(text=text)
+    if same := stored(printed):
+        return printed, same, flaw
+    # A soft deletion rewrites the record, so a deleted version may come from elsewhere too.
+    others = [
+        each
+        for each in state.versions(subject, deleted=True)
+        if (each.is_foreign or each.is_deleted) and each.content.bare._replace(text=text) == printed
+    ]
+    if others:
+        sources = tuple(source_of(state, subject, each.content) for each in others)
+        texts = analyses.result(Reprint(sources))
+        if same := [each for each, other in zip(others, texts, strict=True) if other == text]:
+            return same[-1].content.bare, same, flaw
+    is_known = not normalize and state.with_schema(context_of(subject), sent)
+    return sent if is_known else printed, [], flaw
+
+
+def _with_contract(
+    previous: Content, schema: Content, request: SchemaRequest, config: Json
+) -> Content:
+    metadata = merge_metadata(
+        config.get("defaultMetadata"),
+        expanded(previous.metadata) if request.metadata is None else request.metadata,
+        config.get("overrideMetadata"),
+    )
+    rule_set = merge_rule_sets(
+        config.get("defaultRuleSet"),
+        expanded(previous.rule_set) if request.rule_set is None else request.rule_set,
+        config.get("overrideRuleSet"),
+    )
+    return schema._replace(metadata=canonical(metadata), rule_set=canonical(rule_set))

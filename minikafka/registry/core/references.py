@@ -1,0 +1,78 @@
+"""Resolves the references of a schema to the texts that its parser needs."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from minikafka.registry.core.content import LATEST, Content, Reference
+from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.core.records import Version
+from minikafka.registry.core.state import RegistryState
+from minikafka.registry.core.subjects import context_of, qualified
+from minikafka.registry.formats.limits import MAX_DEPENDENCY_COUNT
+from minikafka.registry.formats.schema import Dependency
+
+
+class Source(NamedTuple):
+    """Everything that is needed to parse a schema."""
+
+    schema_type: str
+    text: str
+    dependencies: tuple[Dependency, ...]
+
+
+def referenced(
+    state: RegistryState, subject: str, reference: Reference, *, deleted: bool = True
+) -> Version:
+    """Return the version that a schema of `subject` refers to. Raises `INVALID_SCHEMA`."""
+    target = qualified(reference.subject, context_of(subject))
+    if reference.version == LATEST:
+        found = next(reversed(state.versions(target)), None)
+    else:
+        found = state.version(target, reference.version)
+    if found is None or (found.is_deleted and not deleted):
+        raise RegistryError(
+            Code.INVALID_SCHEMA,
+            f'Invalid schema: No schema reference found for subject "{reference.subject}" and '
+            f"version {reference.version}",
+        )
+    return found
+
+
+def pinned(
+    state: RegistryState, subject: str, references: Iterable[Reference]
+) -> tuple[Reference, ...]:
+    """Replace `LATEST` with a version number, so that the meaning of a schema never changes."""
+    return tuple(
+        each._replace(version=referenced(state, subject, each).version) for each in references
+    )
+
+
+def source_of(state: RegistryState, subject: str, content: Content) -> Source:
+    """Return a schema with all of its dependencies, each after those that it depends on.
+
+    Raises `INVALID_SCHEMA` or `SCHEMA_TOO_LARGE`.
+    """
+    dependencies: list[Dependency] = []
+    seen: set[tuple[str, str, int]] = set()
+    # A Dependency on the stack is complete when it is popped, because its references lie above it.
+    stack: list[Dependency | tuple[str, Reference]] = [
+        (subject, each) for each in reversed(content.references)
+    ]
+    while stack:
+        top = stack.pop()
+        if isinstance(top, Dependency):
+            dependencies.append(top)
+            continue
+        found, name = referenced(state, *top), top[1].name
+        if (name, found.subject, found.version) in seen:
+            continue
+        seen.add((name, found.subject, found.version))
+        if len(seen) > MAX_DEPENDENCY_COUNT:
+            text = f"Invalid schema: it depends on more than {MAX_DEPENDENCY_COUNT} other schemas"
+            raise RegistryError(Code.SCHEMA_TOO_LARGE, text)
+        if found.content.schema_type != content.schema_type:
+            text = f'Invalid schema: the reference "{name}" is not of type {content.schema_type}'
+            raise RegistryError(Code.INVALID_SCHEMA, text)
+        stack.append(Dependency(name, found.content.text))
+        stack += [(found.subject, each) for each in reversed(found.content.references)]
+    return Source(content.schema_type, content.text, tuple(dict.fromkeys(dependencies)))

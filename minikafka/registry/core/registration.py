@@ -1,0 +1,155 @@
+"""Registers schemas, looks them up, and checks their compatibility."""
+
+from minikafka.registry.core import queries
+from minikafka.registry.core.analysis import Analyses, Compare
+from minikafka.registry.core.content import LATEST, NUMBER_MAX, Content
+from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.core.proposal import Proposal, SchemaRequest, propose
+from minikafka.registry.core.records import Decision, Version
+from minikafka.registry.core.references import referenced, source_of
+from minikafka.registry.core.settings import (
+    IMPORT,
+    LEVEL,
+    effective_config,
+    effective_mode,
+    require_writable,
+)
+from minikafka.registry.core.state import RegistryState
+from minikafka.registry.core.subjects import context_of, require_valid
+
+
+def look_up(
+    state: RegistryState,
+    analyses: Analyses,
+    subject: str,
+    request: SchemaRequest,
+    *,
+    deleted: bool = False,
+) -> Version:
+    """Return the subject's version with a schema. Raises `SCHEMA_NOT_FOUND` if it has none."""
+    queries.versions(state, subject, deleted=deleted)
+    for each in propose(state, analyses, subject, request._replace(id=None)).matches:
+        if deleted or not each.is_deleted:
+            return each
+    raise queries.schema_not_found()
+
+
+def check_compatibility(
+    state: RegistryState,
+    analyses: Analyses,
+    subject: str,
+    request: SchemaRequest,
+    number: int | None = None,
+) -> list[str]:
+    """Return the reasons why a schema is incompatible with one version of a subject, if any.
+
+    Without a version `number`, the schema is checked as it would be for a registration.
+    """
+    earlier = state.versions(subject)
+    if number is not None and (earlier or number != LATEST):
+        earlier = [queries.version(state, subject, number)]
+    proposal = propose(state, analyses, subject, request._replace(id=None))
+    if number is None and any(not each.is_deleted for each in proposal.matches):
+        return []
+    return _incompatibilities(state, analyses, subject, proposal.content, earlier)
+
+
+def register(
+    state: RegistryState, analyses: Analyses, subject: str, request: SchemaRequest
+) -> Decision[Version]:
+    """Add a schema to a subject and return its version.
+
+    Nothing is written if the subject already has the schema, which succeeds in every mode.
+    """
+    require_valid(subject)
+    proposal = propose(state, analyses, subject, request)
+    for each in proposal.matches:
+        is_wanted = request.id in (None, each.id) and request.version in (None, each.version)
+        if is_wanted and not each.is_deleted:
+            return Decision([], each)
+    require_writable(state, subject)
+    for reference in proposal.content.references:
+        referenced(state, subject, reference, deleted=False)
+    if effective_mode(state, subject) == IMPORT:
+        version = _imported(state, subject, request, proposal.content)
+    else:
+        version = _appended(state, analyses, subject, request, proposal)
+    return Decision([version], version)
+
+
+def _appended(
+    state: RegistryState,
+    analyses: Analyses,
+    subject: str,
+    request: SchemaRequest,
+    proposal: Proposal,
+) -> Version:
+    content, context, number = proposal.content, context_of(subject), _next_version(state, subject)
+    if request.id is not None:
+        for each in proposal.matches:
+            if not each.is_deleted and each.id != request.id:
+                text = f"The schema is registered with id {each.id}, not with id {request.id}"
+                raise RegistryError(Code.ID_DOES_NOT_MATCH, text)
+        raise RegistryError(Code.NOT_PERMITTED, f"Subject {subject} is not in import mode")
+    if request.version not in (None, number):
+        text = f"Invalid schema: the next version of {subject} is {number}, not {request.version}"
+        raise RegistryError(Code.INVALID_SCHEMA, text)
+    if reasons := _incompatibilities(state, analyses, subject, content, state.versions(subject)):
+        raise RegistryError(
+            Code.INCOMPATIBLE_SCHEMA,
+            "Schema being registered is incompatible with an earlier schema for subject "
+            f'"{subject}", details: [{"; ".join(reasons)}]',
+        )
+    # An import may have given one content several ids. The subject's former id comes first.
+    for same in (*proposal.matches, *sorted(state.with_schema(context, content), key=_id_of)):
+        if same.content == content:
+            return same._replace(subject=subject, version=number, is_deleted=False)
+    schema_id = _successor(state.highest_ids.get(context, 0), f"The ids of context '{context}'")
+    return Version(subject, number, schema_id, content, content.guid)
+
+
+def _imported(
+    state: RegistryState, subject: str, request: SchemaRequest, content: Content
+) -> Version:
+    if request.id is None:
+        text = f"Subject {subject} is in import mode, so the request must give the schema's id"
+        raise RegistryError(Code.NOT_PERMITTED, text)
+    if any(each.content != content for each in state.with_id(context_of(subject), request.id)):
+        text = f"Overwrite new schema with id {request.id} is not permitted."
+        raise RegistryError(Code.NOT_PERMITTED, text)
+    number = request.version or _next_version(state, subject)
+    replaced = state.version(subject, number)
+    if replaced is not None and replaced.content != content:
+        text = f"Version {number} of {subject} has another schema. Delete it permanently first."
+        raise RegistryError(Code.NOT_PERMITTED, text)
+    return Version(subject, number, request.id, content, content.guid)
+
+
+def _incompatibilities(
+    state: RegistryState, analyses: Analyses, subject: str, content: Content, earlier: list[Version]
+) -> list[str]:
+    config = effective_config(state, subject)
+    level, group = config[LEVEL], config.get("compatibilityGroup")
+    if group:
+        own = content.properties.get(group)
+        earlier = [each for each in earlier if each.content.properties.get(group) == own]
+    if not level.endswith("_TRANSITIVE"):
+        earlier = earlier[-1:]
+    if level == "NONE" or not earlier:
+        return []
+    sources = tuple((each.version, source_of(state, subject, each.content)) for each in earlier)
+    return analyses.result(Compare(level, source_of(state, subject, content), sources[::-1]))
+
+
+def _id_of(version: Version) -> int:
+    return version.id
+
+
+def _next_version(state: RegistryState, subject: str) -> int:
+    return _successor(max(state.subjects.get(subject, ()), default=0), f"The versions of {subject}")
+
+
+def _successor(number: int, what: str) -> int:
+    if number >= NUMBER_MAX:
+        raise RegistryError(Code.NOT_PERMITTED, f"{what} are exhausted")
+    return number + 1

@@ -1,0 +1,152 @@
+"""Configs and modes. A subject's own ones override its context's, which override the global ones."""
+
+from typing import Any, Final
+
+from minikafka.registry.core.content import Json
+from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.core.queries import subject_not_found
+from minikafka.registry.core.records import (
+    ClearSubject,
+    Decision,
+    Record,
+    RemoveVersion,
+    SetConfig,
+    SetMode,
+)
+from minikafka.registry.core.state import RegistryState
+from minikafka.registry.core.subjects import (
+    GLOBAL,
+    context_of,
+    qualified,
+    require_valid,
+    scopes_of,
+)
+
+LEVEL: Final = "compatibilityLevel"
+LEVELS: Final = (
+    "NONE",
+    "BACKWARD",
+    "BACKWARD_TRANSITIVE",
+    "FORWARD",
+    "FORWARD_TRANSITIVE",
+    "FULL",
+    "FULL_TRANSITIVE",
+)
+CONFIG_FIELDS: Final = {
+    LEVEL: str,
+    "normalize": bool,
+    "alias": str,
+    "compatibilityGroup": str,
+    "defaultMetadata": dict,
+    "overrideMetadata": dict,
+    "defaultRuleSet": dict,
+    "overrideRuleSet": dict,
+}
+"""The fields of a config that take effect, with their types."""
+
+READWRITE: Final = "READWRITE"
+IMPORT: Final = "IMPORT"
+_READONLY_OVERRIDE: Final = "READONLY_OVERRIDE"
+MODES: Final = (READWRITE, "READONLY", _READONLY_OVERRIDE, IMPORT)
+
+
+def effective_config(state: RegistryState, scope: str) -> Json:
+    """Return the config that applies to a scope. Each field is inherited separately."""
+    config: dict[str, Any] = {LEVEL: "BACKWARD"}
+    for each in reversed(scopes_of(scope)):
+        config.pop("alias", None)
+        config |= state.configs.get(each, {})
+    return config
+
+
+def config_of(state: RegistryState, scope: str, *, inherited: bool = False) -> Json:
+    """Return a scope's own config with the level that applies to it, or its effective config.
+
+    Raises `LEVEL_NOT_CONFIGURED` if the former is wanted and does not exist.
+    """
+    config = effective_config(state, scope)
+    if not inherited and scope != GLOBAL:
+        if scope not in state.configs:
+            text = f"Subject '{scope}' does not have subject-level compatibility configured"
+            raise RegistryError(Code.LEVEL_NOT_CONFIGURED, text)
+        config = {LEVEL: config[LEVEL], **state.configs[scope]}
+    return {name: value for name, value in config.items() if name in CONFIG_FIELDS}
+
+
+def resolve_alias(state: RegistryState, subject: str) -> str:
+    """Return the subject for which `subject` is an alias, or else `subject` itself."""
+    alias = state.configs.get(subject, {}).get("alias")
+    return qualified(alias, context_of(subject)) if alias else subject
+
+
+def update_config(state: RegistryState, scope: str, changes: Json) -> Decision[None]:
+    """Change some fields of a config. An empty value removes its field."""
+    require_valid(scope, may_be_context=True)
+    require_writable(state, scope)
+    merged = {**state.configs.get(scope, {}), **changes}
+    config = {name: value for name, value in merged.items() if value not in ("", {})} or None
+    return Decision([] if config == state.configs.get(scope) else [SetConfig(scope, config)], None)
+
+
+def delete_config(state: RegistryState, scope: str) -> Decision[Json]:
+    """Remove a scope's own config and return it."""
+    if scope != GLOBAL and scope not in state.configs:
+        raise subject_not_found(scope)
+    require_writable(state, scope)
+    records = [SetConfig(scope, None)] if scope in state.configs else []
+    return Decision(records, config_of(state, scope))
+
+
+def effective_mode(state: RegistryState, scope: str) -> str:
+    modes = [state.modes[each] for each in scopes_of(scope) if each in state.modes]
+    return _READONLY_OVERRIDE if _READONLY_OVERRIDE in modes else next(iter(modes), READWRITE)
+
+
+def mode_of(state: RegistryState, scope: str, *, inherited: bool = False) -> str:
+    """Return a scope's own mode or its effective mode. Raises `MODE_NOT_CONFIGURED`."""
+    if inherited or scope == GLOBAL:
+        return effective_mode(state, scope)
+    if scope not in state.modes:
+        text = f"Subject '{scope}' does not have subject-level mode configured"
+        raise RegistryError(Code.MODE_NOT_CONFIGURED, text)
+    return state.modes[scope]
+
+
+def require_writable(state: RegistryState, scope: str) -> None:
+    """Raise `NOT_PERMITTED` if the mode forbids changes to a scope."""
+    if effective_mode(state, scope) not in (READWRITE, IMPORT):
+        name = "The registry" if scope == GLOBAL else f"Subject {scope}"
+        raise RegistryError(Code.NOT_PERMITTED, f"{name} is in read-only mode")
+
+
+def set_mode(state: RegistryState, scope: str, mode: str, *, force: bool = False) -> Decision[None]:
+    """Set the mode of a scope.
+
+    Without `force`, only a scope that has no live version may enter `IMPORT`. Its soft-deleted
+    versions are then removed, to make room for the ids and versions that will be imported.
+    """
+    require_valid(scope, may_be_context=True)
+    records: list[Record] = []
+    if mode == IMPORT and effective_mode(state, scope) != IMPORT and not force:
+        existing = state.in_scope(scope)
+        if not all(each.is_deleted for each in existing):
+            text = "Cannot import since found existing subjects. Delete them, or set force=true."
+            raise RegistryError(Code.NOT_PERMITTED, text)
+        leaving = {(each.subject, each.version) for each in existing}
+        for each in existing:
+            if any((r.subject, r.version) not in leaving for r in state.referring_to(each)):
+                text = f"Cannot import since {each.subject} is still referenced. Set force=true."
+                raise RegistryError(Code.NOT_PERMITTED, text)
+        # Unlike ClearSubject, the tombstones let compaction remove the versions.
+        records += [RemoveVersion(each.subject, each.version) for each in existing]
+        records.append(ClearSubject(scope))
+    if state.modes.get(scope) != mode:
+        records.append(SetMode(scope, mode))
+    return Decision(records, None)
+
+
+def delete_mode(state: RegistryState, scope: str) -> Decision[str]:
+    """Remove a scope's own mode and return it."""
+    if scope != GLOBAL and scope not in state.modes:
+        raise subject_not_found(scope)
+    return Decision([SetMode(scope, None)] if scope in state.modes else [], mode_of(state, scope))

@@ -1,0 +1,230 @@
+"""Reads and appends the batches of the registry's topic.
+
+All instances write as one idempotent producer, and each takes the next sequence number from the
+last batch that it has read. The leader appends only the batch that continues the sequence (KIP-98).
+An instance that has not read all earlier batches therefore cannot append (ADR 48).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+from uuid import UUID
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+    PartitionData,
+)
+from minikafka.protocol.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceData,
+)
+from minikafka.records.batch import BatchHeader, has_valid_crc, next_sequence, walk
+from minikafka.records.builder import build_batch
+from minikafka.records.errors import CorruptRecordError, MissingExtraError
+from minikafka.records.record import Record, decode_records
+from minikafka.runtime.clock import WallClock
+from minikafka_client.aborted_transactions import AbortedTransactions
+from minikafka_client.cluster import COORDINATOR, Cluster
+from minikafka_client.config import ClientConfig
+from minikafka_client.errors import BrokerError, ConfigError, CorruptData, Timeout
+from minikafka_client.fetched import TopicPartition
+from minikafka_client.offsets import EARLIEST, LATEST, FoundOffset, ask_leaders, no_leader
+
+PRODUCER_ID: Final = int.from_bytes(b"_schemas")
+"""The producer id of all instances. Clusters count their ids from 0, and never get this far."""
+
+_READ_COMMITTED: Final = 1
+_FETCH_BYTES: Final = 1 << 20
+_REQUEST_TIMEOUT_S: Final = 5.0
+_LAST_FETCHED_EPOCH_SINCE: Final = 12
+
+KeyAndValue = tuple[bytes | None, bytes | None]
+
+
+class Batch(NamedTuple):
+    """The records of a batch. `sequence` is None if another kind of registry wrote them."""
+
+    sequence: int | None
+    records: list[Record]
+
+
+class SchemaLog:
+    """The only partition of the registry's topic, and the position up to which it has been read.
+
+    Each method makes one attempt, and raises ClientError if that fails.
+
+    Attributes:
+        topic_id: The id of the topic that is being read, or None if the topic does not exist.
+        generation: A number that increases whenever the records read so far become void, for
+            example because the topic was deleted. Reading then starts again from the beginning.
+        sequence: The sequence number that follows the batches read so far.
+    """
+
+    def __init__(self, config: ClientConfig, topic: str) -> None:
+        self.topic = topic
+        self.topic_id: UUID | None = None
+        self.generation = 0
+        self.sequence = 0
+        self._cluster = Cluster(config)
+        self._offset: int | None = None
+        self._last_epoch = -1
+        self._end_offset = 0
+        self._is_located = False
+
+    @property
+    def is_at_end(self) -> bool:
+        """Whether everything has been read that was committed when the last `read` began."""
+        return self.topic_id is None or (self._offset or 0) >= self._end_offset
+
+    async def close(self) -> None:
+        await self._cluster.close()
+
+    async def reopen(self) -> None:
+        """Forget the cluster's metadata and the position, and start a new generation."""
+        previous, self._cluster = self._cluster, Cluster(self._cluster.config)
+        await previous.close()
+        self._rewind()
+
+    async def read(self) -> list[Batch]:
+        """Return the next committed batches, without waiting for new ones."""
+        # Every failure leaves this unset, so that the next attempt looks for the leader again.
+        was_located, self._is_located = self._is_located, False
+        if not was_located:
+            await self._locate()
+        if self.topic_id is None:
+            return []
+        data = await self._fetch()
+        if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE or data.diverging_epoch is not None:
+            self._rewind()
+            raise BrokerError(ErrorCode.OFFSET_NOT_AVAILABLE, self.topic, "the log was truncated")
+        self._check(data.error_code)
+        try:
+            batches = self._advance(data)
+        except CorruptRecordError as error:
+            raise CorruptData(f"{self.topic}-0 from offset {self._offset}: {error}") from error
+        except MissingExtraError as error:
+            raise ConfigError(f"{self.topic}-0: {error}") from error
+        self._is_located = True
+        return batches
+
+    async def append(self, sequence: int, records: Sequence[KeyAndValue]) -> None:
+        """Ask the leader to append a batch, unless the log already has one with this `sequence`.
+
+        The leader acknowledges a batch that it takes for a duplicate, and a batch may be appended
+        although this call fails. Only reading the log shows whose batch has the sequence number.
+        """
+        now_ms = WallClock().now_ms()
+        batch = build_batch(
+            [(now_ms, key, value, ()) for key, value in records],
+            producer_id=PRODUCER_ID,
+            producer_epoch=0,
+            base_sequence=sequence,
+        )
+        data = TopicProduceData(
+            name=self.topic,
+            topic_id=self.topic_id or UUID(int=0),
+            partition_data=[PartitionProduceData(index=0, records=batch)],
+        )
+        timeout_ms = int(_REQUEST_TIMEOUT_S * 1000)
+        request = ProduceRequest(acks=-1, timeout_ms=timeout_ms, topic_data=[data])
+        # A second connection keeps reads from queuing behind a write that waits for replicas.
+        connection, deadline = COORDINATOR - self._leader(), self._deadline() + 1
+        response = await self._cluster.ask(connection, request, ProduceResponse, deadline)
+        for topic in response.responses:
+            for each in topic.partition_responses:
+                self._check(each.error_code, each.error_message)
+
+    def _rewind(self) -> None:
+        self.generation += 1
+        self.sequence, self._offset, self._last_epoch = 0, None, -1
+        self._is_located = False
+
+    async def _locate(self) -> None:
+        """Look up the topic, its leader and the ends of its log."""
+        await self._cluster.refresh([self.topic], _REQUEST_TIMEOUT_S, create=False)
+        info = self._cluster.topics.get(self.topic)
+        topic_id = None
+        if info is not None and info.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            self._check(info.error_code)
+            topic_id = info.topic_id
+        if topic_id != self.topic_id:
+            self.topic_id = topic_id
+            self._rewind()
+        if topic_id is not None:
+            # Unlike Fetch, ListOffsets fails while a new leader's high watermark lags (KIP-207).
+            self._end_offset = await self._offset_at(LATEST)
+            if self._offset is None:
+                self._offset = await self._offset_at(EARLIEST)
+
+    async def _offset_at(self, edge: int) -> int:
+        partition = TopicPartition(self.topic, 0)
+        found: dict[TopicPartition, FoundOffset] = {}
+        await ask_leaders(
+            self._cluster, {partition: edge}, found, self._deadline(), _READ_COMMITTED
+        )
+        return found[partition].offset
+
+    async def _fetch(self) -> PartitionData:
+        def request(version: int) -> FetchRequest:
+            wanted = FetchPartition(
+                current_leader_epoch=self._cluster.leader_epoch(self.topic, 0),
+                fetch_offset=self._offset or 0,
+                last_fetched_epoch=self._last_epoch if version >= _LAST_FETCHED_EPOCH_SINCE else -1,
+                partition_max_bytes=_FETCH_BYTES,
+            )
+            topic_id = self.topic_id or UUID(int=0)
+            topic = FetchTopic(topic=self.topic, topic_id=topic_id, partitions=[wanted])
+            return FetchRequest(isolation_level=_READ_COMMITTED, topics=[topic])
+
+        response = await self._cluster.ask(self._leader(), request, FetchResponse, self._deadline())
+        self._check(response.error_code)
+        for topic in response.responses:
+            for data in topic.partitions:
+                return data
+        raise Timeout(f"{self.topic}-0: the broker is throttling the registry because of a quota")
+
+    def _advance(self, data: PartitionData) -> list[Batch]:
+        """Decode the fetched batches, and move the position past them if all are readable."""
+        batches, offset, epoch, sequence = [], self._offset, self._last_epoch, self.sequence
+        for header, records in _committed(data):
+            offset, epoch = header.next_offset, header.partition_leader_epoch
+            is_own = header.producer_id == PRODUCER_ID
+            if is_own:
+                sequence = next_sequence(header.last_sequence, 1)
+            batches.append(Batch(header.base_sequence if is_own else None, records))
+        self._offset, self._last_epoch, self.sequence = offset, epoch, sequence
+        # No batches before the end means that compaction has removed all that remained.
+        self._end_offset = data.last_stable_offset if batches else 0
+        return batches
+
+    def _leader(self) -> int:
+        leader = self._cluster.leader(self.topic, 0)
+        if leader < 0:
+            raise no_leader(self._cluster, self.topic, 0)
+        return leader
+
+    def _deadline(self) -> float:
+        return self._cluster.deadline(_REQUEST_TIMEOUT_S)
+
+    def _check(self, code: int, message: str | None = None) -> None:
+        if code:
+            raise BrokerError(code, f"{self.topic}-0", message)
+
+
+def _committed(data: PartitionData) -> Iterator[tuple[BatchHeader, list[Record]]]:
+    """Yield the header and the records of each batch. Markers and aborted batches have none."""
+    view = memoryview(data.records or b"")
+    aborted = AbortedTransactions(data.aborted_transactions or ())
+    for at, header in walk(view):
+        raw = view[at : at + header.size_bytes]
+        if not has_valid_crc(raw):
+            raise CorruptRecordError(f"wrong CRC of the batch at offset {header.base_offset}")
+        is_hidden = aborted.covers(header, raw) or header.is_control
+        yield header, [] if is_hidden else decode_records(raw)

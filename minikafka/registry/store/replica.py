@@ -1,0 +1,157 @@
+"""Keeps the state in memory up to date with the registry's topic."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final, NoReturn
+
+from minikafka.registry.core.records import Record
+from minikafka.registry.core.state import RegistryState
+from minikafka.registry.store.encoding import decode, encode_key, encode_value
+from minikafka.registry.store.log import Batch, KeyAndValue, SchemaLog
+from minikafka_client.errors import ClientError
+
+_LOG: Final = logging.getLogger("minikafka.registry")
+_POLL_S: Final = 0.5
+_FIRST_RETRY_S: Final = 0.01
+_REPORT_AFTER_S: Final = 2.0
+"""Shorter failures are normal when the leader changes."""
+
+
+class Replica:
+    """A copy of the registry's state. Only the task that runs `follow` reads the topic.
+
+    Attributes:
+        state: The result of replaying the records that have been read.
+        is_loaded: Whether the topic has been read to its end at least once.
+        failure: The error that currently keeps the replica from reading, if any.
+        watched: The records of the batches whose sequence numbers a writer has entered here, or
+            None until such a batch has been read.
+    """
+
+    def __init__(self, log: SchemaLog) -> None:
+        self.state = RegistryState()
+        self.is_loaded = False
+        self.failure: ClientError | None = None
+        self.watched: dict[int, list[KeyAndValue] | None] = {}
+        self._log = log
+        self._generation = log.generation
+        self._other_spellings: dict[bytes, set[bytes]] = {}
+        self._waiters: list[asyncio.Future[ClientError | None]] = []
+        self._wanted = asyncio.Event()
+        self._must_reload = False
+
+    async def catch_up(self) -> None:
+        """Wait until the state includes everything that was committed before this call.
+
+        There is no time limit. Raises ClientError if retrying cannot help.
+        """
+        waiter = asyncio.get_running_loop().create_future()
+        self._waiters.append(waiter)
+        self._wanted.set()
+        if error := await waiter:
+            raise error.with_traceback(None)
+
+    async def reload(self) -> None:
+        """Discard the state and read the topic again."""
+        self._must_reload = True
+        await self.catch_up()
+
+    async def follow(self) -> NoReturn:
+        """Read new records whenever a caller waits for them, and otherwise twice per second."""
+        now_s = asyncio.get_running_loop().time
+        retry_s, succeeded_s = _FIRST_RETRY_S, now_s()
+        while True:
+            self._wanted.clear()
+            waiters, self._waiters = self._waiters, []
+            error = await self._read_to_end()
+            if error is not None and error.retriable:
+                self._waiters += [each for each in waiters if not each.done()]
+                if now_s() - succeeded_s > _REPORT_AFTER_S:
+                    self._report(error)
+                await asyncio.sleep(retry_s)
+                retry_s = min(2 * retry_s, _POLL_S)
+                continue
+            self._report(error)
+            retry_s, succeeded_s = _FIRST_RETRY_S, now_s()
+            for each in waiters:
+                if not each.done():
+                    each.set_result(error)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_POLL_S):
+                    await self._wanted.wait()
+
+    def encode(self, records: Sequence[Record]) -> list[KeyAndValue]:
+        """Return the keys and values of the batch that appends `records` to the current state.
+
+        Another registry may have written a key with its fields in another order. That key gets a
+        tombstone, or its value would outlive the deletion of ours.
+
+        The batch ends with the highest ids. That record also keeps compaction from removing the
+        last batch, from which a new instance learns the sequence number.
+        """
+        encoded: list[KeyAndValue] = []
+        for record in (*records, self.state.highest_ids_to_keep(records)):
+            key = encode_key(record)
+            encoded += [(other, None) for other in sorted(self._other_spellings.get(key, ()))]
+            encoded.append((key, encode_value(record)))
+        return encoded
+
+    async def _read_to_end(self) -> ClientError | None:
+        if self._must_reload:
+            self._must_reload = False
+            await self._log.reopen()
+            self._discard_void_state()
+        while True:
+            try:
+                batches = await self._log.read()
+            except ClientError as error:
+                return error
+            finally:
+                self._discard_void_state()
+            for batch in batches:
+                self._replay(batch)
+            if self._log.is_at_end:
+                self.is_loaded = True
+                return None
+
+    def _discard_void_state(self) -> None:
+        if self._generation != self._log.generation:
+            self._generation = self._log.generation
+            if self.state.subjects and self._log.topic_id is None:
+                _LOG.warning("the topic %s was deleted, with all schemas", self._log.topic)
+            # Clients have cached the old ids, so those must not get another meaning.
+            self.state, self.is_loaded = RegistryState(self.state.highest_ids), False
+            self._other_spellings.clear()
+
+    def _replay(self, batch: Batch) -> None:
+        if batch.sequence in self.watched:
+            self.watched[batch.sequence] = [(each.key, each.value) for each in batch.records]
+        for offset, _, key, value, _ in batch.records:
+            try:
+                record = decode(key, value, is_foreign=batch.sequence is None)
+            except ValueError as error:
+                _LOG.warning(
+                    "skipped the record at offset %d of %s: %s", offset, self._log.topic, error
+                )
+                continue
+            if record is not None and key is not None:
+                self.state.replay(record)
+                if batch.sequence is None or value is None:
+                    self._note_spelling(encode_key(record), key, has_value=value is not None)
+
+    def _note_spelling(self, usual: bytes, key: bytes, *, has_value: bool) -> None:
+        if key != usual and has_value:
+            self._other_spellings.setdefault(usual, set()).add(key)
+        elif usual in self._other_spellings:
+            self._other_spellings[usual].discard(key)
+
+    def _report(self, error: ClientError | None) -> None:
+        if error is not None and self.failure is None:
+            _LOG.warning("cannot read the topic %s: %s", self._log.topic, error)
+        elif error is None and self.failure is not None:
+            _LOG.warning("the topic %s can be read again", self._log.topic)
+        self.failure = error

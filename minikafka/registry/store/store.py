@@ -1,0 +1,185 @@
+"""Runs queries and commands on the registry's state, and makes the commands' records durable."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Final, NoReturn, TypeVar
+from uuid import UUID
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.core.records import Decision, Record
+from minikafka.registry.core.state import RegistryState
+from minikafka.registry.store.log import SchemaLog
+from minikafka.registry.store.replica import Replica
+from minikafka.registry.store.topic import StoreOptions, prepare_topic
+from minikafka_client.config import ClientConfig
+from minikafka_client.errors import BrokerError, ClientError
+
+T = TypeVar("T")
+
+TIMEOUT_S: Final = 15.0
+"""How long a request waits for the cluster before it fails."""
+_PATIENCE_S: Final = 2.0
+"""How long a request waits for the cluster before it is answered from memory."""
+_RETRY_S: Final = 0.1
+_LOG: Final = logging.getLogger("minikafka.registry")
+_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
+_SEQUENCE_TAKEN: Final = (
+    ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+    ErrorCode.DUPLICATE_SEQUENCE_NUMBER,
+)
+
+
+class Store:
+    """The registry's state and the topic behind it. A task must run `follow` while it is used.
+
+    Queries and commands are functions of the state. They may be called several times, and may fail
+    with RegistryError. The constructor raises ConfigError if the client options are invalid.
+    """
+
+    def __init__(self, options: StoreOptions) -> None:
+        client = {"client_id": "minikafka-registry", **options.client}
+        self._options = options._replace(client=client)
+        self._log = SchemaLog(ClientConfig.of(options.bootstrap, client), options.topic)
+        self._replica = Replica(self._log)
+        self._writing = asyncio.Lock()
+        self._checked_topic_id: UUID | None = None
+        self._write_failure: ClientError | None = None
+
+    async def follow(self) -> NoReturn:
+        """Keep the state up to date until the calling task is cancelled."""
+        await self._replica.follow()
+
+    async def open(self) -> None:
+        """Load the state and prepare the topic, which the first write would do otherwise.
+
+        This waits for an unavailable cluster without a time limit. Raises ClientError if retrying
+        cannot help.
+        """
+        await self._replica.catch_up()
+        while not self._is_prepared:
+            await self._prepare()
+        self._write_failure = None
+
+    async def reload(self) -> None:
+        """Read the topic again, after its log has been replaced under the same topic id."""
+        async with self._time_limit():
+            await self._replica.reload()
+
+    async def close(self) -> None:
+        await self._log.close()
+
+    async def read(self, query: Callable[[RegistryState], T], *, is_immutable: bool = False) -> T:
+        """Return the result of a query, which reflects all changes that any instance has confirmed.
+
+        While the cluster is unavailable, a query that succeeds is answered from memory. The same
+        always holds if its result `is_immutable`. A failure is never based on an outdated state,
+        because clients do not retry after hearing that a schema does not exist.
+        """
+        if self._replica.is_loaded:
+            if not is_immutable and await self._catch_up_briefly():
+                return query(self._replica.state)
+            if self._replica.is_loaded:
+                with suppress(RegistryError):
+                    return query(self._replica.state)
+        async with self._time_limit():
+            await self._replica.catch_up()
+        return query(self._replica.state)
+
+    async def write(self, command: Callable[[RegistryState], Decision[T]]) -> T:
+        """Decide a command, and return its result once its records are committed and replayed.
+
+        After `STORE_TIMEOUT`, the records may still be committed, but only if no other change gets
+        there first. They are therefore valid whenever they take effect.
+        """
+        decision = await self.read(command)
+        if not decision.records:
+            return decision.result
+        async with self._time_limit(), self._writing:
+            while True:
+                if not (self._is_prepared and self._replica.is_loaded):
+                    await self._prepare()
+                    continue
+                decision = command(self._replica.state)
+                if not decision.records or await self._append(decision.records):
+                    self._write_failure = None
+                    return decision.result
+
+    @property
+    def _is_prepared(self) -> bool:
+        return self._log.topic_id is not None and self._log.topic_id == self._checked_topic_id
+
+    async def _prepare(self) -> None:
+        """Make one attempt to create and check the topic, and then read it."""
+        topic_id = self._log.topic_id
+        try:
+            await prepare_topic(self._options, exists=topic_id is not None)
+        except ClientError as error:
+            await self._back_off(error)
+        else:
+            self._checked_topic_id = topic_id
+        await self._replica.catch_up()
+
+    async def _append(self, records: Sequence[Record]) -> bool:
+        """Append records that were decided on the current state, and replay them.
+
+        Return False if the topic has changed first, so that they were not appended.
+        """
+        log, watched = self._log, self._replica.watched
+        generation, sequence, batch = log.generation, log.sequence, self._replica.encode(records)
+        watched.clear()
+        watched[sequence] = None
+        while True:
+            failure = None
+            try:
+                await log.append(sequence, batch)
+            except ClientError as error:
+                failure = error
+            await self._replica.catch_up()
+            if (log.generation, log.sequence) != (generation, sequence):
+                return log.generation == generation and watched[sequence] == batch
+            await self._back_off(failure)
+
+    async def _back_off(self, error: ClientError | None) -> None:
+        """Wait before the next attempt to write, or raise `error` if retrying cannot help."""
+        if error is not None:
+            # Another instance's batch has the sequence number, but is not committed yet.
+            is_taken = isinstance(error, BrokerError) and error.code in _SEQUENCE_TAKEN
+            if not (error.retriable or is_taken):
+                raise error
+            if self._write_failure is None and not is_taken:
+                _LOG.warning("cannot write to the topic %s yet: %s", self._log.topic, error)
+            self._write_failure = error
+        await asyncio.sleep(_RETRY_S)
+
+    async def _catch_up_briefly(self) -> bool:
+        """Try to catch up with the topic, and return whether that succeeded in time."""
+        if self._replica.failure is None:
+            with suppress(TimeoutError, ClientError):
+                async with asyncio.timeout(_PATIENCE_S):
+                    await self._replica.catch_up()
+                return True
+        return False
+
+    @asynccontextmanager
+    async def _time_limit(self) -> AsyncIterator[None]:
+        """Limit the time of the `with` block, and convert the SDK's errors to RegistryError."""
+        topic = self._log.topic
+        try:
+            async with asyncio.timeout(TIMEOUT_S):
+                yield
+        except TimeoutError:
+            reason = self._replica.failure or self._write_failure or "the cluster is too slow"
+            text = f"Timed out while accessing the topic {topic}: {reason}"
+            raise RegistryError(Code.STORE_TIMEOUT, text) from None
+        except ClientError as error:
+            if isinstance(error, BrokerError) and error.code in _TOO_LARGE:
+                text = f"The schema is too large for max.message.bytes of the topic {topic}"
+                raise RegistryError(Code.SCHEMA_TOO_LARGE, text) from None
+            raise RegistryError(
+                Code.STORE_ERROR, f"Cannot use the topic {topic}: {error}"
+            ) from None

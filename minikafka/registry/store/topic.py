@@ -1,0 +1,90 @@
+"""Creates the registry's topic, and checks that an existing one will not lose schemas."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka_client import (
+    Admin,
+    AuthorizationError,
+    BrokerError,
+    ClientError,
+    NewTopic,
+    NotConnected,
+    ResourceType,
+)
+
+_LOG: Final = logging.getLogger("minikafka.registry")
+_REPLICAS: Final = 3
+_BATCH_MAX_BYTES: Final = 8 << 20
+
+
+class StoreOptions(NamedTuple):
+    """Where a registry keeps its state.
+
+    Attributes:
+        bootstrap: The addresses of some brokers.
+        client: Keyword arguments for the SDK's `Admin`, such as security settings.
+        topic: The name of the topic.
+        replication_factor: The number of replicas of a new topic. None stands for three, or for
+            the number of running brokers if that is lower.
+    """
+
+    bootstrap: str
+    client: Mapping[str, Any]
+    topic: str = "_schemas"
+    replication_factor: int | None = None
+
+
+class UnsuitableTopicError(ClientError):
+    """The registry's topic exists, but its settings would lose schemas."""
+
+
+async def prepare_topic(options: StoreOptions, *, exists: bool) -> None:
+    """Create the topic unless it `exists`, and check its settings. Raises ClientError."""
+    async with Admin(options.bootstrap, **options.client) as admin:
+        if not exists:
+            await _create(admin, options)
+        await _check(admin, options.topic)
+
+
+async def _create(admin: Admin, options: StoreOptions) -> None:
+    brokers = len((await admin.describe_cluster()).nodes)
+    replicas = options.replication_factor or min(_REPLICAS, brokers)
+    if not 0 < replicas <= brokers:
+        raise NotConnected(f"{options.topic} needs {replicas} brokers, but {brokers} are running")
+    configs: dict[str, str | int] = {
+        "cleanup.policy": "compact",
+        "max.message.bytes": _BATCH_MAX_BYTES,
+        "min.insync.replicas": 2 if replicas >= _REPLICAS else 1,
+    }
+    if replicas < _REPLICAS:  # An acknowledged schema may then be on only one machine.
+        configs["flush.messages"] = 1
+    try:
+        await admin.create_topic(NewTopic(options.topic, 1, replicas, configs), if_not_exists=True)
+    except BrokerError as error:
+        if error.code is not ErrorCode.INVALID_REPLICATION_FACTOR:
+            raise
+        raise NotConnected(str(error)) from error  # A broker has stopped in the meantime.
+
+
+async def _check(admin: Admin, topic: str) -> None:
+    partitions = len((await admin.describe_topic(topic)).partitions)
+    if partitions != 1:
+        raise UnsuitableTopicError(
+            f"the topic {topic} has {partitions} partitions, but a registry needs exactly one; "
+            "delete the topic if it is unused, or choose another one"
+        )
+    try:
+        configs = await admin.describe_configs(ResourceType.TOPIC, topic, keys=["cleanup.policy"])
+    except AuthorizationError as error:
+        _LOG.warning("cannot check that the topic %s is compacted: %s", topic, error)
+        return
+    if (policy := configs["cleanup.policy"].value) != "compact":
+        raise UnsuitableTopicError(
+            f"the topic {topic} has cleanup.policy={policy}, so retention would delete schemas; "
+            "set cleanup.policy=compact"
+        )

@@ -1,0 +1,86 @@
+"""Controls the process of a cluster's schema registry from the test process."""
+
+from __future__ import annotations
+
+import socket
+import threading
+from contextlib import suppress
+from typing import Any
+
+from minikafka.extras import missing_package
+from minikafka.testing.errors import ClusterError
+from minikafka.testing.ipc.control import ControlChannel
+from minikafka.testing.other_tools import real_files
+from minikafka.testing.processes.launcher import Launcher
+from minikafka.testing.processes.layout import HOST
+
+
+class RegistryProcess:
+    """The schema registry of one cluster, which runs only once it has been asked for.
+
+    `bootstrap` names the listeners that the brokers use among themselves. The registry therefore
+    needs no credentials, does not appear among the clients, and consumes no faults that a test
+    injects into client requests. The methods are thread-safe.
+
+    Attributes:
+        url: The registry's URL, or None if it has not been started.
+    """
+
+    def __init__(self, launcher: Launcher, directory: str, bootstrap: str, port: int) -> None:
+        self.url: str | None = None
+        self._launcher = launcher
+        self._directory = directory
+        self._bootstrap = bootstrap
+        self._port = port
+        self._process: tuple[int, ControlChannel] | None = None
+        self._lock = threading.RLock()
+        self._is_closed = False
+
+    def fork(self) -> None:
+        """Start the process, which then loads its code, unless it is already running."""
+        with self._lock:
+            if self._is_closed:
+                raise ClusterError("the cluster is closed")
+            if self._process is None:
+                with real_files():
+                    if reason := missing_package("registry"):
+                        raise ClusterError(reason)
+                ours, theirs = socket.socketpair()
+                with theirs:
+                    pid = self._launcher.call(
+                        "fork_registry", self._directory, descriptors=[theirs.fileno()]
+                    )
+                self._process = pid, ControlChannel(ours)
+
+    def start(self) -> str:
+        """Start serving unless that has already happened, and return the URL."""
+        with self._lock:
+            self.fork()
+            if self.url is None:
+                self.url = f"http://{HOST}:{self._call('serve', self._bootstrap, HOST, self._port)}"
+            return self.url
+
+    def reload(self) -> None:
+        """Make a running registry read its topic again, after the cluster has been restored."""
+        with self._lock:
+            if self.url is not None:
+                self._call("reload")
+
+    def close(self) -> None:
+        """Kill the process and prevent it from being started again."""
+        with self._lock:
+            process, self._process, self._is_closed = self._process, None, True
+            if process is not None:
+                # If the fork server has died, the process exits when its channel closes.
+                with suppress(ClusterError):
+                    self._launcher.call("kill", process[0])
+                process[1].close()
+
+    def _call(self, command: str, *arguments: object) -> Any:
+        assert self._process is not None, "the process must have been forked"
+        try:
+            self._process[1].send(command, *arguments)
+            return self._process[1].receive()
+        except OSError as error:
+            text = f"cannot reach the registry's process (see stderr for details): {error}"
+            raise ClusterError(text) from error
