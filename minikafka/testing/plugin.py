@@ -62,7 +62,10 @@ _OPTIONS = {
 }
 _SELECTING_OPTIONS = ("collectonly", "keyword", "markexpr", "deselect", "lf")
 _CLIENT_FIXTURES = ("kafka_producer", "kafka_consumer", "kafka_admin")
-_TEST_WITH_FIXTURE = rb"def (?:%b)\((?:[^()]*,)?\s*(kafka(?:_cluster|_topic|_producer|_consumer|_admin|_registry)?)\s*[,:)]"
+_TEST_WITH_FIXTURE = (
+    rb"def (?:%b)\((?:[^()]*,)?\s*"
+    rb"(kafka(?:_cluster|_topic|_producer|_consumer|_admin|_registry)?)\s*[,:)]"
+)
 _BEGAN_S: Any = object()
 _FILES_READ: Any = object()
 _FILES_READ_MAX = 16

@@ -20,7 +20,7 @@ class Query(NamedTuple):
 
     method: str
     path: str
-    handler: Callable[[RegistryState, Call], object]
+    handler: Callable[[Call, RegistryState], object]
     is_immutable: bool = False
 
 
@@ -29,7 +29,7 @@ class Command(NamedTuple):
 
     method: str
     path: str
-    handler: Callable[[RegistryState, Call], Decision[Any]]
+    handler: Callable[[Call, RegistryState], Decision[Any]]
 
 
 ROUTES: Final[Sequence[Query | Command]] = (

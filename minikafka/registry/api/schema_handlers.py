@@ -26,7 +26,7 @@ class SchemaText(NamedTuple):
     text: str
 
 
-def _text(state: RegistryState, call: Call, version: Version) -> str:
+def _text(call: Call, state: RegistryState, version: Version) -> str:
     if wanted := call.text("format"):
         source = source_of(state, version.subject, version.content)
         return call.analyses.result(Format(source, wanted))
@@ -43,8 +43,8 @@ def _listed(call: Call, version: Version) -> dict[str, Any]:
     return {**head, **_schema(call, version), **tail}
 
 
-def _described(state: RegistryState, call: Call, version: Version) -> Json:
-    return _listed(call, version) | {"schema": _text(state, call, version)}
+def _described(call: Call, state: RegistryState, version: Version) -> Json:
+    return _listed(call, version) | {"schema": _text(call, state, version)}
 
 
 def _visible(call: Call, versions: Sequence[Version]) -> list[Version]:
@@ -55,14 +55,14 @@ def _visible(call: Call, versions: Sequence[Version]) -> list[Version]:
 # -- /subjects ------------------------------------------------------------------------------------
 
 
-def list_subjects(state: RegistryState, call: Call) -> list[str]:
+def list_subjects(call: Call, state: RegistryState) -> list[str]:
     prefix = call.qualified(call.text("subjectPrefix", "" if call.context else ALL_CONTEXTS))
     only_deleted = call.flag("deletedOnly", "deleted_only")
     found = queries.subjects(state, prefix, deleted=only_deleted or call.flag("deleted"))
     return call.page([each for each in found if not (only_deleted and state.versions(each))])
 
 
-def list_versions(state: RegistryState, call: Call) -> list[int]:
+def list_versions(call: Call, state: RegistryState) -> list[int]:
     only_deleted = call.flag("deletedOnly", "deleted_only")
     found = queries.versions(
         state, call.subject(state), deleted=only_deleted or call.flag("deleted")
@@ -70,44 +70,44 @@ def list_versions(state: RegistryState, call: Call) -> list[int]:
     return call.page([each.version for each in found if each.is_deleted or not only_deleted])
 
 
-def _version(state: RegistryState, call: Call) -> Version:
+def _version(call: Call, state: RegistryState) -> Version:
     return queries.version(state, call.subject(state), call.version, deleted=call.flag("deleted"))
 
 
-def get_version(state: RegistryState, call: Call) -> Json:
-    return _described(state, call, _version(state, call))
+def get_version(call: Call, state: RegistryState) -> Json:
+    return _described(call, state, _version(call, state))
 
 
-def get_version_text(state: RegistryState, call: Call) -> SchemaText:
-    return SchemaText(_text(state, call, _version(state, call)))
+def get_version_text(call: Call, state: RegistryState) -> SchemaText:
+    return SchemaText(_text(call, state, _version(call, state)))
 
 
-def list_referrers(state: RegistryState, call: Call) -> list[int]:
-    referrers = _visible(call, state.referring_to(_version(state, call)))
+def list_referrers(call: Call, state: RegistryState) -> list[int]:
+    referrers = _visible(call, state.referring_to(_version(call, state)))
     return call.page(sorted({each.id for each in referrers}))
 
 
-def get_latest_with_metadata(state: RegistryState, call: Call) -> Json:
+def get_latest_with_metadata(call: Call, state: RegistryState) -> Json:
     wanted = dict(zip(call.query.get("key", ()), call.query.get("value", ()), strict=False))
     found = queries.latest_with(state, call.subject(state), wanted, deleted=call.flag("deleted"))
-    return _described(state, call, found)
+    return _described(call, state, found)
 
 
-def look_up(state: RegistryState, call: Call) -> Json:
+def look_up(call: Call, state: RegistryState) -> Json:
     found = registration.look_up(
         state, call.analyses, call.subject(state), call.schema, deleted=call.flag("deleted")
     )
-    return _described(state, call, found)
+    return _described(call, state, found)
 
 
-def register(state: RegistryState, call: Call) -> Decision[Json]:
+def register(call: Call, state: RegistryState) -> Decision[Json]:
     records, version = registration.register(state, call.analyses, call.subject(state), call.schema)
     # Clients would cache a schema in this response in place of the one that they sent.
     more = {"version": version.version, "guid": version.guid} if call.accepts_new_fields else {}
     return Decision(records, {"id": version.id, **more})
 
 
-def check_compatibility(state: RegistryState, call: Call) -> Json:
+def check_compatibility(call: Call, state: RegistryState) -> Json:
     number = call.version if "version" in call.path else None
     reasons = registration.check_compatibility(
         state, call.analyses, call.subject(state), call.schema, number
@@ -115,19 +115,19 @@ def check_compatibility(state: RegistryState, call: Call) -> Json:
     return {"is_compatible": not reasons} | ({"messages": reasons} if call.flag("verbose") else {})
 
 
-def delete_version(state: RegistryState, call: Call) -> Decision[int]:
+def delete_version(call: Call, state: RegistryState) -> Decision[int]:
     permanent = call.flag("permanent")
     return deletion.delete_version(state, call.subject(state), call.version, permanent=permanent)
 
 
-def delete_subject(state: RegistryState, call: Call) -> Decision[list[int]]:
+def delete_subject(call: Call, state: RegistryState) -> Decision[list[int]]:
     return deletion.delete_subject(state, call.subject(state), permanent=call.flag("permanent"))
 
 
 # -- /schemas -------------------------------------------------------------------------------------
 
 
-def list_schemas(state: RegistryState, call: Call) -> list[Json]:
+def list_schemas(call: Call, state: RegistryState) -> list[Json]:
     prefix, deleted = call.qualified(call.text("subjectPrefix")), call.flag("deleted")
     first = -1 if call.flag("latestOnly") else 0
     found = [
@@ -138,42 +138,42 @@ def list_schemas(state: RegistryState, call: Call) -> list[Json]:
     return [_listed(call, each) for each in call.page(found)]
 
 
-def list_types(state: RegistryState, call: Call) -> Sequence[str]:
+def list_types(call: Call, state: RegistryState) -> Sequence[str]:
     return SCHEMA_TYPES
 
 
-def _with_id(state: RegistryState, call: Call) -> list[Version]:
+def _with_id(call: Call, state: RegistryState) -> list[Version]:
     subject = resolve_alias(state, call.qualified(call.text("subject")))
     return queries.with_id(state, int(call.path["id"]), subject)
 
 
-def get_by_id(state: RegistryState, call: Call) -> Json:
-    found = _with_id(state, call)[-1]
-    fields = _schema(call, found) | {"schema": _text(state, call, found)}
+def get_by_id(call: Call, state: RegistryState) -> Json:
+    found = _with_id(call, state)[-1]
+    fields = _schema(call, found) | {"schema": _text(call, state, found)}
     if call.flag("fetchMaxId"):
         fields["maxId"] = state.highest_ids[context_of(found.subject)]
     return fields
 
 
-def get_text_by_id(state: RegistryState, call: Call) -> SchemaText:
-    return SchemaText(_text(state, call, _with_id(state, call)[-1]))
+def get_text_by_id(call: Call, state: RegistryState) -> SchemaText:
+    return SchemaText(_text(call, state, _with_id(call, state)[-1]))
 
 
-def list_subjects_by_id(state: RegistryState, call: Call) -> list[str]:
-    return call.page(sorted({each.subject for each in _visible(call, _with_id(state, call))}))
+def list_subjects_by_id(call: Call, state: RegistryState) -> list[str]:
+    return call.page(sorted({each.subject for each in _visible(call, _with_id(call, state))}))
 
 
-def list_versions_by_id(state: RegistryState, call: Call) -> list[Json]:
-    found = call.page(_visible(call, _with_id(state, call)))
+def list_versions_by_id(call: Call, state: RegistryState) -> list[Json]:
+    found = call.page(_visible(call, _with_id(call, state)))
     return [{"subject": each.subject, "version": each.version} for each in found]
 
 
-def get_by_guid(state: RegistryState, call: Call) -> Json:
+def get_by_guid(call: Call, state: RegistryState) -> Json:
     found = queries.with_guid(state, call.path["guid"])[-1]
-    return _schema(call, found) | {"schema": _text(state, call, found)}
+    return _schema(call, found) | {"schema": _text(call, state, found)}
 
 
-def list_ids_by_guid(state: RegistryState, call: Call) -> list[Json]:
+def list_ids_by_guid(call: Call, state: RegistryState) -> list[Json]:
     found = queries.with_guid(state, call.path["guid"])
     ids = sorted({(context_of(each.subject), each.id) for each in found})
     return [{"context": context, "id": schema_id} for context, schema_id in ids]

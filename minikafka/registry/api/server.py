@@ -8,6 +8,7 @@ import logging
 import socket
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from ssl import SSLContext
 from typing import Final, NoReturn, Self
 
@@ -126,11 +127,9 @@ class RegistryServer:
         while True:
             try:
                 if isinstance(route, Command):
-                    command = route.handler
-                    return await self.store.write(lambda state: command(state, call))
-                return await self.store.read(
-                    lambda state: route.handler(state, call), is_immutable=route.is_immutable
-                )
+                    return await self.store.write(partial(route.handler, call))
+                query = partial(route.handler, call)
+                return await self.store.read(query, is_immutable=route.is_immutable)
             except AnalysisNeededError as needed:
                 analysis = needed.analysis
             result = await loop.run_in_executor(self._parser_thread, analysis.run, self._parser)

@@ -66,7 +66,7 @@ class Analysis(Protocol[T_co]):
 
 
 class AnalysisNeededError(Exception):
-    """A decision cannot continue until the result of `analysis` has been added to its `Analyses`."""
+    """A decision cannot continue until its `Analyses` have the result of `analysis`."""
 
     def __init__(self, analysis: Analysis[object]) -> None:
         self.analysis = analysis

@@ -1,4 +1,4 @@
-"""Configs and modes. A subject's own ones override its context's, which override the global ones."""
+"""Configs and modes. A subject overrides its context, which overrides the global settings."""
 
 from typing import Any, Final
 
