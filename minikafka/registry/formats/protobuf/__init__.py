@@ -1,0 +1,1 @@
+"""Parses, prints and compares Protobuf schemas, which arrive as text or as descriptors."""

@@ -1,0 +1,160 @@
+"""Compiles a schema and its references into descriptors with protoc.
+
+protoc gets no import directory. Each name that may be imported is mapped to one file, which is
+built in or has a number as its name, so neither an import nor a reference can reach another file.
+"""
+
+import binascii
+import re
+from base64 import b64decode
+from collections.abc import Mapping, Sequence
+from functools import cache
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+import grpc_tools
+from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
+from google.protobuf.message import DecodeError
+from google.protobuf.unknown_fields import UnknownFieldSet
+from google.type import date_pb2
+
+from minikafka.registry.formats.limits import MAX_DEPTH, MAX_TOTAL_BYTES
+from minikafka.registry.formats.protobuf.names import messages_in
+from minikafka.registry.formats.protobuf.protoc_process import MESSAGES_FILE, shared_process
+from minikafka.registry.formats.schema import (
+    Dependency,
+    InvalidSchemaError,
+    SchemaTooLargeError,
+    inside,
+)
+
+_ROOT_NAME: Final = "<schema>"
+_MAX_DESCRIPTOR_BYTES: Final = 4 * MAX_TOTAL_BYTES
+_MAX_ERROR_COUNT: Final = 5
+_BASE64: Final = re.compile(r"[A-Za-z0-9+/\r\n]+=*")
+_PATH_SEGMENT: Final = re.compile(r"(?!\.\.?\Z)[^\x00-\x1f\\:;=<>]+")
+_WARNING: Final = re.compile(r"\S* ?warning: |WARNING: |[IW]\d{4} ")
+_LOG_PREFIX: Final = re.compile(r"^E\d{4} [^\]]*\]")
+_TOKEN: Final = re.compile(
+    r"""(?P<map_entry>\boption\s+map_entry\s*=\s*true\s*;)|(?P<open>[{<\[])|(?P<close>[}>\]])"""
+    r"""|"(?:[^"\\\n]++|\\.)*+"?|'(?:[^'\\\n]++|\\.)*+'?|//[^\n]*|/\*.*?(?:\*/|\Z)""",
+    re.DOTALL,
+)
+_MAP_ENTRY_MARK: Final = 536_870_909
+"""Java's serializer writes maps with `option map_entry = true`, which protoc refuses in text.
+
+The option is replaced by a reservation of this field number, and restored in the descriptor.
+"""
+
+
+def compile_schema(text: str, dependencies: Sequence[Dependency]) -> list[FileDescriptorProto]:
+    """Return the descriptors of all imported files, followed by that of the schema itself."""
+    sources: dict[str, str | FileDescriptorProto] = {}
+    for dependency in dependencies:
+        with inside(dependency):
+            if not all(_PATH_SEGMENT.fullmatch(part) for part in dependency.name.split("/")):
+                raise InvalidSchemaError("Its name must be a relative path without '.' or '..'.")
+            sources[dependency.name] = _source(dependency.name, dependency.text)
+    sources[_ROOT_NAME] = _source(_ROOT_NAME, text)
+    with TemporaryDirectory(prefix="minikafka-protoc-") as directory:
+        files = _run_protoc(Path(directory), sources)
+    for file in files:
+        _restore_map_entries(file)
+    return files
+
+
+def _source(name: str, text: str) -> str | FileDescriptorProto:
+    if not _BASE64.fullmatch(text.strip()):
+        return _prepared(text)
+    try:
+        file = FileDescriptorProto.FromString(b64decode(text.strip() + "=="))
+    except (binascii.Error, DecodeError):
+        file = FileDescriptorProto()
+    if not file.ListFields() or len(UnknownFieldSet(file)):
+        raise InvalidSchemaError(
+            "The schema is neither Protobuf text nor a FileDescriptorProto in base64."
+        )
+    file.name = name
+    file.ClearField("source_code_info")
+    return file
+
+
+def _prepared(text: str) -> str:
+    depth = 0
+
+    def scan(match: re.Match[str]) -> str:
+        nonlocal depth
+        depth += (match.lastgroup == "open") - (match.lastgroup == "close")
+        if depth > MAX_DEPTH:
+            raise SchemaTooLargeError(f"The schema is nested more than {MAX_DEPTH} levels deep.")
+        return f"reserved {_MAP_ENTRY_MARK};" if match.lastgroup == "map_entry" else match[0]
+
+    return _TOKEN.sub(scan, text)
+
+
+def _restore_map_entries(file: FileDescriptorProto) -> None:
+    for _, message in messages_in(file):
+        reserved = [(each.start, each.end - 1) for each in message.reserved_range]
+        if reserved == [(_MAP_ENTRY_MARK, _MAP_ENTRY_MARK)]:
+            message.ClearField("reserved_range")
+            message.options.map_entry = True
+
+
+def _run_protoc(
+    directory: Path, sources: Mapping[str, str | FileDescriptorProto]
+) -> list[FileDescriptorProto]:
+    paths = {name: path for name, path in _built_in_files().items() if name not in sources}
+    descriptors = FileDescriptorSet()
+    for number, (name, source) in enumerate(sources.items()):
+        if isinstance(source, str):
+            paths[name] = f"{number}.source"
+            (directory / paths[name]).write_bytes(source.encode())
+        else:
+            descriptors.file.append(source)
+    arguments = [f"--proto_path={name}={path}" for name, path in paths.items()]
+    if descriptors.file:
+        (directory / "input").write_bytes(descriptors.SerializeToString())
+        arguments.append("--descriptor_set_in=input")
+    arguments += ["--descriptor_set_out=output", "--include_imports", "--retain_options"]
+    status = shared_process().run(directory, [*arguments, _ROOT_NAME])
+    if status is None:
+        raise InvalidSchemaError("protoc crashed, or exceeded its limit of time or memory.")
+    if status != 0:
+        names = {path: name for name, path in paths.items()}
+        raise InvalidSchemaError(_errors(directory / MESSAGES_FILE, names))
+    if (directory / "output").stat().st_size > _MAX_DESCRIPTOR_BYTES:
+        raise SchemaTooLargeError(f"The descriptors exceed {_MAX_DESCRIPTOR_BYTES:,} bytes.")
+    try:
+        return list(FileDescriptorSet.FromString((directory / "output").read_bytes()).file)
+    except DecodeError as error:
+        raise InvalidSchemaError(f"The descriptor of the schema is unreadable: {error}") from None
+
+
+def _errors(messages: Path, names: Mapping[str, str]) -> str:
+    """Return protoc's first errors, with the names of references instead of file names."""
+    errors: list[str] = []
+    with messages.open(encoding="utf-8", errors="replace") as lines:
+        for line in lines:
+            if not _WARNING.match(line):
+                error = _LOG_PREFIX.sub("", line).strip()
+                errors.append(
+                    re.sub(r"^\d+\.source(?=:\d)", lambda m: names.get(m[0], m[0]), error)
+                )
+            if len(errors) == _MAX_ERROR_COUNT:
+                break
+    return " ".join(errors) or "protoc refused the schema."
+
+
+@cache
+def _built_in_files() -> Mapping[str, str]:
+    directories = {
+        "google/protobuf": Path(grpc_tools.__file__).parent / "_proto/google/protobuf",
+        "google/type": Path(date_pb2.__file__).parent,
+        "confluent": Path(__file__).parent / "confluent",
+    }
+    return {
+        f"{prefix}/{path.relative_to(directory).as_posix()}": str(path)
+        for prefix, directory in directories.items()
+        for path in sorted(directory.rglob("*.proto"))
+    }

@@ -1,0 +1,105 @@
+"""Lists the names that Protobuf files define, and chooses how to spell a reference to one.
+
+Full names start with a dot, as they do in descriptors.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from google.protobuf.descriptor_pb2 import (
+    DescriptorProto,
+    FieldDescriptorProto,
+    FileDescriptorProto,
+)
+
+_KEYWORDS: Final = frozenset(
+    {name.removeprefix("TYPE_").lower() for name in FieldDescriptorProto.Type.keys()}  # noqa: SIM118 - it is not a dictionary
+    | {"optional", "required", "repeated", "map", "oneof", "option", "reserved", "stream"}
+    | {"extend", "extensions", "export", "local"}
+)
+
+
+def package_scope(file: FileDescriptorProto) -> str:
+    return f".{file.package}" if file.package else ""
+
+
+def messages_in(file: FileDescriptorProto) -> Iterator[tuple[str, DescriptorProto]]:
+    """Yield every message of a file with its full name, including the nested ones."""
+
+    def walk(
+        scope: str, messages: Iterable[DescriptorProto]
+    ) -> Iterator[tuple[str, DescriptorProto]]:
+        for message in messages:
+            yield f"{scope}.{message.name}", message
+            yield from walk(f"{scope}.{message.name}", message.nested_type)
+
+    return walk(package_scope(file), file.message_type)
+
+
+def scalar_name(field: FieldDescriptorProto) -> str:
+    return FieldDescriptorProto.Type.Name(field.type).removeprefix("TYPE_").lower()
+
+
+def in_oneof(field: FieldDescriptorProto) -> bool:
+    """Return whether the author put the field into a oneof. proto3's `optional` also makes one."""
+    return field.HasField("oneof_index") and not field.proto3_optional
+
+
+class Symbols:
+    """The names that are defined in a schema, which is the last of `files`, and in its imports."""
+
+    def __init__(self, files: Sequence[FileDescriptorProto]) -> None:
+        self._package = package_scope(files[-1])
+        self._scopes: set[str] = set()
+        self._members: set[str] = set()
+        for file in files:
+            package = package_scope(file)
+            self._scopes.update(_enclosing(package))
+            self._add(package, file)
+            for name, message in messages_in(file):
+                self._scopes.add(name)
+                self._add(name, message)
+                self._members.update(f"{name}.{each.name}" for each in message.field)
+                self._members.update(f"{name}.{each.name}" for each in message.oneof_decl)
+            for service in file.service:
+                name = f"{package}.{service.name}"
+                self._scopes.add(name)
+                self._members.update(f"{name}.{method.name}" for method in service.method)
+
+    def _add(self, scope: str, parent: FileDescriptorProto | DescriptorProto) -> None:
+        self._members.update(f"{scope}.{field.name}" for field in parent.extension)
+        for enum in parent.enum_type:
+            self._scopes.add(f"{scope}.{enum.name}")
+            self._members.update(f"{scope}.{value.name}" for value in enum.value)
+
+    def spelling(self, full_name: str, scope: str, *, is_field_type: bool = False) -> str:
+        """Return the shortest name that protoc resolves to `full_name` inside `scope`.
+
+        A package is either left out or written in full, as authors of schemas do.
+        """
+        for outer in _enclosing(scope):
+            if full_name.startswith(f"{outer}.") and (
+                not outer or len(outer) >= len(self._package)
+            ):
+                name = full_name[len(outer) + 1 :]
+                if self._found_in(name, scope, is_field_type) == outer:
+                    return name
+        return full_name
+
+    def _found_in(self, name: str, scope: str, is_field_type: bool) -> str | None:
+        """Return the innermost scope that defines the first part of a name."""
+        first, dot, _ = name.partition(".")
+        if first in _KEYWORDS:
+            return None
+        for outer in _enclosing(scope):
+            symbol = f"{outer}.{first}"
+            if symbol in self._scopes or (symbol in self._members and not (dot or is_field_type)):
+                return outer
+        return None
+
+
+def _enclosing(scope: str) -> Iterator[str]:
+    while scope:
+        yield scope
+        scope = scope.rpartition(".")[0]
+    yield ""

@@ -1,0 +1,109 @@
+"""Runs protoc in a child process, which executes this file as a script.
+
+protoc writes its messages to file descriptor 2, holds the GIL, and aborts when one of its internal
+checks fails. The registry's own process can afford none of these. The child serves one request
+after another and exits when its input is closed. Each request and response is a line of JSON.
+"""
+
+import atexit
+import faulthandler
+import json
+import os
+import subprocess
+import sys
+from _thread import allocate_lock
+from collections.abc import Sequence
+from contextlib import chdir, suppress
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+from grpc_tools import protoc
+
+MAX_DURATION_S: Final = 30
+MAX_MEMORY_BYTES: Final = 2**30
+MESSAGES_FILE: Final = "messages.txt"
+
+
+class ProtocProcess:
+    """Starts the child on first use, and again after it has died. Threads may share it."""
+
+    def __init__(self) -> None:
+        self._child: subprocess.Popen[bytes] | None = None
+        self._lock = allocate_lock()
+
+    def run(self, directory: Path, arguments: Sequence[str]) -> int | None:
+        """Run protoc in a directory, where it leaves its messages in `MESSAGES_FILE`.
+
+        Returns protoc's exit status, or None if it crashed or exceeded a limit. Raises `OSError`
+        if the child cannot be started.
+        """
+        with self._lock:
+            if self._child is None or self._child.poll() is not None:
+                self.close()
+                self._child = _start()
+            try:
+                response = _exchange(self._child, json.dumps([str(directory), arguments]))
+            except BaseException:
+                # The next request must not receive the response to this one.
+                self.close()
+                raise
+            if not response:
+                self.close()
+            return int(response) if response else None
+
+    def close(self) -> None:
+        child, self._child = self._child, None
+        if child is not None:
+            with suppress(BrokenPipeError), child:
+                child.kill()
+
+
+@cache
+def shared_process() -> ProtocProcess:
+    """Return the one child of this interpreter. Its start costs as much as dozens of schemas."""
+    process = ProtocProcess()
+    atexit.register(process.close)
+    return process
+
+
+def _start() -> subprocess.Popen[bytes]:
+    # -P keeps this package's modules off the child's path, and the session shields it from Ctrl-C.
+    return subprocess.Popen(
+        [sys.executable, "-P", __file__],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        env=os.environ | {"PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
+        start_new_session=True,
+    )
+
+
+def _exchange(child: subprocess.Popen[bytes], request: str) -> bytes:
+    assert child.stdin is not None, "The child's input is a pipe."
+    assert child.stdout is not None, "The child's output is a pipe."
+    child.stdin.write(request.encode() + b"\n")
+    child.stdin.flush()
+    return child.stdout.readline()
+
+
+def _serve() -> None:
+    if sys.platform == "linux":
+        import resource
+
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        with suppress(ValueError):  # A lower limit is already in force.
+            resource.setrlimit(resource.RLIMIT_DATA, (MAX_MEMORY_BYTES, MAX_MEMORY_BYTES))
+    for line in sys.stdin.buffer:
+        directory, arguments = json.loads(line)
+        with chdir(directory), Path(MESSAGES_FILE).open("wb") as messages:
+            os.dup2(messages.fileno(), 2)
+            faulthandler.dump_traceback_later(MAX_DURATION_S, exit=True)
+            status = protoc.main(["protoc", *arguments])
+            faulthandler.cancel_dump_traceback_later()
+        with Path(os.devnull).open("wb") as nowhere:
+            os.dup2(nowhere.fileno(), 2)
+        os.write(1, b"%d\n" % status)
+
+
+if __name__ == "__main__":
+    _serve()
