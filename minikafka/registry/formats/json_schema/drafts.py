@@ -1,0 +1,130 @@
+"""Knows the keywords of each JSON Schema draft, and validates them against its meta-schema."""
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+import jsonschema
+
+from minikafka.registry.formats import json_text
+from minikafka.registry.formats.limits import Budget
+from minikafka.registry.formats.schema import InvalidSchemaError
+from minikafka.server.regex.errors import PatternError
+from minikafka.server.regex.syntax import parse
+
+DEFAULT_DRAFT: Final = 7
+_VALIDATORS: Final[Mapping[int, Any]] = {
+    4: jsonschema.Draft4Validator,
+    6: jsonschema.Draft6Validator,
+    7: jsonschema.Draft7Validator,
+    2019: jsonschema.Draft201909Validator,
+    2020: jsonschema.Draft202012Validator,
+}
+_META_SCHEMA: Final = re.compile(r"https?://json-schema\.org/draft(?:-0([467])|/(2019|2020)-\d\d)/")
+_COMPANIONS: Final = {
+    "then": "if",
+    "else": "if",
+    "exclusiveMinimum": "minimum",
+    "exclusiveMaximum": "maximum",
+    "minContains": "unevaluatedItems",
+    "maxContains": "unevaluatedItems",
+}
+"""Keywords that the library does not list, each with a listed one that the same drafts have."""
+_STEPS_PER_VALIDATION: Final = 25
+_WRONG_IN_EVERY_DIALECT: Final = ("missing ", "unexpected )", "trailing backslash")
+"""The parser knows RE2, so its other errors include valid ECMAScript, such as a lookahead."""
+
+_ONE_SCHEMA: Final = (
+    *("additionalProperties", "unevaluatedProperties", "propertyNames", "not", "if", "then"),
+    *("else", "items", "additionalItems", "unevaluatedItems", "contains"),
+)
+_SCHEMA_LISTS: Final = ("allOf", "anyOf", "oneOf", "items", "prefixItems")
+_SCHEMA_MAPS: Final = ("properties", "patternProperties", "dependentSchemas", "dependencies")
+_DEFINITIONS: Final = ("definitions", "$defs")
+
+
+def draft_of(schema: Mapping[str, Any], default: int) -> int:
+    match = _META_SCHEMA.match(str(schema.get("$schema")))
+    return int(match[1] or match[2]) if match else default
+
+
+def is_meta_schema(uri: str) -> bool:
+    return _META_SCHEMA.match(uri) is not None
+
+
+def has_effect(keyword: str, draft: int) -> bool:
+    return _COMPANIONS.get(keyword, keyword) in _VALIDATORS[draft].VALIDATORS
+
+
+def subschemas(keywords: Mapping[str, Any], draft: int) -> Iterator[tuple[str, Any]]:
+    """Yield the schemas that are directly inside a valid schema, with their relative paths."""
+    for keyword, value in keywords.items():
+        if not has_effect(keyword, draft) and keyword not in _DEFINITIONS:
+            continue
+        if keyword in _SCHEMA_LISTS and isinstance(value, list):
+            yield from ((f"{keyword}/{index}", item) for index, item in enumerate(value))
+        elif keyword in _ONE_SCHEMA:
+            yield keyword, value
+        elif keyword in (*_SCHEMA_MAPS, *_DEFINITIONS) and isinstance(value, dict):
+            for name, item in value.items():
+                if keyword != "dependencies" or not isinstance(item, list):
+                    yield f"{keyword}/{name}", item
+
+
+class KeywordValidator:
+    """Validates one schema object at a time, without the schemas inside it.
+
+    Given a whole document, the library needs a dozen stack frames for each level, and quadratic
+    time to find duplicates in a list of objects.
+    """
+
+    def __init__(self, budget: Budget) -> None:
+        self._budget = budget
+        self._problems: dict[tuple[int, str], dict[str, str]] = {}
+
+    def valid_keywords(
+        self, schema: Mapping[str, Any], draft: int, location: str, *, strict: bool
+    ) -> dict[str, Any]:
+        """Return the keywords that are valid. With `strict`, raise an error if one is not."""
+        outline = {keyword: _outline(keyword, value) for keyword, value in schema.items()}
+        key = (draft, json_text.dump(outline))
+        if key not in self._problems:
+            self._budget.spend(_STEPS_PER_VALIDATION)
+            validator = _VALIDATORS[draft](_VALIDATORS[draft].META_SCHEMA)
+            self._problems[key] = {
+                str(error.path[0]) if error.path else "": error.message
+                for error in validator.iter_errors(outline)
+            }
+        problems = self._problems[key] | (self._pattern_problems(schema) if strict else {})
+        if strict and problems:
+            keyword, message = next(iter(problems.items()))
+            raise InvalidSchemaError(f"The schema is invalid at {location}/{keyword}: {message}.")
+        return {keyword: value for keyword, value in schema.items() if keyword not in problems}
+
+    def _pattern_problems(self, schema: Mapping[str, Any]) -> dict[str, str]:
+        patterns = [("pattern", schema.get("pattern"))]
+        if isinstance(names := schema.get("patternProperties"), dict):
+            patterns += [("patternProperties", pattern) for pattern in names]
+        for keyword, pattern in patterns:
+            if isinstance(pattern, str):
+                self._budget.spend(len(pattern))
+                try:
+                    parse(pattern)
+                except PatternError as error:
+                    if error.reason.startswith(_WRONG_IN_EVERY_DIALECT):
+                        return {keyword: str(error)}
+        return {}
+
+
+def _outline(keyword: str, value: Any) -> Any:
+    """Reduce a value to what its validity depends on, so that most schemas share an outline."""
+    if keyword in ("title", "description", "$comment", "$ref") and isinstance(value, str):
+        return ""
+    if keyword == "required" and value == []:
+        return [""]  # Draft 4 forbids the empty list, but generators write it.
+    if keyword in ("dependencies", "dependentRequired") and isinstance(value, dict):
+        return {name: _outline("required", item) for name, item in value.items()}
+    if isinstance(value, list):
+        others = [{} if isinstance(v, dict) else v for v in value if not isinstance(v, str)]
+        return others[:1] or list(dict.fromkeys(value))
+    return {} if isinstance(value, dict) else value
