@@ -1,4 +1,4 @@
-"""Tests the SDK's serializers against a real registry and against confluent-kafka's serializers."""
+"""Tests the SDK's serializers with two registries and against confluent-kafka's serializers."""
 
 import json
 from collections.abc import AsyncIterator, Iterator
@@ -15,7 +15,8 @@ from harness.broker import RunningBroker
 from harness.documents import load_examples
 from harness.registry import running_registry
 
-from minikafka_client import SchemaRegistryError
+from minikafka.testing import Cluster
+from minikafka_client import Admin, SchemaRegistryError
 from minikafka_client.schema_registry import (
     Schema,
     SchemaReference,
@@ -46,10 +47,14 @@ PROTO_FILES = (
 )
 
 
-@pytest.fixture(scope="module")
-def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    with running_registry(tmp_path_factory.mktemp("registry")) as running:
-        yield running
+@pytest.fixture(scope="module", params=["apicurio", "minikafka"])
+def url(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    if request.param == "minikafka":
+        with Cluster(registry=True) as cluster:
+            yield cluster.start_registry()
+    else:
+        with running_registry(tmp_path_factory.mktemp("registry")) as running:
+            yield running
 
 
 @pytest.fixture
@@ -231,7 +236,7 @@ async def test_unknown_id_is_a_record_error_and_wrong_url_is_a_registry_error(ur
     data = (999_999).to_bytes(5)
     with pytest.raises(ValueError, match="schema id 999999 is unknown"):
         await read(AvroDeserializer(SchemaRegistry(url, max_lag_ms=0)), data)
-    with pytest.raises(ValueError, match="is unknown"):  # This registry has no GUIDs.
+    with pytest.raises(ValueError, match="is unknown"):
         await read(AvroDeserializer(SchemaRegistry(url)), b"\1" * 17)
     with pytest.raises(SchemaRegistryError, match="HTTP 404"):
         await read(AvroDeserializer(SchemaRegistry(f"{url}/wrong")), data)
@@ -242,3 +247,5 @@ async def test_example_from_the_documentation(
 ) -> None:
     await load_examples("client/serializers.md").with_avro(broker.bootstrap, url)
     assert capsys.readouterr().out == "Order(id=1, item='tea')\n"
+    async with Admin(broker.bootstrap) as admin:  # The next registry does not know the record's id.
+        await admin.delete_topic("avro-orders")

@@ -50,6 +50,7 @@ func main() {
 	}
 	roles := map[string]func(settings){
 		"member": runMember, "producer": runProducer, "copier": runCopier, "worker": runWorker,
+		"registry": runRegistryClient,
 	}
 	roles[given["role"]](given)
 }

@@ -1,0 +1,110 @@
+"""Tests the test kit's schema registry: resets, snapshots, the fixture and pytest's options."""
+
+import socket
+
+import pytest
+from harness.broker import free_port
+from harness.registry_requests import HttpRegistry, record
+from testing.projects import Project
+
+from minikafka.registry.core.errors import Code
+from minikafka.testing import Cluster, ClusterError
+
+A, B, C = record("A"), record("B"), record("C")
+
+PROJECT_TESTS = """
+import json, os, urllib.request, pytest
+
+AT_IMPORT = os.environ["REGISTRY_URL"]
+
+def register(url, subject):
+    body = json.dumps({"schema": '"string"'}).encode()
+    headers = {"Content-Type": "application/json"}
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    opener.open(urllib.request.Request(f"{url}/subjects/{subject}/versions", body, headers))
+    return json.load(opener.open(f"{url}/subjects"))
+
+@pytest.fixture(scope="module")
+def prepared(kafka_session):
+    register(kafka_session.start_registry(), "kept")
+
+@pytest.mark.parametrize("subject", ["one", "two"])
+def test_each_test_starts_from_the_wider_fixtures(prepared, kafka, kafka_registry, subject):
+    assert kafka_registry == kafka.registry_url == AT_IMPORT == os.environ["OTHER"]
+    assert AT_IMPORT.endswith(os.environ["EXPECTED_PORT"])
+    assert register(kafka_registry, subject) == ["kept", subject]
+
+@pytest.mark.kafka(config={"num.partitions": 2})
+def test_another_cluster_has_another_registry(kafka_registry):
+    assert os.environ["REGISTRY_URL"] == kafka_registry != AT_IMPORT
+    assert register(kafka_registry, "own") == ["own"]
+"""
+
+
+def test_reset_empties_the_registry_but_frees_no_id(one):
+    registry = HttpRegistry(one.start_registry())
+    first = registry.register("s", A)
+    registry.put("/config", compatibility="NONE")
+    assert one.clients() == one.reset() == []
+    assert registry.get(f"/schemas/ids/{first}") == Code.SCHEMA_NOT_FOUND
+    assert (registry.get("/subjects"), one.topics()) == ([], {})
+    assert registry.get("/config") == {"compatibilityLevel": "BACKWARD"}
+    assert registry.register("s", B) > first
+
+
+def test_snapshots_are_restored_in_any_order(one):
+    registry = HttpRegistry(one.start_registry())
+    ids = {"a": registry.register("a", A)}
+    early = one.snapshot()
+    ids["b"] = registry.register("b", B)
+    late = one.snapshot()
+    one.reset()
+    ids["c"] = registry.register("c", C)
+    other = one.snapshot()
+    for snapshot, subjects in [(early, "a"), (late, "ab"), (other, "c"), (late, "ab")]:
+        one.restore(snapshot)
+        known = [
+            name for name, each in ids.items() if registry.get(f"/schemas/ids/{each}") != 40403
+        ]
+        assert known == registry.get("/subjects") == list(subjects)
+        assert registry.register("d", record("D")) > ids["c"]
+
+
+def test_faults_for_clients_and_time_do_not_affect_the_registry(one):
+    registry = HttpRegistry(one.start_registry())
+    registry.register("a", A)
+    one.advance("30d")
+    with one.faults.error("Produce", "INVALID_RECORD") as fault:
+        registry.register("b", B)
+        assert (registry.get("/subjects"), fault.hits) == (["a", "b"], 0)
+    one.faults.restart(1)
+    registry.register("c", C)
+    assert registry.get("/subjects") == ["a", "b", "c"]
+
+
+def test_registry_lives_as_long_as_its_cluster_also_with_security(launcher):
+    with Cluster(registry=True, security="plain", launcher=launcher) as cluster:
+        registry = HttpRegistry(cluster.registry_url)
+        assert registry.register("s", A) == 1
+    with pytest.raises(ClusterError, match="closed"):
+        cluster.start_registry()
+    with pytest.raises(ConnectionError):
+        registry.get("/subjects")
+
+
+def test_port_that_is_in_use_fails_the_start(launcher):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        cluster = Cluster(registry_port=taken.getsockname()[1], launcher=launcher)
+        with pytest.raises(ClusterError, match="the registry cannot listen"):
+            cluster.start()
+
+
+@pytest.mark.slow
+def test_options_put_the_url_into_the_environment_before_imports(tmp_path):
+    project, port = Project(tmp_path), str(free_port())
+    project.environment["EXPECTED_PORT"] = port
+    project.write("pytest.ini", "[pytest]\nminikafka_env = OTHER={registry}\n")
+    words = ("--minikafka-registry-env", "REGISTRY_URL", "--minikafka-registry-port", port)
+    output = project.run(*project.pytest(*words, project.write("test_own.py", PROJECT_TESTS)))
+    assert "3 passed" in output
+    assert project.leftovers() == []

@@ -1,0 +1,9 @@
+"""Provides a schema registry without HTTP and without a cluster."""
+
+import pytest
+from harness.registry_requests import OfflineRegistry
+
+
+@pytest.fixture
+def registry() -> OfflineRegistry:
+    return OfflineRegistry()
