@@ -1,4 +1,4 @@
-"""Runs `minikafka registry` as a child process, and registers schemas while processes are killed."""
+"""Runs `minikafka registry` as a process, and registers schemas while processes are killed."""
 
 import re
 import subprocess

@@ -17,7 +17,7 @@ from minikafka.registry.store.encoding import decode, encode_key, encode_value
 
 
 def record(name: str, *fields: str, **required: Any) -> dict[str, Any]:
-    """Return a request with an Avro record. `fields` have defaults, and `required` maps to types."""
+    """Return a request with an Avro record. Only the fields in `fields` have defaults."""
     listed = [{"name": each, "type": "int", "default": 0} for each in fields]
     listed += [{"name": each, "type": kind} for each, kind in required.items()]
     schema = {"type": "record", "name": name, "fields": listed}
