@@ -6,6 +6,7 @@ package. The hint therefore names the required packages directly.
 
 import shlex
 import sys
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
@@ -22,6 +23,7 @@ REQUIREMENTS: Final = {
     "opentelemetry": ("opentelemetry-api>=1.20",),
     "security": _SECURITY,
     "console": (_HTTP,),
+    "registry": (_HTTP, "avro>=1.12", "grpcio-tools>=1.66", "jsonschema>=4.18"),
     "bench": (
         *_COMPRESSION,
         *_SECURITY,
@@ -30,6 +32,16 @@ REQUIREMENTS: Final = {
     ),
 }
 """The requirements of each extra. A test checks that they match pyproject.toml."""
+
+_MODULES: Final = {"registry": ("aiohttp", "avro", "grpc_tools", "jsonschema")}
+
+
+def missing_package(extra: str) -> str | None:
+    """Return an error message if a package of an extra is missing. Nothing is imported."""
+    for name in _MODULES[extra]:
+        if find_spec(name) is None:
+            return f"{name} is not installed; it comes with {install_hint(extra)}"
+    return None
 
 
 def install_hint(extra: str) -> str:

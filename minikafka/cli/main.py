@@ -28,6 +28,7 @@ usage: minikafka <command> [arguments]
 Run a cluster:
   broker        run a broker (the same as minikafka-broker)
   up            run a cluster of brokers on this machine
+  registry      serve a schema registry for a cluster
 
 Produce and consume:
   produce       send records from stdin as lines, in a custom format or as JSON
@@ -65,6 +66,7 @@ Run `minikafka <command> --help` for the options of a command.
 
 _TOOLS: Final = (
     "up",
+    "registry",
     "console",
     "produce",
     "consume",

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from hmac import compare_digest
 from http import HTTPStatus
-from ipaddress import ip_address
 from typing import Final
-from urllib.parse import unquote_to_bytes, urlsplit
+from urllib.parse import unquote_to_bytes
 
 from minikafka.console.arguments import RequestError
+from minikafka.runtime.web_origins import is_from_other_site, names_loopback
 
 TOKEN_HEADER: Final = "X-Console-Token"
 """The HTTP header that carries the console's access token. A cookie would be unsafe, because
@@ -34,24 +34,12 @@ RESPONSE_HEADERS: Final = {
 }
 
 
-def is_loopback(host: str) -> bool:
-    """Return whether `host` is "localhost" or a loopback address, without using DNS."""
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
-
-
 def check_host(headers: Mapping[str, str], token: str | None) -> None:
     """Reject a request whose Host header is not a loopback name, to prevent DNS rebinding.
 
     If the console has a token, any host name is allowed, because the token protects the data.
     """
-    try:
-        host = urlsplit(f"//{headers.get('Host', '')}").hostname or ""
-    except ValueError:
-        host = ""
-    if token is None and not is_loopback(host):
+    if token is None and not names_loopback(headers):
         text = "A console without a token can only be opened as localhost."
         raise RequestError(text, HTTPStatus.FORBIDDEN)
 
@@ -60,10 +48,7 @@ def check_caller(headers: Mapping[str, str], token: str | None) -> None:
     """Reject cross-origin requests. If the console has an access token, also reject requests that
     do not carry that token.
     """
-    # Only browsers set Sec-Fetch-Site. It remains correct behind a proxy that rewrites Host.
-    site, origin = headers.get("Sec-Fetch-Site", "none"), headers.get("Origin")
-    is_own = origin is None or origin.partition("://")[2] == headers.get("Host")
-    if site != "same-origin" and not (site == "none" and is_own):
+    if is_from_other_site(headers):
         raise RequestError(
             "The console does not accept requests from other sites.", HTTPStatus.FORBIDDEN
         )

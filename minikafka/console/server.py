@@ -25,6 +25,7 @@ from minikafka.console.watching.session import Session, SessionManager
 from minikafka.console.what_if.runner import SceneRunner
 from minikafka.operations import OperationError
 from minikafka.runtime.entropy import new_nonce
+from minikafka.runtime.web_origins import is_loopback
 from minikafka.testing.cluster import Cluster
 from minikafka_client import Admin, ClientError
 from minikafka_client.schema_registry import SchemaRegistry
@@ -55,7 +56,7 @@ class Console:
 
     def __init__(self, options: ConsoleOptions, breakable: Cluster | None = None) -> None:
         self._options = options
-        self._token = options.token or (None if guards.is_loopback(options.host) else new_nonce())
+        self._token = options.token or (None if is_loopback(options.host) else new_nonce())
         self._sessions = SessionManager(options)
         self._downloads = asyncio.Semaphore(_DOWNLOADS_AT_ONCE)
         self._scenes = None if breakable is None else SceneRunner(breakable)

@@ -120,8 +120,8 @@ class HttpApi(_LimitedServer):
                 keys.write(path, as_properties_file(cluster.client_settings("java", user)))
 
     def describe(self) -> dict[str, object]:
-        """Return the addresses of the test cluster's brokers, of their metrics endpoints if there
-        are any, and of this HTTP server.
+        """Return the addresses of the test cluster's brokers, of this HTTP server, and of the
+        metrics endpoints and the schema registry if there are any.
 
         For a secured cluster, also return the path of each user's Java properties file.
         """
@@ -130,6 +130,7 @@ class HttpApi(_LimitedServer):
             "brokers": self._cluster.addresses,
             "url": f"http://{HOST}:{self.server_address[1]}",
             **({"metrics": metrics} if (metrics := self._cluster.metrics_addresses) else {}),
+            **({"registry": url} if (url := self._cluster.registry_url) else {}),
             **({"properties": self._properties} if self._properties else {}),
         }
 

@@ -16,8 +16,10 @@ from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
 from minikafka.cli.commands.console.starting import running_console
+from minikafka.cli.commands.registry.arguments import DEFAULT_PORT as REGISTRY_PORT
 from minikafka.cli.commands.up.supervisor import Supervised, Supervisor
 from minikafka.cli.commands.up.with_faults import run_with_faults, security_of
+from minikafka.cli.commands.up.with_registry import planned_registry
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source, random_uuid
@@ -78,6 +80,7 @@ def run(options: Namespace) -> int:
             parent=parent,
             has_console=options.console,
             console_port=options.console_port,
+            registry_port=options.registry_port,
         )
     with ExitStack() as cleanup:
         directory = options.data or DATA_DIRECTORY
@@ -91,17 +94,21 @@ def run(options: Namespace) -> int:
                 sys.stderr.write(
                     f"minikafka up: broker {node_id}: http://{HOST}:{metrics_port}/metrics\n"
                 )
+        bootstrap, registry = ",".join(f"{HOST}:{broker.port}" for broker in brokers), None
+        if options.registry:
+            registry = cleanup.enter_context(
+                planned_registry(HOST, options.registry_port, bootstrap)
+            )
         if options.console:
-            bootstrap = ",".join(f"{HOST}:{broker.port}" for broker in brokers)
             url = cleanup.enter_context(running_console(bootstrap, options.console_port))
             print(f"minikafka: the console is at {url}", flush=True)
         return Supervisor(
-            [_command(data_directory, broker) for broker in brokers], str(data_directory)
+            [_command(data_directory, broker) for broker in brokers], str(data_directory), registry
         ).run(parent)
 
 
 def _complete(options: Namespace) -> None:
-    """Fill in the default number of brokers and the default console port for `minikafka up`, which
+    """Fill in the default number of brokers and the default ports for `minikafka up`, which
     depend on other options. Raises UsageError for invalid combinations.
     """
     if options.brokers is None:
@@ -112,6 +119,12 @@ def _complete(options: Namespace) -> None:
         raise UsageError("--console-port needs --console")
     if options.console_port is None and options.port == 0:
         options.console_port = 0
+    if options.registry_port is not None and not options.registry:
+        raise UsageError("--registry-port needs --registry")
+    if options.registry and options.registry_port is None:
+        options.registry_port = (
+            0 if options.port == 0 or _is_taken(REGISTRY_PORT) else REGISTRY_PORT
+        )
 
 
 def plan(count: int, port: int) -> list[PlannedBroker]:
