@@ -112,6 +112,14 @@ def streams_jars() -> Path:
     return directory / "*"
 
 
+def avro_jars() -> Path:
+    """Return the class path of Java Avro, which is downloaded on first use."""
+    directory = home() / "avro-libs"
+    if not directory.exists():
+        _install_jars(["org.apache.avro:avro:1.12.0"], directory)
+    return directory / "*"
+
+
 def _install_jars(artifacts: Sequence[str], directory: Path) -> None:
     maven = shutil.which("mvn")
     if maven is None:

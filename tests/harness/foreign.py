@@ -25,9 +25,10 @@ _PACKAGES = {
 
 def missing_packages() -> list[str]:
     """Return the Debian packages of the required programs that are not on PATH."""
-    needed = _PACKAGES.keys() - (
-        {"mvn"} if apache.installed() and registry.HOME.exists() else set()
+    has_jars = (
+        apache.installed() and registry.HOME.exists() and (apache.home() / "avro-libs").exists()
     )
+    needed = _PACKAGES.keys() - ({"mvn"} if has_jars else set())
     return sorted(_PACKAGES[program] for program in needed if shutil.which(program) is None)
 
 
@@ -46,6 +47,7 @@ def install() -> None:
     if packages := missing_packages():
         install_packages(packages)
     apache.install()
+    apache.avro_jars()
     kcat.executable()
     java_programs.install()
     java_programs.archive_classes()

@@ -13,8 +13,17 @@ MAX_TOTAL_BYTES: Final = 4_000_000
 MAX_DEPENDENCY_COUNT: Final = 1000
 MAX_DEPTH: Final = 128
 """The limit for nested brackets in a schema, and for nested types in a comparison."""
+MAX_NAME_LENGTH: Final = 500
+"""The limit for the full name of a type, which is repeated in the name of everything inside it."""
 MAX_STEP_COUNT: Final = 500_000
 MAX_REASON_COUNT: Final = 50
+
+
+def check_name_length(full_name: str) -> None:
+    if len(full_name) > MAX_NAME_LENGTH:
+        raise SchemaTooLargeError(
+            f"The name {full_name[:50]!r}... has more than {MAX_NAME_LENGTH} characters."
+        )
 
 
 class Budget:

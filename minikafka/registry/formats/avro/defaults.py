@@ -38,7 +38,10 @@ def check_defaults(fields: Iterable[Node], definitions: Mapping[str, Node]) -> N
             return _fits_scalar(value, node["type"])
 
     for field in fields:
-        if "default" in field and not fits(field["default"], field["type"]):
+        is_real = type_name(field["type"]) in ("float", "double")
+        if "default" not in field or (is_real and field["default"] in _NOT_FINITE):
+            continue
+        if not fits(field["default"], field["type"]):
             raise InvalidSchemaError(
                 f"The default {json_text.dump(field['default'])} of the field {field['name']!r} "
                 f"is not a value of its type, {type_name(field['type'])}."
@@ -53,5 +56,5 @@ def _fits_scalar(value: Any, kind: str) -> bool:
     if bound := _INTEGER_BOUNDS.get(kind):
         return type(value) is int and -bound <= value < bound
     if kind in ("float", "double"):
-        return type(value) in (int, json_text.Real) or value in _NOT_FINITE
+        return type(value) in (int, json_text.Real)
     return isinstance(value, str)

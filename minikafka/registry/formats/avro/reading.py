@@ -10,6 +10,7 @@ from typing import Any, Final
 from avro.constants import PRIMITIVE_TYPES
 
 from minikafka.registry.formats import json_text
+from minikafka.registry.formats.limits import check_name_length
 from minikafka.registry.formats.schema import InvalidSchemaError, SchemaTooLargeError
 
 Node = Any
@@ -93,6 +94,7 @@ class SchemaReader:
         if isinstance(source.get("namespace"), str):
             namespace = source["namespace"]
         name = _full_name(_required(source, "name", str), namespace)
+        check_name_length(name)
         for part in name.split("."):
             self._check_name(part)
         if name in PRIMITIVE_TYPES:
@@ -104,8 +106,8 @@ class SchemaReader:
         # The type is known before its fields are read, because they may refer to it.
         earlier = self._definitions.setdefault(name, node)
         node |= self._body(source, namespace_of(name))
-        if aliases := self._aliases(source):
-            node["aliases"] = [*dict.fromkeys(_full_name(a, namespace_of(name)) for a in aliases)]
+        if aliases := self._aliases(source, namespace_of(name)):
+            node["aliases"] = aliases
         if earlier != node:
             raise InvalidSchemaError(f"A reference defines the type {name!r} differently.")
         return node
@@ -143,8 +145,9 @@ class SchemaReader:
         self.fields.append(field)
         return field
 
-    def _aliases(self, source: dict[str, Any]) -> list[str]:
-        aliases = dict.fromkeys(_strings(source, "aliases") if "aliases" in source else ())
+    def _aliases(self, source: dict[str, Any], namespace: str = "") -> list[str]:
+        given = _strings(source, "aliases") if "aliases" in source else ()
+        aliases = dict.fromkeys(_full_name(alias, namespace) for alias in given)
         return sorted(aliases) if self._normalize else list(aliases)
 
     def _properties(self, source: dict[str, Any], reserved: frozenset[str]) -> dict[str, Any]:

@@ -1,7 +1,7 @@
 """Checks Avro's schema resolution rules with Apache's library, and explains its results."""
 
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from avro.compatibility import (
     ReaderWriterCompatibilityChecker,
@@ -33,10 +33,9 @@ class SchemaBuilder:
     def build(self, node: Node) -> Schema:
         """Raises `InvalidSchemaError` if the library refuses the schema."""
         try:
-            # The library resolves a name only inside another type, such as a union.
-            if isinstance(node, list):
-                return self._parse(self._structure(node))
-            return self._parse([self._structure(node)]).schemas[0]  # type: ignore[no-any-return]  # the library is partly untyped
+            # The library resolves a name only inside another type, such as an array.
+            array = {"type": "array", "items": self._structure(node)}
+            parsed = make_avsc_object(array, self._names, validate_names=False)
         except AvroException as error:
             # Each enclosing type wraps the error and repeats its own text.
             cause: BaseException = error
@@ -45,11 +44,7 @@ class SchemaBuilder:
             if isinstance(cause.__context__, RecursionError):
                 raise cause.__context__ from None
             raise InvalidSchemaError(str(cause).replace(_ROOT, "")) from None
-
-    def _parse(self, union: Node) -> UnionSchema:
-        schema = make_avsc_object(union, self._names, validate_names=False)
-        assert isinstance(schema, UnionSchema), "A list is parsed as a union."
-        return schema
+        return cast("Schema", parsed.get_prop("items"))
 
     def _structure(self, node: Node) -> Node:
         """Keep only what resolution depends on. The library would warn about logical types."""
@@ -111,6 +106,8 @@ class _Checker(ReaderWriterCompatibilityChecker):
         super().__init__()  # type: ignore[no-untyped-call]  # the library is partly untyped
         self._budget = Budget()
         self._path: list[str] = []
+        self._unions: dict[int, dict[str, Schema]] = {}
+        self._results: dict[tuple[int, int], SchemaCompatibilityResult] = {}
 
     def get_compatibility(
         self,
@@ -119,21 +116,31 @@ class _Checker(ReaderWriterCompatibilityChecker):
         reference_token: str = "",
         location: list[str] | None = None,
     ) -> SchemaCompatibilityResult:
-        with self._budget.nested():
-            result = super().get_compatibility(reader, writer)
-        self._budget.spend(len(result.messages))
-        return result
+        """Compare each pair once. The library's own cache has hashes that collide."""
+        pair = (id(reader), id(writer))
+        if pair not in self._results:
+            # A recursive type is assumed to be compatible while it is being compared.
+            self._results[pair] = _result([])
+            with self._budget.nested():
+                self._results[pair] = self.calculate_compatibility(reader, writer, [])
+        self._budget.spend(1 + len(self._results[pair].messages))
+        return self._results[pair]
 
     def calculate_compatibility(
         self, reader: Schema, writer: Schema, location: list[str]
     ) -> SchemaCompatibilityResult:
         if reader.type == writer.type == "enum":
             self._budget.spend(sum(len(_property(e, "symbols")) for e in (reader, writer)) // 10)
+        if isinstance(reader, UnionSchema) and isinstance(writer, NamedSchema):
+            # Trying the branch of the same name first keeps a large union from taking n * n steps.
+            namesake = self._branches(reader).get(writer.fullname)
+            if namesake is not None and not self.get_compatibility(namesake, writer).messages:
+                return _result([])
         result = super().calculate_compatibility(reader, writer, location)
         if result.compatibility is SchemaCompatibilityType.compatible:
             return result
         # Results of nested types have only reasons, so the kinds that are listed arose here.
-        reasons = [message for message in result.messages if isinstance(message, _Reason)]
+        reasons: list[str] = [each for each in result.messages if isinstance(each, _Reason)]
         for kind in set(result.incompatibilities):
             reasons += self._explain(kind, reader, writer)
         return _result(reasons)
@@ -152,12 +159,16 @@ class _Checker(ReaderWriterCompatibilityChecker):
             if match := next((written[name] for name in names if name in written), None):
                 reasons += self.get_compatibility(field.type, match.type).messages
             elif not field.has_default:
-                problem = (
-                    f"The reader's field '{field.name}' has no default, and the writer lacks it"
-                )
+                problem = f"The writer lacks the field '{field.name}', which has no default"
                 reasons.append(self._reason("READER_FIELD_MISSING_DEFAULT_VALUE", problem))
             self._path.pop()
         return _result(reasons)
+
+    def _branches(self, union: UnionSchema) -> dict[str, Schema]:
+        if id(union) not in self._unions:
+            named = (each for each in union.schemas if isinstance(each, NamedSchema))
+            self._unions[id(union)] = {each.fullname: each for each in named}
+        return self._unions[id(union)]
 
     def _explain(
         self, kind: SchemaIncompatibilityType, reader: Schema, writer: Schema
@@ -188,6 +199,7 @@ class _Checker(ReaderWriterCompatibilityChecker):
                 yield from self.get_compatibility(branch, writer).messages
 
     def _reason(self, kind: str, problem: str) -> _Reason:
+        self._budget.spend(len(self._path) // 10)
         path = "/".join(name[:100] for name in self._path)
         return _Reason(shortened(f"{kind}: {problem} (at /{path})."))
 

@@ -30,7 +30,8 @@ _COMPANIONS: Final = {
     "maxContains": "unevaluatedItems",
 }
 """Keywords that the library does not list, each with a listed one that the same drafts have."""
-_STEPS_PER_VALIDATION: Final = 25
+_ANY_STRING: Final = ("title", "description", "$ref", "$id", "pattern", "format")
+_STEPS_PER_VALIDATION: Final = 100
 _WRONG_IN_EVERY_DIALECT: Final = ("missing ", "unexpected )", "trailing backslash")
 """The parser knows RE2, so its other errors include valid ECMAScript, such as a lookahead."""
 
@@ -41,6 +42,7 @@ _ONE_SCHEMA: Final = (
 _SCHEMA_LISTS: Final = ("allOf", "anyOf", "oneOf", "items", "prefixItems")
 _SCHEMA_MAPS: Final = ("properties", "patternProperties", "dependentSchemas", "dependencies")
 _DEFINITIONS: Final = ("definitions", "$defs")
+_ANNOTATIONS: Final = (*_DEFINITIONS, "$schema", "$id", "$anchor", "title", "description")
 
 
 def draft_of(schema: Mapping[str, Any], default: int) -> int:
@@ -86,7 +88,8 @@ class KeywordValidator:
         self, schema: Mapping[str, Any], draft: int, location: str, *, strict: bool
     ) -> dict[str, Any]:
         """Return the keywords that are valid. With `strict`, raise an error if one is not."""
-        outline = {keyword: _outline(keyword, value) for keyword, value in schema.items()}
+        known = (k for k in schema if has_effect(k, draft) or k in _ANNOTATIONS)
+        outline = {keyword: _outline(keyword, schema[keyword]) for keyword in known}
         key = (draft, json_text.dump(outline))
         if key not in self._problems:
             self._budget.spend(_STEPS_PER_VALIDATION)
@@ -118,13 +121,18 @@ class KeywordValidator:
 
 def _outline(keyword: str, value: Any) -> Any:
     """Reduce a value to what its validity depends on, so that most schemas share an outline."""
-    if keyword in ("title", "description", "$comment", "$ref") and isinstance(value, str):
+    if keyword == "const" or (keyword in _ANY_STRING and isinstance(value, str)):
         return ""
-    if keyword == "required" and value == []:
-        return [""]  # Draft 4 forbids the empty list, but generators write it.
+    if keyword.startswith(("min", "max", "exclusive")) and type(value) is int and value > 0:
+        return 1
+    is_list_of_strings = isinstance(value, list) and all(isinstance(each, str) for each in value)
+    if keyword in ("required", "enum") and is_list_of_strings:
+        return [""]  # Draft 4 forbids an empty `required`, but generators write it.
     if keyword in ("dependencies", "dependentRequired") and isinstance(value, dict):
         return {name: _outline("required", item) for name, item in value.items()}
     if isinstance(value, list):
-        others = [{} if isinstance(v, dict) else v for v in value if not isinstance(v, str)]
+        others: list[Any] = [
+            {} if isinstance(v, dict) else v for v in value if not isinstance(v, str)
+        ]
         return others[:1] or list(dict.fromkeys(value))
     return {} if isinstance(value, dict) else value

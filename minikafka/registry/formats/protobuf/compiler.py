@@ -9,17 +9,17 @@ import re
 from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from functools import cache
+from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-import grpc_tools
+import grpc_tools  # type: ignore[import-untyped]  # It has no stubs.
 from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
 from google.protobuf.message import DecodeError
 from google.protobuf.unknown_fields import UnknownFieldSet
-from google.type import date_pb2
 
-from minikafka.registry.formats.limits import MAX_DEPTH, MAX_TOTAL_BYTES
+from minikafka.registry.formats.limits import MAX_DEPTH, MAX_TOTAL_BYTES, check_name_length
 from minikafka.registry.formats.protobuf.names import messages_in
 from minikafka.registry.formats.protobuf.protoc_process import MESSAGES_FILE, shared_process
 from minikafka.registry.formats.schema import (
@@ -60,6 +60,7 @@ def compile_schema(text: str, dependencies: Sequence[Dependency]) -> list[FileDe
     with TemporaryDirectory(prefix="minikafka-protoc-") as directory:
         files = _run_protoc(Path(directory), sources)
     for file in files:
+        _check_names(file)
         _restore_map_entries(file)
     return files
 
@@ -91,6 +92,13 @@ def _prepared(text: str) -> str:
         return f"reserved {_MAP_ENTRY_MARK};" if match.lastgroup == "map_entry" else match[0]
 
     return _TOKEN.sub(scan, text)
+
+
+def _check_names(file: FileDescriptorProto) -> None:
+    for name, _ in messages_in(file):
+        check_name_length(name[1:])
+    for service in file.service:
+        check_name_length(service.name)
 
 
 def _restore_map_entries(file: FileDescriptorProto) -> None:
@@ -138,9 +146,8 @@ def _errors(messages: Path, names: Mapping[str, str]) -> str:
         for line in lines:
             if not _WARNING.match(line):
                 error = _LOG_PREFIX.sub("", line).strip()
-                errors.append(
-                    re.sub(r"^\d+\.source(?=:\d)", lambda m: names.get(m[0], m[0]), error)
-                )
+                path, colon, rest = error.partition(":")
+                errors.append(names.get(path, path) + colon + rest)
             if len(errors) == _MAX_ERROR_COUNT:
                 break
     return " ".join(errors) or "protoc refused the schema."
@@ -150,9 +157,11 @@ def _errors(messages: Path, names: Mapping[str, str]) -> str:
 def _built_in_files() -> Mapping[str, str]:
     directories = {
         "google/protobuf": Path(grpc_tools.__file__).parent / "_proto/google/protobuf",
-        "google/type": Path(date_pb2.__file__).parent,
         "confluent": Path(__file__).parent / "confluent",
     }
+    # The package googleapis-common-protos has these files.
+    if (spec := find_spec("google.type")) and spec.submodule_search_locations:
+        directories["google/type"] = Path(next(iter(spec.submodule_search_locations)))
     return {
         f"{prefix}/{path.relative_to(directory).as_posix()}": str(path)
         for prefix, directory in directories.items()

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from io import StringIO
-from typing import Any
+from typing import Any, cast
 
 from google.protobuf import message_factory, text_encoding, text_format
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
@@ -15,7 +15,9 @@ from minikafka.registry.formats.schema import InvalidSchemaError
 
 def quoted(value: str | bytes) -> str:
     """Return a string literal. A descriptor's string is `bytes` if it is not valid UTF-8."""
-    return f'"{text_encoding.CEscape(value, as_utf8=isinstance(value, str))}"'
+    # The stubs of CEscape allow only bytes, but it keeps the letters of a `str` readable.
+    escaped = text_encoding.CEscape(cast("bytes", value), as_utf8=isinstance(value, str))
+    return f'"{escaped}"'
 
 
 class OptionPrinter:

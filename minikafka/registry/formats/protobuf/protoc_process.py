@@ -18,7 +18,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from grpc_tools import protoc
+from grpc_tools import protoc  # type: ignore[import-untyped]  # It has no stubs.
 
 MAX_DURATION_S: Final = 30
 MAX_MEMORY_BYTES: Final = 2**30
