@@ -9,11 +9,16 @@ from minikafka.registry.formats.limits import Budget
 from minikafka.registry.formats.schema import InvalidSchemaError
 
 _INTEGER_BOUNDS: Final = {"int": 2**31, "long": 2**63}
+_ABSENT: Final = object()
 _NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
 
 
 def check_defaults(fields: Iterable[Node], definitions: Mapping[str, Node]) -> None:
     budget = Budget()
+
+    def fits_field(value: Any, field: Node) -> bool:
+        is_real = type_name(field["type"]) in ("float", "double")
+        return (is_real and value in _NOT_FINITE) or fits(value, field["type"])
 
     def fits(value: Any, node: Node) -> bool:
         with budget.nested():
@@ -30,18 +35,13 @@ def check_defaults(fields: Iterable[Node], definitions: Mapping[str, Node]) -> N
             if node["type"] in RECORD_TYPES:
                 budget.spend(len(node["fields"]))
                 return isinstance(value, dict) and all(
-                    fits(value[field["name"]], field["type"])
-                    if field["name"] in value
-                    else "default" in field
+                    fits_field(value.get(field["name"], field.get("default", _ABSENT)), field)
                     for field in node["fields"]
                 )
             return _fits_scalar(value, node["type"])
 
     for field in fields:
-        is_real = type_name(field["type"]) in ("float", "double")
-        if "default" not in field or (is_real and field["default"] in _NOT_FINITE):
-            continue
-        if not fits(field["default"], field["type"]):
+        if "default" in field and not fits_field(field["default"], field):
             raise InvalidSchemaError(
                 f"The default {json_text.dump(field['default'])} of the field {field['name']!r} "
                 f"is not a value of its type, {type_name(field['type'])}."
