@@ -13,7 +13,15 @@ _MAX_NUMBER_LENGTH: Final = 300
 # The closing delimiters are optional, so that unterminated text is scanned only once.
 _TOKEN: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"?|//[^\n]*|/\*.*?(?:\*/|\Z)|[\[\]{}]', re.DOTALL)
 _ESCAPED: Final = re.compile(r'["\\\x00-\x1f\ud800-\udfff]')
-_SHORT_ESCAPES: Final = dict(zip('"\\\b\f\n\r\t', '"\\bfnrt', strict=True))
+_SHORT_ESCAPES: Final = {
+    '"': '"',
+    "\\": "\\",
+    "\b": "b",
+    "\f": "f",
+    "\n": "n",
+    "\r": "r",
+    "\t": "t",
+}
 
 
 class Real(float):
