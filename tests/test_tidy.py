@@ -81,6 +81,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/cli/commands/console/starting.py", rules.imports, "ConsoleThread", _OPTIONAL),
     ("minikafka/console/reading/registry.py", rules.imports, "", _OPTIONAL),
     ("minikafka/console/reading/registry.py", rules.exceptions, "Exception", "one record's fault"),
+    ("minikafka/registry/formats/parsing.py", rules.imports, "import_module", _OPTIONAL),
+    ("minikafka/registry/formats/*/protoc_process.py", rules.imports, "resource", "only on Linux"),
     ("minikafka/commands.py", rules.imports, "main import main", "Ctrl-C may come during imports"),
     ("minikafka/sim/*", rules.supervised, "", "it is the loop itself"),
     ("minikafka/sim/__main__.py", rules.repeatable, "perf_counter", "how fast seeds really run"),
