@@ -20,7 +20,10 @@ Version = dict[str, Any]
 
 
 class StandIn:
-    """The fake registry. It serves `versions`, but the next `lagging_reads` reads find nothing."""
+    """The fake registry. It serves `versions`, but the next `lagging_reads` reads find nothing.
+
+    If a version has the key `serialized`, that text answers a request with `format=serialized`.
+    """
 
     def __init__(self) -> None:
         self.url = ""
@@ -67,6 +70,8 @@ class StandIn:
         self.lagging_reads = max(0, self.lagging_reads - 1)
         if not found:
             return web.json_response({"error_code": 40403, "message": "not found"}, status=404)
+        if request.query.get("format") == "serialized" and "serialized" in found[0]:
+            return web.json_response(found[0] | {"schema": found[0]["serialized"]})
         return web.json_response(found[0])
 
     def _find(self, path: Sequence[str], query: dict[str, str], body: Any) -> list[Version]:

@@ -51,17 +51,7 @@ class AvroSerializer(DocumentSerializer[T]):
         )
 
     def _compile(self, writer: ResolvedSchema) -> Callable[[Any], bytes]:
-        root = parse(writer)
-        parsed = _as_record(declaration(root, set(), is_bare=self._validate))
-        check = Checks().of(root) if self._validate else None
-
-        def encode(data: Any) -> bytes:
-            buffer = BytesIO()
-            schemaless_writer(buffer, parsed, {"value": data if check is None else check(data, [])})
-            encoded = buffer.getvalue()
-            return encoded[read_varlong(encoded, 0)[1] :] if root.kind == "bytes" else encoded
-
-        return encode
+        return value_encoder(parse(writer), validate=self._validate)
 
 
 class AvroDeserializer(RegistryDeserializer[T]):
@@ -122,23 +112,56 @@ class AvroDeserializer(RegistryDeserializer[T]):
         await super().prepare(payloads, context)
 
     def _compile(self, writer: ResolvedSchema) -> Decode:
-        root = parse(writer)
-        resolution = Resolution(return_record_name=self._return_record_name)
-        parsed = with_checked_unions(_as_record(resolution.of(root, self._reader or root)))
+        root, returns_name = parse(writer), self._return_record_name
+        resolution = Resolution(lambda _, branch: returns_name and branch.kind == "record")
+        return value_decoder(root, self._reader or root, resolution, validate=self._validate)
 
-        def decode(payload: bytes) -> Any:
-            if root.kind == "bytes":
-                payload = varint(len(payload)) + payload
-            buffer = BytesIO(payload)
-            resolution.limits.reset()
-            record: Any = schemaless_reader(buffer, parsed, None)
-            if self._validate and (left := len(payload) - buffer.tell()):
-                raise ValueError(
-                    f"{left} bytes follow the value, so it was not written with this schema"
-                )
-            return record["value"]
 
-        return decode
+def value_encoder(root: AvroType, *, validate: bool) -> Callable[[Any], bytes]:
+    """Return a function that encodes a value without a schema id.
+
+    Args:
+        root: The type of the values.
+        validate: As for `AvroSerializer`.
+    """
+    parsed = _as_record(declaration(root, set(), is_bare=validate))
+    check = Checks().of(root) if validate else None
+
+    def encode(data: Any) -> bytes:
+        buffer = BytesIO()
+        schemaless_writer(buffer, parsed, {"value": data if check is None else check(data, [])})
+        encoded = buffer.getvalue()
+        return encoded[read_varlong(encoded, 0)[1] :] if root.kind == "bytes" else encoded
+
+    return encode
+
+
+def value_decoder(
+    writer: AvroType, reader: AvroType, resolution: Resolution, *, validate: bool
+) -> Decode:
+    """Return a function that decodes a payload from which the schema id has been removed.
+
+    Args:
+        writer: The type with which the payloads were written.
+        reader: The type to convert the values to.
+        resolution: An unused `Resolution`, which determines how union branches are returned.
+        validate: As for `AvroDeserializer`.
+    """
+    parsed = with_checked_unions(_as_record(resolution.of(writer, reader)))
+
+    def decode(payload: bytes) -> Any:
+        if writer.kind == "bytes":
+            payload = varint(len(payload)) + payload
+        buffer = BytesIO(payload)
+        resolution.limits.reset()
+        record: Any = schemaless_reader(buffer, parsed, None)
+        if validate and (left := len(payload) - buffer.tell()):
+            raise ValueError(
+                f"{left} bytes follow the value, so it was not written with this schema"
+            )
+        return record["value"]
+
+    return decode
 
 
 def parse_with_references(schema: Schema, references: Mapping[str, Schema]) -> Any:

@@ -56,10 +56,12 @@ LOGICAL_READERS.update({f"{kind}-{_CONVERTED}": _convert for kind in _KINDS})
 class Resolution:
     """Builds a schema that makes fastavro decode data written with one Avro schema (the writer's)
     into the form of another (the reader's).
+
+    A value in a union is returned as `(branch name, value)` if `tags(union, branch)` is true.
     """
 
-    def __init__(self, *, return_record_name: bool) -> None:
-        self._return_record_name = return_record_name
+    def __init__(self, tags: Callable[[AvroType, AvroType], bool]) -> None:
+        self._tags = tags
         self._names: dict[tuple[AvroType, AvroType, bool], str] = {}
         self._unfinished: set[str] = set()
         self._wrappers = count()
@@ -105,7 +107,7 @@ class Resolution:
         return _converted(wrapper, after)
 
     def _is_tagged(self, reader: AvroType, branch: AvroType) -> bool:
-        return self._return_record_name and reader.kind == "union" and branch.kind == "record"
+        return reader.kind == "union" and self._tags(reader, branch)
 
     def _complete(self, node: dict[str, Any], writer: AvroType, reader: AvroType) -> Convert | None:
         """Fill in the fastavro schema `node` so that it decodes values of the Avro type `writer`.

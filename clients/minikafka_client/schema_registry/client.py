@@ -149,11 +149,7 @@ class SchemaRegistry:
         Raises:
             SchemaRegistryError: The request failed. The status is 404 if the id is unknown.
         """
-        if isinstance(schema_id, UUID):
-            path = f"/schemas/guids/{schema_id}"
-        else:
-            query = f"?subject={quote(subject, safe='')}" if subject else ""
-            path = f"/schemas/ids/{schema_id}{query}"
+        path = _schema_path(schema_id, subject)
         schema, found_under = await self._cached(("GET", path, None), _read_schema, math.inf)
         if found_under and (schema_id, subject) not in self._found_under:
             self._found_under = {**self._found_under, (schema_id, subject): found_under}
@@ -232,20 +228,34 @@ class SchemaRegistry:
         Raises:
             SchemaRegistryError: The registry rejected the request or could not be reached.
         """
-        resolved: dict[str, Schema] = {}
-        seen: set[str] = set()
+        return await _follow_references(schema, subject, self._referenced)
 
-        async def visit(referrer: Schema, referrer_subject: str | None) -> None:
-            for name, target, version in referrer.references:
-                if name not in seen:
-                    seen.add(name)
-                    asked = qualified(target, referrer_subject)
-                    found = await self._referenced(asked, version)
-                    await visit(found.schema, qualified(found.subject, asked))
-                    resolved[name] = found.schema
+    async def resolve_descriptors(
+        self, schema_id: int | UUID, subject: str | None = None
+    ) -> ResolvedSchema:
+        """Fetch a Protobuf schema and its imports as base64-encoded file descriptors.
 
-        await visit(schema, subject)
-        return resolved
+        Args:
+            schema_id: The numeric id or the GUID of the schema.
+            subject: A subject from which the registry determines the context of a numeric id.
+
+        Returns:
+            The schema and its references. They are `.proto` text if the registry does not support
+            `format=serialized`.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
+
+        async def referenced(target: str, version: int) -> RegisteredSchema:
+            path = f"{_subject_path(target)}/versions/{version}?deleted=true&format=serialized"
+            return await self._send(("GET", path, None), RegisteredSchema.from_json)
+
+        path = _schema_path(schema_id, subject)
+        path += f"{'&' if '?' in path else '?'}format=serialized"
+        schema, found_under = await self._send(("GET", path, None), _read_schema)
+        references = await _follow_references(schema, found_under or subject, referenced)
+        return ResolvedSchema(schema, references)
 
     async def list_subjects(self) -> list[str]:
         """Return the sorted names of all subjects.
@@ -359,6 +369,25 @@ class SchemaRegistry:
 _GET_VERSION: Final = SchemaRegistry.get_version
 
 
+async def _follow_references(
+    schema: Schema, subject: str | None, fetch: Callable[[str, int], Awaitable[RegisteredSchema]]
+) -> dict[str, Schema]:
+    resolved: dict[str, Schema] = {}
+    seen: set[str] = set()
+
+    async def visit(referrer: Schema, referrer_subject: str | None) -> None:
+        for name, target, version in referrer.references:
+            if name not in seen:
+                seen.add(name)
+                asked = qualified(target, referrer_subject)
+                found = await fetch(asked, version)
+                await visit(found.schema, qualified(found.subject, asked))
+                resolved[name] = found.schema
+
+    await visit(schema, subject)
+    return resolved
+
+
 async def _with_subject(
     method: Callable[..., Awaitable[T]], argument: object, subject: str | None
 ) -> T:
@@ -389,6 +418,13 @@ def _warn_of_rules(document: Mapping[str, Any]) -> None:
     if names := [each.get("name") for each in rules if not each.get("disabled")]:
         subject = document.get("subject") or "a schema"
         logger.warning("%s has data contract rules, which are not applied: %s", subject, names)
+
+
+def _schema_path(schema_id: int | UUID, subject: str | None) -> str:
+    if isinstance(schema_id, UUID):
+        return f"/schemas/guids/{schema_id}"
+    query = f"?subject={quote(subject, safe='')}" if subject else ""
+    return f"/schemas/ids/{schema_id}{query}"
 
 
 def _subject_path(subject: str) -> str:

@@ -51,7 +51,7 @@ class JsonSchemaSerializer(DocumentSerializer[T]):
     def _compile(self, writer: ResolvedSchema) -> Callable[[Any], bytes]:
         if not self._validate:
             return serialize_json
-        parse = _validating_parser(writer)
+        parse = validating_parser(writer)
 
         def encode(document: Any) -> bytes:
             payload = serialize_json(document)
@@ -89,12 +89,15 @@ class JsonSchemaDeserializer(RegistryDeserializer[T]):
         self._without_schema = None if validate else json.loads
 
     def _compile(self, writer: ResolvedSchema) -> Decode:
-        return _validating_parser(writer)
+        return validating_parser(writer)
 
 
-def _validating_parser(writer: ResolvedSchema) -> Decode:
-    """Return a function that parses a JSON payload and raises ValueError if it does not match the
-    JSON Schema `writer`.
+def validating_parser(writer: ResolvedSchema) -> Decode:
+    """Return a function that parses a JSON payload and raises ValueError if it does not match a
+    JSON Schema.
+
+    Args:
+        writer: The schema, with the schemas that it refers to.
     """
     root = _document(writer.schema)
     draft = _draft(root)

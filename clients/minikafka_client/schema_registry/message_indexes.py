@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from minikafka.records.varint import MalformedRecordError, read_varint, varint
 from minikafka_client.extras import requires_extra
-from minikafka_client.schema_registry.schemas import ResolvedSchema
+from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema
 
 with requires_extra("protobuf"):
     from google.protobuf.descriptor_pb2 import FileDescriptorProto
@@ -81,7 +81,7 @@ def outline(file: ResolvedSchema, *, counts_maps: bool = True) -> Outline:
     file.
     """
     text = file.schema.text.strip()
-    if _BASE64.fullmatch(text):
+    if is_compiled(file.schema):
         found = compiled_outline(b64decode(text), counts_maps=counts_maps)
     else:
         tokens = list(filter(None, _TOKEN.findall(text)))
@@ -91,6 +91,28 @@ def outline(file: ResolvedSchema, *, counts_maps: bool = True) -> Outline:
         if imported := others.pop(file.schema.references[0].name, None):
             return outline(ResolvedSchema(imported, others))
     return found
+
+
+def message_names(file: ResolvedSchema) -> dict[Indexes, str]:
+    """Return the full name of the message type that each path of indexes in a payload stands for.
+
+    Raise ValueError if the schema is malformed.
+    """
+    # If the indexes point to a map entry type, the writer normalized the schema and counted without
+    # those types.
+    stored, normalized = outline(file), outline(file, counts_maps=False)
+    names = {indexes: normalized.full_name(indexes) for indexes in normalized.names}
+    declared = set(normalized.names.values())
+    return names | {
+        indexes: stored.full_name(indexes)
+        for indexes, name in stored.names.items()
+        if name in declared
+    }
+
+
+def is_compiled(schema: Schema) -> bool:
+    """Return whether a Protobuf schema is a base64-encoded file descriptor instead of text."""
+    return _BASE64.fullmatch(schema.text.strip()) is not None
 
 
 def compiled_outline(descriptor: bytes, *, counts_maps: bool = True) -> Outline:

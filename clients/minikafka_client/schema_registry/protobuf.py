@@ -13,6 +13,7 @@ from minikafka_client.schema_registry.message_indexes import (
     Indexes,
     Outline,
     compiled_outline,
+    message_names,
     outline,
     read_indexes,
     write_indexes,
@@ -264,12 +265,7 @@ class _ByRegisteredName(RegistryDeserializer[M]):
         self._types = {each.DESCRIPTOR.full_name: each for each in types}
 
     def _compile(self, writer: ResolvedSchema) -> Decode:
-        # If the indexes point to a map entry type, the writer normalized the schema and counted
-        # without those types.
-        file, normalized = outline(writer), outline(writer, counts_maps=False)
-        names = {indexes: normalized.full_name(indexes) for indexes in normalized.names}
-        declared = set(normalized.names.values())
-        names |= {key: file.full_name(key) for key, name in file.names.items() if name in declared}
+        names = message_names(writer)
 
         def decode(payload: bytes) -> M:
             indexes, encoded = read_indexes(payload)

@@ -10,24 +10,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from minikafka.protocol.codec import decode
 from minikafka.protocol.coordinator_records import GROUP, SHARE, TRANSACTION, Schemas
 from minikafka.protocol.errors import ProtocolError, UnsupportedVersion
 from minikafka.protocol.json_form import to_json
-from minikafka.protocol.messages.consumer_protocol_assignment import ConsumerProtocolAssignment
-from minikafka.protocol.messages.consumer_protocol_subscription import (
-    ConsumerProtocolSubscription,
-)
 from minikafka.protocol.metadata_records import decode_record, module_name
-from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
-from minikafka.protocol.types import Message
+from minikafka.records.coordinator_json import value_json
 from minikafka.records.record import Record
 
 Shown = dict[str, Any] | str | None
 Decoder = Callable[[Record], tuple[Shown, Shown]]
 
 DELETED: Final = "<DELETE>"
-_CONSUMER_PROTOCOL: Final = "consumer"
 
 
 def decoder_named(name: str) -> Decoder:
@@ -51,28 +44,9 @@ def _coordinator(schemas: Schemas) -> Decoder:
         if record.value is None:
             return shown, DELETED
         value, version = schemas.decode_value(key.api_key, record.value)
-        return shown, {"version": str(version), "data": _value_json(value, version)}
+        return shown, {"version": str(version), "data": value_json(value, version)}
 
     return decode_entry
-
-
-def _value_json(value: Message, version: int) -> dict[str, Any]:
-    data = to_json(value, version)
-    if isinstance(value, GroupMetadataValue) and value.protocol_type == _CONSUMER_PROTOCOL:
-        for member, shown in zip(value.members, data["members"], strict=True):
-            shown["subscription"] = _embedded(ConsumerProtocolSubscription, member.subscription)
-            shown["assignment"] = _embedded(ConsumerProtocolAssignment, member.assignment)
-    return data
-
-
-def _embedded(cls: type[Message], data: bytes) -> Any:
-    """Decode the subscription or the assignment of a classic group member. The encoded data starts
-    with an int16 version number.
-    """
-    if not data:
-        return None
-    version = min(int.from_bytes(data[:2], "big", signed=True), cls.versions[1])
-    return to_json(decode(cls, version, data, 2)[0], version)
 
 
 def _metadata(record: Record) -> tuple[Shown, Shown]:

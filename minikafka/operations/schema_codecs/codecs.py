@@ -1,0 +1,125 @@
+"""Fetches schemas from a registry and builds a codec for each of them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import Final, Literal, Protocol
+from uuid import UUID
+
+from minikafka.operations.schema_codecs.json_schema import JsonSchemaFormat
+from minikafka.records.json_text import check_json
+from minikafka_client.schema_registry import SchemaRegistry
+from minikafka_client.schema_registry.schemas import SchemaType
+from minikafka_client.schema_registry.wire_format import SchemaId, prefix
+
+_CODECS_KEPT: Final = 256
+_REASON_CHARACTERS: Final = 500
+_NAMES: Final = {"AVRO": "Avro", "PROTOBUF": "Protobuf", "JSON": "Json"}
+
+
+class Format(Protocol):
+    """The conversions for one schema. Its methods may raise any exception for invalid input."""
+
+    messages: Sequence[str]
+
+    def to_json(self, payload: bytes) -> str: ...
+
+    def from_json(self, text: str, message: str | None) -> bytes: ...
+
+    def message_of(self, payload: bytes) -> str | None: ...
+
+    def example(self, message: str | None) -> object: ...
+
+
+class Codec:
+    """Converts between JSON text and the payloads of one registered schema.
+
+    In a record, a payload follows `prefix`, which identifies the schema. `messages` lists the
+    message types of a Protobuf schema, of which the first is the default. All methods raise
+    ValueError, with a message for the user, if the input does not match the schema.
+    """
+
+    def __init__(self, schema_id: SchemaId, schema_type: SchemaType, conversions: Format) -> None:
+        self.schema_id = schema_id
+        self.label = f"{_NAMES[schema_type]}, schema {schema_id}"
+        self.prefix = b"\1" + schema_id.bytes if isinstance(schema_id, UUID) else prefix(schema_id)
+        self.messages = conversions.messages
+        self._format = conversions
+
+    def to_json(self, payload: bytes) -> str:
+        """Decode a payload, without its prefix, into JSON text."""
+        with _as_value_error():
+            return self._format.to_json(payload)
+
+    def from_json(self, text: str, message: str | None = None) -> bytes:
+        """Validate JSON text and encode it as a payload, without the prefix."""
+        check_json(text)
+        with _as_value_error():
+            return self._format.from_json(text, message)
+
+    def message_of(self, payload: bytes) -> str | None:
+        """Return the message type of a Protobuf payload, or None for the other formats."""
+        with _as_value_error():
+            return self._format.message_of(payload)
+
+    def example(self, message: str | None = None) -> str:
+        """Return indented JSON text with the schema's fields, as a starting point for the user."""
+        with _as_value_error():
+            return json.dumps(self._format.example(message), ensure_ascii=False, indent=2)
+
+
+class SchemaCodecs:
+    """Returns the codecs for a registry's schemas, and caches the most recent ones.
+
+    The methods raise SchemaRegistryError if a lookup fails, and ValueError if the schema is invalid
+    or the extra for its format is not installed. Nothing is ever registered.
+    """
+
+    def __init__(self, registry: SchemaRegistry) -> None:
+        self._registry = registry
+        self._codecs: dict[tuple[SchemaId, str], Codec] = {}
+
+    async def of_subject(self, subject: str, version: int | Literal["latest"] = "latest") -> Codec:
+        """Return the codec for a version of a subject, such as `orders-value`."""
+        found = await self._registry.get_version(subject, version)
+        return await self.of_id(found.schema_id, subject)
+
+    async def of_id(self, schema_id: SchemaId, subject: str) -> Codec:
+        """Return the codec for a schema id. `subject` selects the registry's context."""
+        if (codec := self._codecs.get((schema_id, subject))) is None:
+            try:
+                codec = self._codecs[schema_id, subject] = await self._build(schema_id, subject)
+            except ModuleNotFoundError as error:
+                raise ValueError(str(error)) from error
+            if len(self._codecs) > _CODECS_KEPT:
+                del self._codecs[next(iter(self._codecs))]
+        return codec
+
+    async def _build(self, schema_id: SchemaId, subject: str) -> Codec:
+        stored = await self._registry.resolve(schema_id, subject)
+        kind = stored.schema.schema_type
+        if kind == "AVRO":
+            from minikafka.operations.schema_codecs.avro import AvroFormat
+
+            with _as_value_error():
+                return Codec(schema_id, kind, AvroFormat(stored))
+        if kind == "PROTOBUF":
+            from minikafka.operations.schema_codecs.protobuf import ProtobufFormat
+
+            compiled = await self._registry.resolve_descriptors(schema_id, subject)
+            with _as_value_error():
+                return Codec(schema_id, kind, ProtobufFormat(stored, compiled))
+        return Codec(schema_id, "JSON", JsonSchemaFormat(stored))
+
+
+@contextmanager
+def _as_value_error() -> Iterator[None]:
+    """Convert the many exceptions that the formats' libraries raise for invalid input."""
+    try:
+        yield
+    except RecursionError:
+        raise ValueError("the data is nested too deeply") from None
+    except Exception as error:
+        raise ValueError(str(error)[:_REASON_CHARACTERS] or type(error).__name__) from error

@@ -1,0 +1,54 @@
+"""Validates JSON text against a JSON Schema. Reading such data needs no validator."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from functools import cached_property
+from typing import Any, Final
+
+from minikafka.records.json_text import check_json, compact
+from minikafka_client.schema_registry.schemas import ResolvedSchema
+
+_EMPTY: Final = {"string": "", "integer": 0, "number": 0, "boolean": False, "array": ()}
+
+
+class JsonSchemaFormat:
+    """The conversions for one JSON Schema. They keep the digits of numbers as they are written."""
+
+    messages: Sequence[str] = ()
+
+    def __init__(self, schema: ResolvedSchema) -> None:
+        self._schema = schema
+
+    def to_json(self, payload: bytes) -> str:
+        check_json(text := payload.decode())
+        return text
+
+    def from_json(self, text: str, message: str | None) -> bytes:
+        self._validate(payload := compact(text).encode())
+        return payload
+
+    def message_of(self, payload: bytes) -> None:
+        return None
+
+    def example(self, message: str | None) -> object:
+        return _example(json.loads(self._schema.schema.text))
+
+    @cached_property
+    def _validate(self) -> Callable[[bytes], object]:
+        from minikafka_client.schema_registry.json_schema import validating_parser
+
+        return validating_parser(self._schema)
+
+
+def _example(schema: Any) -> object:
+    match schema:
+        case {"default": value} | {"const": value} | {"enum": [value, *_]}:
+            return value
+        case {"properties": dict(properties)}:
+            return {name: _example(each) for name, each in properties.items()}
+        case {"type": str(kind) | [str(kind), *_]}:
+            return {} if kind == "object" else _EMPTY.get(kind)
+        case _:
+            return None
