@@ -23,7 +23,13 @@ REQUIREMENTS: Final = {
     "opentelemetry": ("opentelemetry-api>=1.20",),
     "security": _SECURITY,
     "console": (_HTTP,),
-    "registry": (_HTTP, "avro>=1.12", "grpcio-tools>=1.66", "jsonschema>=4.18"),
+    "registry": (
+        _HTTP,
+        "avro>=1.12",
+        "googleapis-common-protos>=1.70",
+        "grpcio-tools>=1.86",
+        "jsonschema>=4.18",
+    ),
     "bench": (
         *_COMPRESSION,
         *_SECURITY,
