@@ -8,6 +8,7 @@ truncated.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import logging
 from collections.abc import Iterator, Mapping
@@ -20,7 +21,7 @@ from minikafka.records.compression import CODEC_NAMES, compress
 from minikafka.records.errors import MissingExtraError
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
 from minikafka_client.config import ConnectionOptions
-from minikafka_client.errors import BrokerError
+from minikafka_client.errors import BrokerError, ClientError
 from minikafka_client.fetched import ConsumerRecord
 from minikafka_client.producer import Producer
 
@@ -30,6 +31,8 @@ _HEADER_PREFIX: Final = "dead-letter."
 _MESSAGE_MAX_CHARACTERS: Final = 1000
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 _ORIGIN: Final = ("topic", "partition", "offset")
+_LOOKUP_TIMEOUT_MS: Final = 2000
+_RECHECK_INTERVAL_S: Final = 2.0
 
 
 class DeadLetters:
@@ -42,6 +45,8 @@ class DeadLetters:
         self, bootstrap: str | list[str], topic: str, group: str, options: Mapping[str, Any]
     ) -> None:
         self.topic = topic
+        self.problem: str | None = None
+        """Why the topic cannot be used, as found by `watch`. Any thread may read this."""
         self._bootstrap = bootstrap
         self._group = group
         # The service already limits the records in progress, so the buffer needs no tighter limit.
@@ -68,6 +73,33 @@ class DeadLetters:
             k: v for k, v in consumer_options.items() if k in ConnectionOptions.__annotations__
         }
         return cls(bootstrap, topic, group, shared | {"max_request_bytes": max_request_bytes})
+
+    async def watch(self) -> None:
+        """Keep checking that the topic exists, so that a mistake shows before a record fails.
+
+        A broker that creates topics automatically creates this one at the first check.
+        """
+        while True:
+            problem = await self._look_up()
+            if problem is not None and problem != self.problem:
+                logger.warning("%s", problem)
+            self.problem = problem
+            await asyncio.sleep(_RECHECK_INTERVAL_S)
+
+    async def _look_up(self) -> str | None:
+        try:
+            await self.producer.partitions(self.topic, _LOOKUP_TIMEOUT_MS)
+        except ClientError as error:
+            cause = error.__cause__ or error
+            if not isinstance(cause, BrokerError):
+                return self.problem  # The consumer reports brokers that cannot be reached.
+            if cause.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                return (
+                    f"the dead-letter topic {self.topic} does not exist, so records that fail "
+                    "cannot be finished: check its name, or create it"
+                )
+            return f"the dead-letter topic {self.topic} cannot be used: {cause}"
+        return None
 
     async def send(
         self, record: ConsumerRecord, attempts: int, error: BaseException, trace: Context

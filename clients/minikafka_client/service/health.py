@@ -31,7 +31,8 @@ class Health(NamedTuple):
         healthy: Whether the service is running, can reach its group's coordinator, and has no stuck
             record or partition.
         state: `new`, `starting`, `running`, `draining`, `stopped` or `failed`.
-        problem: A description of what is wrong, or None.
+        problem: A description of what is wrong, or None. A healthy service has a problem only if a
+            record that is within `handler_timeout_ms` blocks its partition.
         assignment: The partitions that are assigned to the service.
         lag: The sum of the service's `lag()` over all partitions.
         in_progress: The number of records that are being handled or are waiting for a retry.
@@ -74,7 +75,8 @@ class Watchdog:
         else:
             since_s = real_time_s() - real_tick
             now, blocked_s = tick + since_s, since_s - 2 * _TICK_S
-        oldest = min(jobs, key=lambda job: job.started, default=None)
+        overdue = (job for job in jobs if job.allowed_until < now)
+        oldest = min(overdue, key=lambda job: job.started, default=None)
         if oldest is not None and (age_s := now - oldest.started) >= self._stuck_after_s:
             return _stuck(*oldest.record[:3], age_s, oldest.obstacle)
         for topic_partition, stall in stalls.items():

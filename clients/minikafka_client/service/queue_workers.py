@@ -11,6 +11,7 @@ import contextlib
 import logging
 from collections.abc import Callable
 from contextvars import copy_context
+from dataclasses import dataclass, replace
 from math import inf
 from typing import Final
 
@@ -18,154 +19,279 @@ from minikafka.channel.backoff import Backoff
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.tasks import Scope
 from minikafka_client.errors import ClientError, DeserializationError, HandlerError
+from minikafka_client.service.deliveries import DeliveryBudget, Isolation, Outage
 from minikafka_client.service.processor import RecordProcessor
+from minikafka_client.service.queue_consumer import QueueConsumer
 from minikafka_client.service.work import Work
-from minikafka_client.share import ShareConsumer, ShareRecord
+from minikafka_client.share.record import ShareRecord, UnreadableRecord
+from minikafka_client.share.trouble import is_transient
 
 logger = logging.getLogger(__name__)
 
 _UNWIND_S: Final = 0.1
 """How long to wait for a cancelled handler to exit."""
-_FINAL_DEAD_LETTER_TIMEOUT_S: Final = 2.0
+_FINAL_TIMEOUT_S: Final = 2.0
+"""How long a stopping service waits for its last fetch, and for each last dead letter."""
+_COMMIT_TIMEOUT_MS: Final = 5000
+_OUTAGE_RECHECK_S: Final = 0.1
+
+
+class UnfinishedDeliveries(ClientError):
+    """The cause in the dead letter of a record whose attempts ended without a result."""
+
+
+class UnreadableBatch(ClientError):
+    """The cause in a dead letter that has only the location of a record, without its contents."""
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class _Job(Work):
+    record: ShareRecord
+    task: asyncio.Task[None] | None = None
+
+    @property
+    def where(self) -> str:
+        return "{}-{} at offset {}".format(*self.record[:3])
 
 
 class QueueWorkers:
     """Runs the handler for the records of a share group, and tracks the records in progress.
 
-    A record that is waiting for a retry does not count towards `concurrency`. `delivery_limit` is
-    the maximum number of times that the group delivers a record. If a record is released after that
-    many deliveries, the broker archives it instead of delivering it again.
+    Except in an outage, a record that is waiting for a retry does not count towards `concurrency`.
     """
 
     def __init__(
         self,
-        consumer: ShareConsumer,
+        consumer: QueueConsumer,
         processor: RecordProcessor,
         concurrency: int,
         on_failure: Callable[[str, BaseException], None],
     ) -> None:
-        self.delivery_limit = 0
         self._consumer = consumer
         self._processor = processor
+        self._retry = processor.retry
         self._concurrency = concurrency
         # This scope is never closed, so that a handler that ignores cancellation cannot block the
         # shutdown.
         self._scope = Scope("minikafka-service", on_failure)
         self._random = random_source()
-        self._tasks: dict[Work, asyncio.Task[None]] = {}
-        self._backing_off: set[Work] = set()
-        self._is_reading = False
+        self._isolation = Isolation()
+        self._outage = Outage(processor.retry)
+        self._jobs: dict[_Job, None] = {}
+        self._backing_off: set[_Job] = set()
+        self._is_reading = self._has_given_up = False
         self._changed = asyncio.Event()
         self._draining = asyncio.Event()
+        self._outage_ended = asyncio.Event()
         self._drain_deadline = inf
+        self.follow_limit()
 
     @property
     def in_progress(self) -> list[Work]:
-        """The share group records that the service is still working on.
+        """The records that the service has acquired and has not acknowledged yet."""
+        return [*self._jobs]
 
-        They are being handled, are waiting out a retry backoff, or are being written to the
-        dead-letter topic.
-        """
-        return [*self._tasks]
+    def follow_limit(self) -> None:
+        """Adapt the number of attempts to the delivery limit that the consumer has read."""
+        has_dead_letters = self._processor.dead_letters is not None
+        self._budget = DeliveryBudget.of(
+            self._consumer.limit, self._retry, has_dead_letters=has_dead_letters
+        )
+        self._processor.retry = replace(self._retry, attempts=self._budget.attempts)
+
+    # --- acquiring and starting records
 
     async def read(self) -> None:
-        """Acquire share group records and start a handler task for each, until the consumer stops.
+        """Acquire records and start a task for each, until the consumer stops.
 
-        Records are acquired only while the concurrency limit allows another handler. The consumer's
-        retriable errors are logged. Other errors, and any error that has stopped the consumer, are
-        raised.
+        Records are acquired only while they can be started. The consumer's transient errors are
+        logged. Other errors, including that of an unreadable batch, are raised.
         """
         self._scope.context, self._is_reading = copy_context(), True
         try:
-            while (records := await self._next_records()) and self._is_reading:
-                for record in records:
-                    work = Work(record=record, started=asyncio.get_running_loop().time())
-                    self._tasks[work] = self._scope.spawn(self._run(work, record), "handler")
+            while records := await self._next_records():
+                unreadable = [each for each in records if isinstance(each, UnreadableRecord)]
+                await self._start([each for each in records if self._keeps(each)])
+                if unreadable:
+                    raise unreadable[0].error
         finally:
             self._is_reading = False
             self._changed.set()
 
     async def _next_records(self) -> list[ShareRecord]:
         while True:
-            while (free := self._concurrency - len(self._tasks) + len(self._backing_off)) <= 0:
-                self._changed.clear()
-                await self._changed.wait()
+            while (free := self._free_count()) <= 0:
+                await self._wait(self._changed, _OUTAGE_RECHECK_S if self._outage.is_on else None)
+            budget = self._budget
+            self._consumer.prepare_read(
+                is_single=self._isolation.reads_singly(budget),
+                reserved_delivery=budget.limit if budget.has_dead_letters else inf,
+            )
             try:
                 return await self._consumer.next_batch(max_records=free)
             except ClientError as error:
-                if not error.retriable or self._consumer.failure is not None:
+                if not is_transient(error) or self._consumer.failure is not None:
                     raise
                 logger.warning("continuing to read after a retriable error: %s", error)
 
+    def _free_count(self) -> int:
+        held = len(self._jobs)
+        free = self._concurrency - held + len(self._backing_off)
+        if self._draining.is_set():
+            return free
+        return min(free, self._outage.capacity(self._concurrency, _now()) - held)
+
+    def _keeps(self, record: ShareRecord) -> bool:
+        """Release an unreadable record, unless it would be lost without a dead letter."""
+        budget = self._budget
+        if isinstance(record, UnreadableRecord) and not (
+            budget.has_dead_letters and budget.is_last(record)
+        ):
+            self._consumer.release(record)
+            return False
+        return True
+
+    async def _start(self, records: list[ShareRecord]) -> None:
+        stages = [
+            ([_Job(record=record) for record in stage.records], stage.is_exclusive)
+            for stage in self._isolation.plan(records, self._budget)
+        ]
+        self._jobs.update((job, None) for jobs, _ in stages for job in jobs)
+        for jobs, is_exclusive in stages:
+            if is_exclusive and not self._budget.is_exhausted(jobs[0].record):
+                await self._commit()
+            if self._has_given_up:
+                return
+            for job in jobs:
+                job.started = _now()
+                job.task = self._scope.spawn(self._run(job), "handler")
+            while is_exclusive and any(map(self._is_running, jobs)):
+                await self._wait(self._changed)
+            if is_exclusive:
+                await self._commit()
+
+    def _is_running(self, job: _Job) -> bool:
+        return job in self._jobs and job not in self._backing_off
+
+    async def _commit(self) -> None:
+        """Wait until the finished records are stored, because the next handler may crash."""
+        with contextlib.suppress(ClientError):  # The consumer logs failed acknowledgements.
+            await self._consumer.commit(_COMMIT_TIMEOUT_MS)
+
+    @staticmethod
+    async def _wait(event: asyncio.Event, timeout_s: float | None = None) -> None:
+        """Wait until the event is set the next time, or until the timeout."""
+        event.clear()
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await event.wait()
+
     # --- one record
 
-    async def _run(self, work: Work, record: ShareRecord) -> None:
+    async def _run(self, job: _Job) -> None:
         try:
-            acknowledge = await self._decide(work, record)
-            if not work.is_abandoned:
-                acknowledge(record)
+            acknowledge = await self._decide(job)
+            if not job.is_abandoned:
+                acknowledge(job.record)
         except asyncio.CancelledError:
             # The application cancelled the task. Without a release, the lock would be renewed
             # forever.
-            if not work.is_abandoned:
-                self._consumer.release(record)
+            if not job.is_abandoned:
+                self._consumer.release(job.record)
             raise
         finally:
-            self._tasks.pop(work, None)
-            self._backing_off.discard(work)
+            self._jobs.pop(job, None)
+            self._backing_off.discard(job)
             self._changed.set()
 
-    async def _decide(self, work: Work, record: ShareRecord) -> Callable[[ShareRecord], None]:
-        consumer, retry = self._consumer, self._processor.retry
-        work.backoff = Backoff(self._random, retry.backoff_ms, retry.backoff_max_ms)
+    async def _decide(self, job: _Job) -> Callable[[ShareRecord], None]:
+        consumer, retry, record = self._consumer, self._retry, job.record
+        job.backoff = Backoff(self._random, retry.backoff_ms, retry.backoff_max_ms)
         for _ in range(record.delivery_count - 1):
-            work.backoff.next_delay_s()
+            job.backoff.next_delay_s()
         while True:
-            if work.failure is None:
-                work.attempts = record.delivery_count - 1
-            attempts = work.attempts
+            if job.failure is None:
+                job.attempts = record.delivery_count - 1
+                job.failure = self._known_failure(job)
+            attempts = job.attempts
             try:
-                delay_s = await self._processor.attempt(work)
+                delay_s = await self._processor.attempt(job)
             # These errors are raised only if there is no dead-letter topic.
             except (HandlerError, DeserializationError) as failure:
                 logger.error("the record was rejected: %s", failure, exc_info=failure.__cause__)
-                return consumer.reject
+                delay_s = None
+            except ClientError as error:
+                # Stopping the service would archive a record that is in its last delivery.
+                if job.failure is None or not (is_transient(error) or self._budget.is_last(record)):
+                    raise
+                job.obstacle, delay_s = str(error), job.backoff.next_delay_s()
+                logger.error("the dead letter of %s will be written again: %s", job.where, error)
+            if job.attempts > attempts:
+                self._note_outcome(job, has_succeeded=delay_s is None and job.failure is None)
             if delay_s is None:
-                return consumer.accept if work.failure is None else consumer.reject
-            if work.failure is not None or work.attempts == attempts:
+                return consumer.accept if job.failure is None else consumer.reject
+            if job.failure is not None or job.attempts == attempts:
                 await asyncio.sleep(delay_s)
                 continue
-            await self._back_off(work, delay_s)
+            await self._back_off(job, delay_s)
             # The count may have risen during the backoff, if the lock was lost and acquired again.
-            if record.delivery_count < self.delivery_limit:
+            if not self._budget.is_last(record):
+                self._isolation.note_release(record)
                 return consumer.release
 
-    async def _back_off(self, work: Work, delay_s: float) -> None:
+    def _known_failure(self, job: _Job) -> ClientError | None:
+        """Return why the record goes to the dead-letter topic without a call of the handler."""
+        if isinstance(job.record, UnreadableRecord):
+            return UnreadableBatch(f"the record is only in its own topic: {job.record.error}")
+        if not self._budget.is_exhausted(job.record):
+            return None
+        return UnfinishedDeliveries(
+            f"{job.where} was not finished in {job.attempts} deliveries: its handler may crash the "
+            "worker, or its workers were stopped or lost their locks"
+        )
+
+    def _note_outcome(self, job: _Job, *, has_succeeded: bool) -> None:
+        outage, was_on = self._outage, self._outage.is_on
+        if has_succeeded:
+            outage.note_success()
+        elif self._retry.allows(0, job.failure and job.failure.__cause__):  # Not `give_up_on`.
+            outage.note_failure(job.record, _now(), is_only_attempt=self._budget.attempts == 1)
+        if outage.is_on and not was_on:
+            logger.warning("the handler fails for every record, so the service is slowing down")
+        elif was_on and not outage.is_on:
+            logger.info("the handler has succeeded again, so the service resumes at full speed")
+            self._outage_ended.set()
+
+    async def _back_off(self, job: _Job, delay_s: float) -> None:
         """Wait out the retry backoff of a failed record, or less if the service is shutting down.
 
         The wait comes before the record is released, because the broker redelivers a released
-        record immediately.
+        record immediately. It is longer for as long as an outage lasts.
         """
-        self._backing_off.add(work)
+        self._backing_off.add(job)
         self._changed.set()
+        failed_at = _now()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(delay_s):
                 await self._draining.wait()
-        self._backing_off.discard(work)
+        if self._outage.is_on and not self._draining.is_set():
+            await self._wait(
+                self._outage_ended, self._outage.backoff_s(delay_s, failed_at) - delay_s
+            )
+        self._backing_off.discard(job)
 
     # --- shutdown
 
     def begin_drain(self, timeout_s: float) -> None:
-        """Stop acquiring records, but still handle those that are already acquired.
+        """Leave the group and stop acquiring records, but handle those that are already acquired.
 
         Releasing such a record without handling it would waste one of its limited delivery
         attempts.
         """
         self._consumer.stop(drain=True)
-        deadline = asyncio.get_running_loop().time() + timeout_s
-        self._drain_deadline = min(self._drain_deadline, deadline)
-        self._draining.set()
-        self._changed.set()
+        self._drain_deadline = min(self._drain_deadline, _now() + timeout_s)
+        for event in (self._draining, self._outage_ended, self._changed):
+            event.set()
 
     async def drain(self, timeout_s: float) -> None:
         """Wait up to `timeout_s` for the running record handlers, and then cancel the rest.
@@ -173,51 +299,57 @@ class QueueWorkers:
         The records of the cancelled handlers are released when the share consumer is closed.
         """
         self.begin_drain(timeout_s)
-        with contextlib.suppress(TimeoutError):
-            while timeout_s and (self._tasks or self._is_reading):
-                self._changed.clear()
-                async with asyncio.timeout_at(self._drain_deadline):
-                    await self._changed.wait()
-        self._is_reading = False
-        unfinished, self._tasks = self._tasks, {}
-        for work, task in unfinished.items():
-            work.is_abandoned = True
-            task.cancel()
-        if unfinished:
-            await asyncio.wait(unfinished.values(), timeout=_UNWIND_S)
-            await asyncio.gather(*map(self._abandon, unfinished))
+        while timeout_s and (self._jobs or self._is_reading) and _now() < self._drain_deadline:
+            await self._wait(self._changed, self._drain_deadline - _now())
+        self._has_given_up = True
+        await self._abandon_all()
+        # A fetch that is still in flight may acquire a record in its last delivery.
+        deadline = _now() + _FINAL_TIMEOUT_S
+        while self._budget.has_dead_letters and self._is_reading and _now() < deadline:
+            await self._wait(self._changed, deadline - _now())
+        await self._abandon_all()
 
-    async def _abandon(self, work: Work) -> None:
+    async def _abandon_all(self) -> None:
+        unfinished, self._jobs = self._jobs, {}
+        self._changed.set()
+        for job in unfinished:
+            job.is_abandoned = True
+        if tasks := [job.task for job in unfinished if job.task is not None]:
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks, timeout=_UNWIND_S)
+        await asyncio.gather(*map(self._abandon, unfinished))
+
+    async def _abandon(self, job: _Job) -> None:
         """Log a record that is still unfinished when the service stops.
 
         If the broker will not deliver the record again, also write it to the dead-letter topic, if
         there is one.
         """
-        record, dead_letters = work.record, self._processor.dead_letters
-        assert isinstance(record, ShareRecord), (
-            "a record from a share consumer must be a ShareRecord"
-        )
-        where = "{}-{} at offset {}".format(*record[:3])
-        if record.delivery_count < self.delivery_limit:
-            logger.warning("%s is unfinished and will be delivered again", where)
+        record, dead_letters = job.record, self._processor.dead_letters
+        if not self._budget.is_last(record):
+            logger.warning("%s is unfinished and will be delivered again", job.where)
             return
-        cause: BaseException = work.failure or TimeoutError(
-            "the service stopped before the handler finished"
-        )
+        if job.task is None:
+            job.attempts = record.delivery_count - 1
+        failure = job.failure or self._known_failure(job)
+        cause: BaseException = TimeoutError("the service stopped before the handler finished")
+        if failure is not None:
+            cause = failure.__cause__ or failure
         if dead_letters is not None:
             try:
-                async with asyncio.timeout(_FINAL_DEAD_LETTER_TIMEOUT_S):
-                    trace = work.trace or copy_context()
-                    await dead_letters.send(record, record.delivery_count, cause, trace)
+                async with asyncio.timeout(_FINAL_TIMEOUT_S):
+                    trace = job.trace or copy_context()
+                    await dead_letters.send(record, job.attempts, cause, trace)
             except (ClientError, TimeoutError) as error:
                 cause = error
             else:
-                logger.error(
-                    "a record was moved to %s: %s was not finished in its last allowed delivery",
-                    dead_letters.topic,
-                    where,
-                )
+                text = "a record was moved to %s: %s was not finished in its last allowed delivery"
+                logger.error(text, dead_letters.topic, job.where)
                 return
-        logger.error(
-            "%s was not finished in its last allowed delivery, and is lost: %r", where, cause
-        )
+        text = "%s was not finished in its last allowed delivery, and is lost: %r"
+        logger.error(text, job.where, cause)
+
+
+def _now() -> float:
+    return asyncio.get_running_loop().time()

@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Iterable
-from dataclasses import replace
 from signal import SIGINT, SIGTERM, Signals
 from typing import Any, Final, Generic
 
@@ -14,14 +13,17 @@ from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster.lifetime import spawn_essential
 from minikafka_client.config import at_least
 from minikafka_client.consumer.settings import topic_names
-from minikafka_client.errors import AuthorizationError, ClientError, ConfigError
+from minikafka_client.errors import ClientError, ConfigError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.options.constructor import native_options
 from minikafka_client.options.translation import translate_call
 from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
+from minikafka_client.service.backlog import BacklogWatch
 from minikafka_client.service.dead_letters import DeadLetters
+from minikafka_client.service.health import Health
 from minikafka_client.service.loop import Condition, ServiceLoop
 from minikafka_client.service.processor import RecordProcessor, Retry, handler_tracer
+from minikafka_client.service.queue_consumer import QueueConsumer
 from minikafka_client.service.queue_workers import QueueWorkers
 from minikafka_client.service.service import check_subscription
 from minikafka_client.share import ShareConsumer, ShareRecord
@@ -29,16 +31,19 @@ from minikafka_client.share import ShareConsumer, ShareRecord
 logger = logging.getLogger(__name__)
 
 _DEFAULT_RETRY: Final = Retry(attempts=None)
-_DEFAULT_DELIVERY_LIMIT: Final = 5
 _RECHECK_INTERVAL_S: Final = 5.0
 
 
 class ShareService(ServiceLoop, Generic[K, V]):
-    """Calls a handler for each record of a share group, at least once. Start it with `run`.
+    """Calls a handler for each record of a share group, at least once.
+
+    Await `run` to run the service until it receives a signal, or use `async with` to run it in the
+    background of another application.
 
     If the handler returns, the record is accepted. If it raises, the record is released after a
-    backoff and delivered again, possibly to another member. After the last attempt the record is
-    rejected, and the service continues. Locks are renewed while a handler runs.
+    backoff and delivered again, possibly to another member. Locks are renewed while a handler runs.
+    With a dead-letter topic, every record is either handled or written to that topic, even if it
+    crashes its worker. docs/client/queues.md lists the exceptions.
 
     Args:
         handler: A plain or async function that takes a `ShareRecord`. A plain function runs on the
@@ -53,17 +58,18 @@ class ShareService(ServiceLoop, Generic[K, V]):
             bytes.
         concurrency: The maximum number of handlers that run at the same time.
         retry: The policy for retrying a record. The number of attempts is the group's
-            `share.delivery.count.limit`, unless the policy allows fewer.
+            `share.delivery.count.limit`, unless the policy allows fewer. With a dead-letter topic
+            it is one less, because the last delivery is reserved for writing the dead letter.
         dead_letter_topic: The topic to which a record is written before it is rejected. Without it,
-            the rejection is only logged.
+            a record that keeps failing is logged and dropped.
         handler_timeout_ms: The time after which a handler is cancelled, which counts as a failed
             attempt. By default there is no limit.
         drain_timeout_ms: How long records in progress may take to finish at shutdown.
         stuck_after_ms: The time without progress after which `health` reports a record or the event
-            loop as stuck.
+            loop as stuck. It does not apply to a handler that is within `handler_timeout_ms`.
         max_request_bytes: The `max_request_bytes` of the producer that writes dead letters.
-        stop_signals: The signals that begin a graceful shutdown. They are handled only if the
-            service runs in the main thread.
+        stop_signals: The signals that begin a graceful shutdown. They are handled only while
+            `run` is awaited in the main thread.
         **options: The options of `ShareConsumer`, except `acknowledgement`. Here `max_hold_ms` is
             unlimited by default.
 
@@ -108,28 +114,50 @@ class ShareService(ServiceLoop, Generic[K, V]):
             tracer=handler_tracer(bootstrap, group, options),
         )
         super().__init__(processor, drain_timeout_ms, stuck_after_ms, stop_signals)
-        self._retry = retry
-        self._queue: ShareConsumer = ShareConsumer(bootstrap, *names, group=group, **options)
-        self._consumer = self._queue
+        self._group, self._retry = group, retry
+        self._consumer = self._queue = QueueConsumer(bootstrap, *names, group=group, **options)
         self._workers = QueueWorkers(self._queue, processor, concurrency, self._fail)
-        self._backlog: dict[TopicPartition, int] = {}
-        self._may_see_configs = True
+        self._backlog = BacklogWatch(self._queue, lambda: self._workers.in_progress)
 
     def lag(self) -> dict[TopicPartition, int]:
         """Return the number of unfinished records in each partition, for the whole group.
 
-        The numbers are refreshed every five seconds. This method is thread-safe.
+        The numbers are at most about five seconds old. This method is thread-safe.
         """
-        return dict(self._backlog)
+        return dict(self._backlog.lag)
+
+    def health(self) -> Health:
+        """Return the service's current `Health`. This sends no request and is thread-safe.
+
+        A partition whose window is blocked by a long job is reported as a problem. If
+        `handler_timeout_ms` is set, such a job is expected, and the service stays healthy.
+        """
+        health, blocked = super().health(), [*self._backlog.blocked.values()]
+        if not (health.healthy and blocked):
+            return health
+        return health._replace(healthy=self._processor.timeout_ms is not None, problem=blocked[0])
 
     def _condition(self) -> Condition:
         return Condition(self._queue.problem, self._workers.in_progress, {}, self._queue.assignment)
 
     async def _read(self, scope: Scope) -> None:
-        await self._follow_limit()
-        spawn_essential(scope, self._task_cancelled, self._watch_group(), "backlog")
+        self._warn_about_losses()
+        self._workers.follow_limit()
+        spawn_essential(scope, self._task_cancelled, self._follow_configs(), "configs")
+        spawn_essential(scope, self._task_cancelled, self._backlog.run(), "backlog")
         if not self._stopping.is_set():
             await self._workers.read()
+
+    def _warn_about_losses(self) -> None:
+        if self._processor.dead_letters is None:
+            text = (
+                "group %s has no dead-letter topic, so jobs that keep failing will be dropped: "
+                "pass dead_letter_topic= to keep them"
+            )
+            logger.warning(text, self._group)
+        if self._queue.limit is None and self._retry.attempts is None:
+            text = "the group's delivery limit is unknown; pass it as Retry(attempts=...): %s"
+            logger.warning(text, self._queue.config_refusal or "the broker does not report it")
 
     def _begin_drain(self, timeout_s: float) -> None:
         self._workers.begin_drain(timeout_s)
@@ -137,37 +165,13 @@ class ShareService(ServiceLoop, Generic[K, V]):
     async def _drain(self, timeout_s: float) -> None:
         await self._workers.drain(timeout_s)
 
-    async def _watch_group(self) -> None:
+    async def _follow_configs(self) -> None:
         while True:
+            await asyncio.sleep(_RECHECK_INTERVAL_S)
             # Errors are ignored here, because the consumer's own requests report the same problems.
             with contextlib.suppress(ClientError):
-                backlog = await self._queue.backlog()
-                self._backlog = {
-                    topic_partition: each.lag or 0 for topic_partition, each in backlog.items()
-                }
-            await asyncio.sleep(_RECHECK_INTERVAL_S)
-            with contextlib.suppress(ClientError):
-                await self._follow_limit()
-
-    async def _follow_limit(self) -> None:
-        """Fetch the share group's delivery count limit, and cap the handler's attempts at that
-        limit.
-
-        If the limit cannot be read, assume the number of attempts in the retry policy, or else 5.
-        """
-        limit = None
-        if self._may_see_configs:
-            try:
-                limit = await self._queue.delivery_limit()
-            except AuthorizationError as error:
-                self._may_see_configs = False
-                text = "the group's delivery limit is unknown; pass it as Retry(attempts=...): %s"
-                if self._retry.attempts is None:
-                    logger.warning(text, error)
-        limit = limit or self._retry.attempts or _DEFAULT_DELIVERY_LIMIT
-        self._workers.delivery_limit = limit
-        attempts = min(limit, self._retry.attempts or limit)
-        self._processor.retry = replace(self._retry, attempts=attempts)
+                await self._queue.refresh_configs()
+            self._workers.follow_limit()
 
 
 def _consumer_options(bootstrap: str | list[str], given: dict[str, Any]) -> dict[str, Any]:

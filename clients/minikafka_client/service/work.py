@@ -22,6 +22,10 @@ class Work:
     attempts: int = 0
     started: float = inf
     """The event loop time at which the handler was first called for the record."""
+    allowed_until: float = -inf
+    """The event loop time at which the running handler reaches `handler_timeout_ms`. Until then the
+    record is not stuck. The value is in the past if no such handler is running.
+    """
     backoff: Backoff | None = None
     failure: ClientError | None = None
     """The error after which the handler is not called again for the record. Once it is set, the

@@ -5,14 +5,18 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from enum import IntEnum
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from minikafka.protocol.messages.share_fetch import AcquiredRecords, PartitionData
-from minikafka.records.batch import has_valid_crc, walk
+from minikafka.records.batch import BatchHeader, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka_client.errors import ClientError, CorruptData
-from minikafka_client.fetched import FetchedBatch, TopicPartition
-from minikafka_client.share.record import ShareRecord
+from minikafka_client.fetched import ConsumerRecord, FetchedBatch, describe
+from minikafka_client.share.record import SharePartition, ShareRecord, UnreadableRecord
+
+_CACHE_BYTES: Final = 32 << 20
+_RECORD_OVERHEAD_BYTES: Final = 250
+"""The approximate memory that a decoded record needs in addition to its contents."""
 
 
 class AcknowledgeType(IntEnum):
@@ -26,65 +30,116 @@ class AcknowledgeType(IntEnum):
 
 
 class Acquired(NamedTuple):
-    """The records that a share consumer has acquired from one partition in one fetch.
+    """The offsets that a share consumer has acquired from one partition in one fetch.
 
-    `others` holds the acknowledgements to send for acquired offsets that have no readable record.
+    `gaps` holds the transaction markers and the offsets that compaction has removed. Unreadable
+    records must not be acknowledged as gaps, because the broker never delivers a gap again.
     """
 
     records: list[ShareRecord]
-    others: dict[int, AcknowledgeType]
-    error: ClientError | None
+    gaps: list[int]
+    unreadable: list[UnreadableRecord]
 
 
-def read_acquired(
-    topic_partition: TopicPartition, data: PartitionData, *, check_crcs: bool
-) -> Acquired:
-    """Extract the records that a ShareFetch response has acquired for this member in one partition.
+class _Decoded(NamedTuple):
+    header: BatchHeader
+    records: dict[int, ConsumerRecord]
+    size_bytes: int
 
-    The response contains whole batches, which may also hold other records. Transaction markers and
-    offsets that compaction has removed are to be acknowledged with the type `GAP`. Unreadable
-    records are to be released instead, because the broker never delivers a gap again.
+
+class BatchReader:
+    """Extracts the acquired records from the whole batches in a ShareFetch response.
+
+    A worker that takes a few records at a time receives the same batch many times. The reader
+    therefore keeps the decoded records of each partition's unfinished batch (ADR 48).
     """
-    ranges = sorted(data.acquired_records, key=lambda each: each.first_offset)
-    lasts = [each.last_offset for each in ranges]
-    records: list[ShareRecord] = []
-    others: dict[int, AcknowledgeType] = {}
-    error: ClientError | None = None
-    read_to = 0
-    # Decoded records are always bytes.
-    view = memoryview(data.records or b"")  # type: ignore[arg-type]
-    try:
-        for at, header in walk(view):
-            first, end = header.base_offset, header.next_offset
-            mine = ranges[bisect_left(lasts, first) : bisect_left(lasts, end) + 1]
-            if counts := dict(_delivery_counts(mine, first, end)):
-                raw = view[at : at + header.size_bytes]
-                try:
-                    if check_crcs and not has_valid_crc(raw):
-                        raise CorruptData(
-                            f"{topic_partition[0]}-{topic_partition[1]}: wrong CRC of the batch "
-                            f"at offset {first}"
-                        )
-                    if not header.is_control:
-                        records += _delivered(
-                            FetchedBatch(topic_partition, raw, header, first, end), counts
-                        )
-                except ClientError as unreadable:
-                    error = unreadable
-                    others |= dict.fromkeys(counts, AcknowledgeType.RELEASE)
-            read_to = end
-    except CorruptRecordError as damage:
-        error = CorruptData(
-            f"{topic_partition.topic}-{topic_partition.partition} after offset {read_to}: {damage}"
-        )
-    if len(records) < sum(each.last_offset - each.first_offset + 1 for each in ranges):
-        known = {record.offset for record in records}.union(others)
-        for offset, _ in _delivery_counts(ranges, 0, lasts[-1] + 1):
-            if offset not in known:
-                others[offset] = (
-                    AcknowledgeType.GAP if offset < read_to else AcknowledgeType.RELEASE
-                )
-    return Acquired(records, others, error)
+
+    def __init__(self, *, check_crcs: bool) -> None:
+        self._check_crcs = check_crcs
+        self._cache: dict[SharePartition, _Decoded] = {}
+        self._cached_bytes = 0
+
+    def read(self, partition: SharePartition, data: PartitionData) -> Acquired:
+        ranges = sorted(data.acquired_records, key=lambda each: each.first_offset)
+        lasts = [each.last_offset for each in ranges]
+        acquired, read_to = Acquired([], [], []), 0
+        reason = "the response ends before the acquired records"
+        # Decoded records are always bytes.
+        view = memoryview(data.records or b"")  # type: ignore[arg-type]
+        try:
+            for at, header in walk(view):
+                first, end = header.base_offset, header.next_offset
+                mine = ranges[bisect_left(lasts, first) : bisect_left(lasts, end) + 1]
+                if counts := dict(_delivery_counts(mine, first, end)):
+                    self._take(
+                        partition, view[at : at + header.size_bytes], header, counts, acquired
+                    )
+                read_to = end
+        except CorruptRecordError as damage:
+            reason = str(damage)
+        if len(acquired.records) < sum(each.last_offset - each.first_offset + 1 for each in ranges):
+            known = {record.offset for record in (*acquired.records, *acquired.unreadable)}
+            where = describe([partition.topic_partition])
+            error = CorruptData(f"{where} after offset {read_to}: {reason}")
+            for offset, count in _delivery_counts(ranges, 0, lasts[-1] + 1):
+                if offset >= read_to:
+                    acquired.unreadable.append(_unreadable(partition, offset, count, error))
+                elif offset not in known:
+                    acquired.gaps.append(offset)
+        return acquired
+
+    def _take(
+        self,
+        partition: SharePartition,
+        raw: memoryview,
+        header: BatchHeader,
+        counts: Mapping[int, int],
+        acquired: Acquired,
+    ) -> None:
+        """Add the records of one batch to `acquired`. `counts` has their delivery counts."""
+        # The header contains the batch's checksum, so equal headers mean equal records.
+        is_cached = partition in self._cache and self._cache[partition].header == header
+        try:
+            if is_cached:
+                decoded = self._cache[partition].records
+            else:
+                decoded = self._decode(partition, raw, header)
+        except ClientError as error:
+            acquired.unreadable.extend(_unreadable(partition, *at, error) for at in counts.items())
+            return
+        for offset, count in counts.items():
+            if (fields := decoded.get(offset)) is not None:
+                record = tuple.__new__(ShareRecord, fields)
+                record.delivery_count = count
+                acquired.records.append(record)
+        if header.last_offset in counts:
+            if is_cached:
+                self._evict(partition)
+        elif not is_cached:
+            self._keep(partition, _Decoded(header, decoded, sum(map(_size, decoded.values()))))
+
+    def _decode(
+        self, partition: SharePartition, raw: memoryview, header: BatchHeader
+    ) -> dict[int, ConsumerRecord]:
+        topic_partition, first = partition.topic_partition, header.base_offset
+        if self._check_crcs and not has_valid_crc(raw):
+            where = describe([topic_partition])
+            raise CorruptData(f"{where}: wrong CRC of the batch at offset {first}")
+        if header.is_control:
+            return {}
+        batch: FetchedBatch = FetchedBatch(topic_partition, raw, header, first, header.next_offset)
+        return {record.offset: record for record in batch}
+
+    def _keep(self, partition: SharePartition, decoded: _Decoded) -> None:
+        self._evict(partition)
+        while self._cache and self._cached_bytes + decoded.size_bytes > _CACHE_BYTES:
+            self._evict(next(iter(self._cache)))
+        self._cache[partition] = decoded
+        self._cached_bytes += decoded.size_bytes
+
+    def _evict(self, partition: SharePartition) -> None:
+        if (decoded := self._cache.pop(partition, None)) is not None:
+            self._cached_bytes -= decoded.size_bytes
 
 
 def _delivery_counts(
@@ -95,14 +150,17 @@ def _delivery_counts(
             yield offset, each.delivery_count
 
 
-def _delivered(batch: FetchedBatch, counts: Mapping[int, int]) -> list[ShareRecord]:
-    records = []
-    for fields in batch:
-        if fields.offset in counts:
-            record = tuple.__new__(ShareRecord, fields)
-            record.delivery_count = counts[fields.offset]
-            records.append(record)
-    return records
+def _size(record: ConsumerRecord) -> int:
+    headers = sum(len(name) + len(value or b"") for name, value in record.headers)
+    return _RECORD_OVERHEAD_BYTES + len(record.key or b"") + len(record.value or b"") + headers
+
+
+def _unreadable(
+    partition: SharePartition, offset: int, delivery_count: int, error: ClientError
+) -> UnreadableRecord:
+    record = UnreadableRecord(*partition.topic_partition, offset, -1, None, None, ())
+    record.delivery_count, record.error = delivery_count, error
+    return record
 
 
 def acknowledgement_ranges(types: Mapping[int, AcknowledgeType]) -> list[list[int]]:

@@ -8,10 +8,9 @@ async with ShareConsumer("localhost:9092", "jobs", group="workers") as consumer:
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable
-from typing import Any, Final, Generic, Literal, Self, Unpack
+from typing import Any, Generic, Literal, Self, Unpack
 
 from minikafka_client.admin.share_groups import ShareOffset
-from minikafka_client.admin.types import ResourceType
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import CallOptions, ClientConfig, at_least
 from minikafka_client.consumer.settings import one_of, topic_names
@@ -21,11 +20,10 @@ from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
 from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
 from minikafka_client.share.batches import AcknowledgeType
+from minikafka_client.share.group_configs import DELIVERY_LIMIT
 from minikafka_client.share.record import ShareRecord
 from minikafka_client.share.runtime import ShareRuntime
 from minikafka_client.share.settings import ACKNOWLEDGEMENT_MODES, ACQUIRE_MODES, ShareSettings
-
-_DELIVERY_LIMIT: Final = "share.delivery.count.limit"
 
 
 class ShareConsumer(Generic[K, V]):
@@ -129,12 +127,15 @@ class ShareConsumer(Generic[K, V]):
     def stop(self, *, drain: bool = False) -> None:
         """Make every `async for` loop exit after its current record. This method is thread-safe.
 
+        The consumer leaves its group at once, so that other members take over its partitions. It
+        can still acknowledge its records, and keeps renewing their locks.
+
         Args:
             drain: Whether the loops first receive the records that are already acquired. Otherwise
                 those records are released, which uses up one of their deliveries.
         """
         if self._runtime is not None:
-            self._runtime.reader.stop(drain=drain)
+            self._runtime.stop(drain=drain)
 
     async def close(self, timeout_ms: float | None = None) -> None:
         """Stop iterating, send pending acknowledgements, leave the group and disconnect.
@@ -203,7 +204,7 @@ class ShareConsumer(Generic[K, V]):
         """Acknowledge a record as processed, so that it is not delivered again.
 
         Acknowledgements are sent in the background. Call `commit` to wait for them. Only the first
-        acknowledgement of a record counts.
+        acknowledgement of a record counts, and only for the delivery that `record` came from.
 
         Args:
             record: A record that this consumer has returned.
@@ -272,7 +273,7 @@ class ShareConsumer(Generic[K, V]):
             BrokerError: The broker rejected the request.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        configs, group = self._open.configs, self._settings.group
+        configs, group = self._open.worker.configs, self._settings.group
         return await configs.list_share_group_offsets(group, timeout_ms=timeout_ms)
 
     async def delivery_limit(self, timeout_ms: float | None = None) -> int | None:
@@ -290,11 +291,10 @@ class ShareConsumer(Generic[K, V]):
             BrokerError: The broker rejected the request.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        configs = await self._open.configs.describe_configs(
-            ResourceType.GROUP, self._settings.group, keys=[_DELIVERY_LIMIT], timeout_ms=timeout_ms
-        )
-        entry = configs.get(_DELIVERY_LIMIT)
-        return None if entry is None or entry.value is None else int(entry.value)
+        runtime = self._open
+        deadline = runtime.cluster.deadline(None if timeout_ms is None else timeout_ms / 1000)
+        limit = (await runtime.worker.configs.read([DELIVERY_LIMIT], deadline)).get(DELIVERY_LIMIT)
+        return None if limit is None else int(limit)
 
     # --- thread-safe monitoring
 
@@ -313,7 +313,7 @@ class ShareConsumer(Generic[K, V]):
 
     @property
     def problem(self) -> str | None:
-        """A message about heartbeats or fetches that have been failing for several seconds.
+        """A message about a missing topic, or about requests that have been failing for seconds.
 
         The value is None if there is no such problem.
         """

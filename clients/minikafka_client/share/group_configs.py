@@ -9,55 +9,79 @@ from minikafka_client.admin.configs import ConfigAdmin
 from minikafka_client.admin.share_groups import ShareGroupAdmin
 from minikafka_client.admin.types import ResourceType
 from minikafka_client.cluster import Cluster
-from minikafka_client.errors import AuthorizationError, NotConnected
+from minikafka_client.errors import AuthorizationError, BrokerError
+from minikafka_client.share.settings import ShareSettings
+from minikafka_client.share.trouble import is_transient
 
+DELIVERY_LIMIT: Final = "share.delivery.count.limit"
 _RESET: Final = "share.auto.offset.reset"
-_POLL_INTERVAL_S: Final = 0.02
+_POLL_INTERVAL_S: Final = 0.05
+_PROPAGATION_S: Final = 10.0
+"""How long a broker may report another start before the consumer assumes that a different client
+has changed the config again.
+"""
 
 
 class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
     """The admin methods that a share consumer calls over its own connections."""
 
-    def __init__(self, cluster: Cluster, group: str) -> None:
-        self._cluster, self._group, self._closed = cluster, group, False
+    def __init__(self, cluster: Cluster, settings: ShareSettings) -> None:
+        self._cluster, self._closed = cluster, False
+        self._group, self._start = settings.group, settings.start
 
-    async def set_start(self, start: str, deadline: float) -> None:
-        """Set the group's `share.auto.offset.reset`, and wait until every broker reports it.
-
-        A broker that has not seen the change would start the group at the end of the log.
-        """
-        try:
-            if await self._start_at(None, deadline) != start:
-                timeout_ms = self._broker_ms(deadline)
-                await self.alter_configs(
-                    ResourceType.GROUP, self._group, {_RESET: start}, timeout_ms=timeout_ms
+    async def read(
+        self, keys: list[str], deadline: float, node_id: int | None = None
+    ) -> dict[str, str]:
+        """Return the values of some group configs, without those that the broker does not know."""
+        backoff = self._cluster.backoff()
+        while True:
+            try:
+                configs = await self._describe_configs(
+                    ResourceType.GROUP, self._group, keys, deadline, node_id
                 )
+            except BrokerError as error:
+                if not is_transient(error):
+                    raise
+                await self._cluster.pause(backoff, deadline, error)
+            else:
+                return {key: each.value for key, each in configs.items() if each.value is not None}
+
+    async def set_start(self, deadline: float) -> None:
+        """Set the group's `share.auto.offset.reset` to the `start` option."""
+        backoff = self._cluster.backoff()
+        try:
+            while (await self.read([_RESET], deadline)).get(_RESET) != self._start:
+                try:
+                    await self.alter_configs(
+                        ResourceType.GROUP,
+                        self._group,
+                        {_RESET: self._start},
+                        timeout_ms=self._broker_ms(deadline),
+                    )
+                except BrokerError as error:
+                    if not is_transient(error):
+                        raise
+                    await self._cluster.pause(backoff, deadline, error)
+                else:
+                    return
         except AuthorizationError as error:
             error.add_note(
                 f"The start option reads and sets the group's {_RESET}. Grant the client "
                 "permission to do that, or omit the option."
             )
             raise
-        for node_id in list(self._cluster.nodes):
-            while await self._is_up(node_id, deadline):
-                if await self._start_at(node_id, deadline) == start:
-                    break
-                await asyncio.sleep(_POLL_INTERVAL_S)
 
-    async def _is_up(self, node_id: int, deadline: float) -> bool:
-        """Return whether a broker is reachable.
+    async def wait_for_start(self, node_id: int) -> None:
+        """Wait until a broker reports the `start` option, before the first fetch from that broker.
 
-        There is no need to wait for an offline broker, because it reads the latest configs before
-        it serves requests again.
+        A broker that has not seen the change would start the group at the end of the log. Each
+        broker is checked separately, so that an unresponsive one delays only its own partitions.
         """
-        try:
-            await self._cluster.channel(node_id, self._remaining(deadline))
-        except NotConnected:
-            return False
-        return True
-
-    async def _start_at(self, node_id: int | None, deadline: float) -> str | None:
-        configs = await self._describe_configs(
-            ResourceType.GROUP, self._group, [_RESET], deadline, node_id
-        )
-        return configs[_RESET].value if _RESET in configs else None
+        cluster = self._cluster
+        for _ in range(int(_PROPAGATION_S / _POLL_INTERVAL_S)):
+            timeout_s = cluster.config.request_timeout_s
+            await cluster.channel(node_id, timeout_s)  # This fails at once if the broker is down.
+            configs = await self.read([_RESET], cluster.deadline(timeout_s), node_id)
+            if configs.get(_RESET) == self._start:
+                return
+            await asyncio.sleep(_POLL_INTERVAL_S)

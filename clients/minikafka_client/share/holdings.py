@@ -1,31 +1,22 @@
-"""Tracks a share consumer's acquired records, their locks and their unsent acknowledgements.
+"""Tracks the records that a share consumer has acquired until the application acknowledges them.
 
-This module does no I/O. Times are event loop times in seconds. A lock belongs to a share session
-and is lost with that session.
+This module does no I/O. Times are event loop times in seconds.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass
 from math import inf
-from typing import Any, NamedTuple, TypeAlias
-from uuid import UUID
+from typing import Any, Final
 
-from minikafka_client.fetched import ConsumerRecord, TopicPartition
+from minikafka_client.fetched import ConsumerRecord
 from minikafka_client.share.batches import AcknowledgeType
-from minikafka_client.share.record import ShareRecord
+from minikafka_client.share.locks import Lock, Locks
+from minikafka_client.share.record import SharePartition, ShareRecord
 
-
-class SharePartition(NamedTuple):
-    """A partition with both its topic id, for requests, and its topic name, for messages."""
-
-    topic_id: UUID
-    topic_partition: TopicPartition
-
-
-Acknowledgements: TypeAlias = dict[SharePartition, dict[int, AcknowledgeType]]
+_SUPERSEDED_AT_MOST: Final = 1000
 
 
 @dataclass(slots=True, eq=False)
@@ -33,80 +24,32 @@ class Held:
     """A record that the share consumer has acquired and has not acknowledged yet."""
 
     record: ShareRecord
-    partition: SharePartition
     locks: Locks
-    renew_until: float
+    lock: Lock
+    keep_until: float
 
-
-class Locks:
-    """Tracks the record locks and the unsent acknowledgements of one share session.
-
-    The callback `on_pending` is called when an acknowledgement is queued while no others are
-    waiting.
-    """
-
-    def __init__(self, on_pending: Callable[[], None]) -> None:
-        self.pending: Acknowledgements = {}
-        self.duration_s = inf
-        """The duration of a record's acquisition lock in seconds, as last reported by the
-        broker.
-        """
-        self.renewal_due = inf
-        self._on_pending = on_pending
-        self._ends: dict[Held, float] = {}
-
-    def __len__(self) -> int:
-        return len(self._ends)
-
-    def is_locked(self, held: Held, now: float) -> bool:
-        """Return whether the acquisition lock on a record is still valid, as far as the client
-        knows.
-        """
-        return self._ends.get(held, now) > now
-
-    def lock(self, held: Held, now: float) -> None:
-        """Note that the broker has just granted or renewed the acquisition lock on a record."""
-        self._ends[held] = now + self.duration_s
-        self.renewal_due = min(self.renewal_due, now + self.duration_s / 3)
-
-    def unlock(self, held: Held) -> None:
-        self._ends.pop(held, None)
-
-    def lose_all(self) -> None:
-        """Forget all record locks, because the share session that held them has ended."""
-        self._ends.clear()
-        self.renewal_due = inf
-
-    def add_acknowledgement(
-        self, partition: SharePartition, offset: int, kind: AcknowledgeType
-    ) -> None:
-        """Queue the acknowledgement of an offset for the share session's next request."""
-        if not self.pending:
-            self._on_pending()
-        self.pending.setdefault(partition, {})[offset] = kind
-
-    def take_pending(self) -> Acknowledgements:
-        taken, self.pending = self.pending, {}
-        return taken
-
-    def take_renewals(self, now: float) -> list[Held]:
-        """Return all acquired records whose locks can still be renewed, and clear the renewal
-        deadline.
-
-        Locks that do not need renewing yet are included, so that all locks expire at the same time
-        afterwards.
-        """
-        self.renewal_due = inf
-        return [held for held, end in self._ends.items() if min(end, held.renew_until) > now]
+    def keep(self, until: float) -> None:
+        """Set the time until which the record's lock is renewed."""
+        self.keep_until = self.lock.renew_until = until
 
 
 class Holdings:
-    """The records that a share consumer has acquired but not acknowledged, in order of arrival."""
+    """The records that a share consumer has acquired but not acknowledged, in order of arrival.
 
-    def __init__(self, max_hold_s: float) -> None:
+    A delivery whose count has reached `last_delivery` is always returned to the application, even
+    if the application still has the record from an earlier delivery.
+    """
+
+    def __init__(self, member_id: str, max_hold_s: float) -> None:
+        self.last_delivery = inf
+        self._member_id = member_id
         self._max_hold_s = max_hold_s
         self._held: dict[tuple[Any, ...], Held] = {}
         self._waiting: deque[Held] = deque()
+        self._superseded: dict[tuple[Any, ...], Held] = {}
+        """The unacknowledged records whose offset has been delivered again. They are kept only so
+        that a late acknowledgement is reported as failed.
+        """
 
     def __len__(self) -> int:
         return len(self._held)
@@ -117,7 +60,12 @@ class Holdings:
         return bool(self._waiting)
 
     def add(
-        self, locks: Locks, partition: SharePartition, records: Iterable[ShareRecord], now: float
+        self,
+        locks: Locks,
+        partition: SharePartition,
+        records: Iterable[ShareRecord],
+        fetch_number: int,
+        now: float,
     ) -> None:
         """Start tracking records that the share consumer has just acquired from a broker.
 
@@ -125,16 +73,35 @@ class Holdings:
         its lock, that record gets the new lock and is not returned to the application a second
         time.
         """
+        delivery = (self._member_id, fetch_number)
         for record in records:
-            held = self._held.get(key := record[:3])
-            if held is not None:
-                held.locks.unlock(held)
-            if held is not None and held.partition == partition and held.renew_until > now:
-                held.locks, held.record.delivery_count = locks, record.delivery_count
-            else:
-                held = self._held[key] = Held(record, partition, locks, now + self._max_hold_s)
-                self._waiting.append(held)
-            locks.lock(held, now)
+            lock = locks.grant(partition, record.offset, fetch_number, now)
+            if (held := self._held.get(key := record[:3])) is not None:
+                held.lock.ends = -inf
+                if self._continues(held, partition, record, now):
+                    lock.is_waiting, lock.renew_until = held.lock.is_waiting, held.keep_until
+                    held.locks, held.lock = locks, lock
+                    held.record.delivery_count = record.delivery_count
+                    continue
+                self._supersede(held)
+            record._delivery = delivery
+            lock.is_waiting, lock.renew_until = True, now + self._max_hold_s
+            held = self._held[key] = Held(record, locks, lock, lock.renew_until)
+            self._waiting.append(held)
+
+    def _continues(
+        self, held: Held, partition: SharePartition, record: ShareRecord, now: float
+    ) -> bool:
+        return (
+            held.lock.partition == partition  # A recreated topic has another id.
+            and held.keep_until > now
+            and record.delivery_count < self.last_delivery
+        )
+
+    def _supersede(self, held: Held) -> None:
+        self._superseded[held.record[:3], held.record._delivery] = held
+        if len(self._superseded) > _SUPERSEDED_AT_MOST:
+            del self._superseded[next(iter(self._superseded))]
 
     def hand_out(self, now: float) -> Held | None:
         """Return the oldest acquired record that the application has not received yet, or None.
@@ -143,9 +110,10 @@ class Holdings:
         """
         while self._waiting:
             held = self._waiting.popleft()
-            if held.locks.is_locked(held, now):
-                if held.renew_until > now:
-                    held.renew_until = now + self._max_hold_s
+            if held.lock.ends > now:
+                held.lock.is_waiting = False
+                if held.keep_until > now:
+                    held.keep(now + self._max_hold_s)
                 return held
             self._remove(held)
         return None
@@ -154,23 +122,31 @@ class Holdings:
         """Put back a record that did not reach the application, so that the next read returns it
         first.
         """
+        held.lock.is_waiting = True
         self._waiting.appendleft(held)
 
     def find(self, record: ConsumerRecord[Any, Any]) -> Held | None:
-        return self._held.get(record[:3])
+        """Return the unacknowledged delivery that `record` came from, or None.
+
+        A record that the application has built itself stands for the latest delivery of its offset.
+        """
+        held, delivery = self._held.get(key := record[:3]), getattr(record, "_delivery", None)
+        if delivery is None or (held is not None and held.record._delivery == delivery):
+            return held
+        return self._superseded.get((key, delivery))
 
     def acknowledge(self, held: Held, kind: AcknowledgeType, now: float) -> bool:
         """Queue an acknowledgement for a record, and stop tracking the record.
 
-        Return False if the record's lock has expired. The acknowledgement is then not sent, because
-        it would make the leader reject other acknowledgements in the same request too.
+        Return False, and queue nothing, if the record's lock has ended.
         """
-        if in_time := held.locks.is_locked(held, now):
-            held.locks.add_acknowledgement(held.partition, held.record.offset, kind)
+        if in_time := held.lock.ends > now:
+            held.locks.acknowledge(held.lock, kind, now)
         self._remove(held)
         return in_time
 
     def _remove(self, held: Held) -> None:
-        held.locks.unlock(held)
         if self._held.get(key := held.record[:3]) is held:
             del self._held[key]
+        else:
+            self._superseded.pop((key, held.record._delivery), None)

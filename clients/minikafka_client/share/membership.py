@@ -23,7 +23,7 @@ from minikafka_client.cluster import Cluster
 from minikafka_client.errors import ClientError
 from minikafka_client.group_coordinator import GroupCoordinator
 from minikafka_client.share.settings import ShareSettings
-from minikafka_client.share.trouble import FailureTracker
+from minikafka_client.share.trouble import FailureTracker, is_transient
 
 logger = logging.getLogger(__name__)
 
@@ -68,6 +68,8 @@ class ShareMembership:
         self._on_assignment = on_assignment
         self._coordinator = GroupCoordinator(cluster, settings.group)
         self._epoch = _JOIN_EPOCH
+        self._may_have_joined = False
+        """Whether the coordinator may count this member, even if its response has not arrived."""
         self._is_known = False
         """Whether the coordinator has answered the last heartbeat successfully. If not, the next
         heartbeat repeats the member's subscription, because a lost response may have contained a
@@ -76,7 +78,7 @@ class ShareMembership:
 
     async def run(self) -> None:
         """Send share group heartbeats until cancelled. Raise any ClientError that is not
-        retriable.
+        transient.
         """
         backoff, delay_s = self._cluster.backoff(), _FIRST_INTERVAL_S
         warn_at = self._cluster.deadline(_NO_PARTITIONS_AFTER_S)
@@ -84,7 +86,7 @@ class ShareMembership:
             try:
                 interval_s = await self._heartbeat()
             except ClientError as error:
-                if not error.retriable:
+                if not is_transient(error):
                     raise
                 self._trouble.note("heartbeats", error)
                 await asyncio.sleep(backoff.next_delay_s())
@@ -101,14 +103,21 @@ class ShareMembership:
 
         Call this method only after the heartbeat task has exited.
         """
-        if self._epoch != _JOIN_EPOCH:
+        self.assignment = []
+        self._on_assignment()
+        self._trouble.clear("heartbeats")
+        if self._may_have_joined:
             answer = await self._ask(_LEAVE_EPOCH, deadline)
             if answer.error_code not in _DROPPED:
                 self._coordinator.check(answer.error_code, answer.error_message)
 
     async def _heartbeat(self) -> float:
         """Send one heartbeat, and return the seconds until the next one is due."""
-        answer = await self._ask(self._epoch, self._cluster.deadline(_HEARTBEAT_TIMEOUT_S))
+        deadline = self._cluster.deadline(_HEARTBEAT_TIMEOUT_S)
+        await self._coordinator.node_id(deadline)
+        had_joined, self._may_have_joined = self._may_have_joined, True
+        answer = await self._ask(self._epoch, deadline)
+        self._may_have_joined = had_joined or not answer.error_code
         if answer.error_code in _DROPPED and self._epoch != _JOIN_EPOCH:
             text = (
                 "group %s: joining again: the group has removed this member; was the event loop "

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Collection
+from math import inf
 from typing import Any
 
-from minikafka.protocol.errors import ErrorCode
 from minikafka.runtime.tasks import call_in_loop
 from minikafka_client.cluster.lifetime import check_loop
 from minikafka_client.consumer.time_slice import TimeSlice
-from minikafka_client.errors import BrokerError, Closed, DeserializationError
+from minikafka_client.errors import Closed, DeserializationError
 from minikafka_client.fetched import ConsumerRecord
 from minikafka_client.share.batches import AcknowledgeType
 from minikafka_client.share.holdings import Held
@@ -62,7 +62,7 @@ class ShareReader:
                 yield record
             except GeneratorExit:
                 if settings.is_implicit:
-                    held.renew_until = 0.0
+                    held.keep(-inf)
                 raise
             if settings.is_implicit and self._holdings.find(record) is held:
                 self._acknowledge(held, AcknowledgeType.ACCEPT)
@@ -99,18 +99,14 @@ class ShareReader:
         if self._holdings.acknowledge(held, kind, self._worker.now()):
             self._counters[kind].value += 1
         else:
-            where = "{}-{} at offset {}".format(*held.record[:3])
-            text = (
-                "the record's lock has expired, or was lost when the connection to the "
-                "partition's leader closed"
-            )
-            self._worker.not_acknowledged(BrokerError(ErrorCode.INVALID_RECORD_STATE, where, text))
+            self._worker.not_acknowledged(held.lock.expired_error())
 
     async def _next(self, wanted_count: int, timeout_ms: float | None) -> Held | None:
         """Wait for the next acquired record, and return it.
 
         Return None if `timeout_ms` passes or the consumer is stopped. Raise the error of a
-        background task if there is one. A cancelled read loses no record.
+        background task if there is one. A cancelled read loses no record. Records that arrive after
+        a read has given up are kept for the next read, but their locks are not renewed until then.
         """
         worker = self._worker
         check_loop(self._loop)
@@ -118,12 +114,19 @@ class ShareReader:
         self._slice.steps_left -= 1
         if self._slice.steps_left <= 0 or not worker.is_acquiring:
             await self._slice.renew()
+        if not worker.is_attended:
+            worker.is_attended = True
+            for session in self._sessions:
+                session.locks.resume_renewals()
         has_time = True
         while not self._is_stopped:
             if (failure := worker.errors.take()) is not None:
                 raise failure
-            if (held := self._holdings.hand_out(worker.now())) is not None or not has_time:
+            if (held := self._holdings.hand_out(worker.now())) is not None:
                 return held
+            if not has_time:
+                worker.is_attended = bool(worker.reads)
+                break
             if not (worker.is_acquiring or any(each.is_fetching for each in self._sessions)):
                 break
             has_time = await self._wait(wanted_count, deadline)
@@ -137,16 +140,19 @@ class ShareReader:
         """
         worker = self._worker
         worker.readable.clear()
-        worker.asked_count += wanted_count
-        for session in self._sessions:
-            session.due.set()
+        worker.is_attended = True
+        worker.reads.append(read := (wanted_count, inf if deadline is None else deadline))
+        worker.wake_sessions()
         try:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout_at(deadline):
                     return await worker.readable.wait()
             return False
+        except asyncio.CancelledError:
+            worker.is_attended = len(worker.reads) > 1
+            raise
         finally:
-            worker.asked_count -= wanted_count
+            worker.reads.remove(read)
             self._slice.restart(worker.now())
 
     async def _deserialized(self, held: Held) -> ShareRecord[Any, Any]:

@@ -1,11 +1,20 @@
-"""The record type of the share consumer."""
+"""The record and partition types of the share consumer."""
 
 from __future__ import annotations
 
-from typing import Any, Generic, Self
+from typing import Any, Generic, NamedTuple, Self
+from uuid import UUID
 
-from minikafka_client.fetched import ConsumerRecord
+from minikafka_client.errors import ClientError
+from minikafka_client.fetched import ConsumerRecord, TopicPartition
 from minikafka_client.serialization.records import K, V
+
+
+class SharePartition(NamedTuple):
+    """A partition with both its topic id, for requests, and its topic name, for messages."""
+
+    topic_id: UUID
+    topic_partition: TopicPartition
 
 
 class ShareRecord(ConsumerRecord[K, V], Generic[K, V]):
@@ -17,8 +26,18 @@ class ShareRecord(ConsumerRecord[K, V], Generic[K, V]):
     """
 
     delivery_count: int = 1
+    _delivery: tuple[str, int] | None = None
+    """The member and the number of the fetch that acquired the record. This is a plain value, so
+    that a pickled copy of the record can be acknowledged too.
+    """
 
     def _replace(self, **changes: Any) -> Self:
         changed = super()._replace(**changes)
-        changed.delivery_count = self.delivery_count
+        changed.__dict__.update(self.__dict__)
         return changed
+
+
+class UnreadableRecord(ShareRecord[bytes, bytes]):
+    """Stands for an acquired offset whose batch cannot be decoded. It has no key and no value."""
+
+    error: ClientError

@@ -12,17 +12,18 @@ from typing import Final
 from minikafka.channel.errors import UnsupportedApi
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
-from minikafka.runtime.tasks import Scope
+from minikafka.runtime.tasks import Scope, call_in_loop
 from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.lifetime import shared_result, spawn_essential
 from minikafka_client.cluster.versions import unsupported
 from minikafka_client.errors import BrokerError, ClientError, Closed, Timeout
 from minikafka_client.fetched import TopicPartition, describe
-from minikafka_client.share.group_configs import GroupConfigs
-from minikafka_client.share.holdings import SharePartition
+from minikafka_client.share.locks import Lock
 from minikafka_client.share.reader import ShareReader
+from minikafka_client.share.record import SharePartition
 from minikafka_client.share.session import ShareSession
 from minikafka_client.share.settings import ShareSettings
+from minikafka_client.share.trouble import is_transient
 from minikafka_client.share.worker import Worker
 
 logger = logging.getLogger(__name__)
@@ -32,6 +33,7 @@ _RECHECK_INTERVAL_S: Final = 1.0
 replaced, no response arrives that would notify the consumer.
 """
 _REFRESH_EVERY_S: Final = 5.0
+_MISSING_TOPIC: Final = "the topic does not exist: check its name, or create it"
 
 
 class ShareRuntime:
@@ -39,15 +41,16 @@ class ShareRuntime:
 
     def __init__(self, cluster: Cluster, settings: ShareSettings) -> None:
         self.cluster = cluster
-        self.worker = worker = Worker(cluster, settings)
-        self.configs = GroupConfigs(cluster, settings.group)
+        self.worker = worker = Worker(cluster, settings, self._wake_sessions)
         self.assignment: list[TopicPartition] = []
         self._sessions: dict[int, ShareSession] = {}
         self.reader = ShareReader(worker, self._sessions.values())
         self._scope = Scope("minikafka-share-consumer", self._task_failed, copy_context())
         self._spawn = partial(spawn_essential, self._scope, self._task_cancelled)
-        self._session_tasks: list[asyncio.Task[None]] = []
-        self._other_tasks: list[asyncio.Task[None]] = []
+        self._loop = asyncio.get_running_loop()
+        self._stopped = asyncio.Event()
+        self._finishing: list[asyncio.Task[None]] = []
+        """The tasks that exit by themselves when the consumer closes."""
         self._closing: asyncio.Task[None] | None = None
         cluster.metrics.gauge("assigned-partitions", lambda: len(self.assignment))
         cluster.metrics.gauge("records-held", lambda: len(worker.holdings))
@@ -60,17 +63,43 @@ class ShareRuntime:
             await self._check_broker(deadline)
             await cluster.refresh(settings.topics, cluster.remaining(deadline))
             if settings.start is not None:
-                await self.configs.set_start(settings.start, deadline)
+                await self.worker.configs.set_start(deadline)
             if self._closing is not None:
                 raise Closed("the consumer was closed while it was starting")
         except BaseException:
             await cluster.close()
             raise
         cluster.watch(lambda: settings.topics, lambda _: self.worker.routing_due.set())
-        self._other_tasks = [
-            self._spawn(self.worker.membership.run(), "heartbeats"),
-            self._spawn(self._route_forever(), "routing"),
-        ]
+        self._finishing.append(self._spawn(self._stay_in_group(), "membership"))
+        self._spawn(self._route_forever(), "routing")
+
+    def stop(self, *, drain: bool) -> None:
+        """Stop acquiring records, and leave the group. This method is thread-safe."""
+        self.reader.stop(drain=drain)
+        call_in_loop(self._loop, self._stopped.set)
+
+    async def _stay_in_group(self) -> None:
+        """Send heartbeats until the consumer stops, and then leave the group at once.
+
+        The other members can thus take over the partitions while this one finishes its records.
+        Leaders do not check membership, so they still accept its renewals and acknowledgements.
+        """
+        membership, backoff = self.worker.membership, self.cluster.backoff()
+        heartbeats = self._spawn(membership.run(), "heartbeats")
+        await self._stopped.wait()
+        heartbeats.cancel()
+        await asyncio.wait([heartbeats])
+        while True:
+            try:
+                await membership.leave(self.cluster.deadline())
+            except ClientError as error:
+                if self._closing is not None or not is_transient(error):
+                    text = "group %s: could not leave the group cleanly: %s"
+                    logger.warning(text, self.worker.settings.group, error)
+                    return
+                await asyncio.sleep(backoff.next_delay_s())
+            else:
+                return
 
     async def _check_broker(self, deadline: float) -> None:
         channel = await self.cluster.channel(None, self.cluster.remaining(deadline))
@@ -81,10 +110,10 @@ class ShareRuntime:
 
     async def commit(self, deadline: float) -> None:
         worker = self.worker
-        awaited = [each for session in self._sessions.values() for each in session.unanswered]
+        awaited = self._unanswered()
         for session in self._sessions.values():
             session.flush()
-        while any(awaited):
+        while awaited := [lock for lock in awaited if not lock.is_settled]:
             worker.answered.clear()
             try:
                 async with asyncio.timeout(self.cluster.remaining(deadline)):
@@ -99,7 +128,15 @@ class ShareRuntime:
         if refusal is not None:
             raise refusal
 
+    def _unanswered(self) -> list[Lock]:
+        outboxes = (session.locks.acknowledgements for session in self._sessions.values())
+        return [lock for outbox in outboxes for lock in outbox.unanswered]
+
     # --- routing partitions to sessions
+
+    def _wake_sessions(self) -> None:
+        for session in self._sessions.values():
+            session.due.set()
 
     async def _route_forever(self) -> None:
         cluster, worker = self.cluster, self.worker
@@ -123,6 +160,8 @@ class ShareRuntime:
         self.assignment = sorted(each.topic_partition for each in assigned)
         for partition in worker.retry_at.keys() - assigned:
             worker.recovered(partition)
+        for partition in worker.empty_at.keys() - assigned:
+            del worker.empty_at[partition]
         by_leader: dict[int, list[SharePartition]] = {node_id: [] for node_id in self._sessions}
         for partition in assigned:
             if worker.retry_at.get(partition, now) <= now:
@@ -134,11 +173,21 @@ class ShareRuntime:
         for node_id, partitions in by_leader.items():
             if (session := self._sessions.get(node_id)) is None:
                 session = self._sessions[node_id] = ShareSession(worker, node_id)
-                self._session_tasks.append(self._spawn(session.run(), f"session {node_id}"))
+                self._finishing.append(self._spawn(session.run(), f"session {node_id}"))
             if partitions != session.wanted:
                 session.wanted = partitions
                 session.due.set()
+            session.locks.lose(
+                [each for each in session.locks.partitions if self._has_moved(each, node_id)]
+            )
+        worker.turns.leader_count = sum(map(bool, by_leader.values()))
         return sum(map(len, by_leader.values())) == len(worker.membership.assignment)
+
+    def _has_moved(self, partition: SharePartition, node_id: int) -> bool:
+        """Return whether another broker has become the leader, which does not know the locks."""
+        info = self.cluster.topics.get(partition.topic_partition.topic)
+        is_same_topic = info is not None and info.topic_id == partition.topic_id
+        return is_same_topic and 0 <= self.cluster.leader(*partition.topic_partition) != node_id
 
     def _assigned(self) -> list[SharePartition]:
         """Return the member's partitions whose topic names are known from the metadata."""
@@ -146,10 +195,15 @@ class ShareRuntime:
         for name in self.worker.settings.topics:
             if (info := self.cluster.topics.get(name)) is None:
                 continue
+            what = f"lookups of topic {name}"
             if not info.error_code:
                 names[info.topic_id] = name
-            elif not info.error_code.retriable:
-                self.worker.errors.report("reading a topic", BrokerError(info.error_code, name))
+                self.worker.trouble.clear(what)
+            elif is_transient(error := BrokerError(info.error_code, name)):
+                is_missing = error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+                self.worker.trouble.note(what, _MISSING_TOPIC if is_missing else error)
+            else:
+                self.worker.errors.report("reading a topic", error)
         return [
             SharePartition(topic_id, TopicPartition(names[topic_id], index))
             for topic_id, index in self.worker.membership.assignment
@@ -159,7 +213,7 @@ class ShareRuntime:
     # --- tasks and closing
 
     def _task_cancelled(self, name: str) -> None:
-        if self._closing is None:
+        if self._closing is None and not (name == "heartbeats" and self._stopped.is_set()):
             self.worker.errors.cancelled(name)
 
     def _task_failed(self, name: str, failure: BaseException) -> None:
@@ -170,6 +224,7 @@ class ShareRuntime:
         """Close the consumer in a separate task, which all concurrent callers wait for."""
         if self._closing is None:
             self.reader.close()
+            self._stopped.set()
             self._closing = self._scope.spawn(self._close(timeout_s), "closing")
         try:
             await shared_result(self._closing)
@@ -180,23 +235,16 @@ class ShareRuntime:
     async def _close(self, timeout_s: float) -> None:
         cluster, deadline = self.cluster, self.cluster.deadline(timeout_s)
         try:
-            for task in self._other_tasks:
-                task.cancel()
             for session in self._sessions.values():
                 session.close()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout_at(deadline):
-                    if tasks := [*self._other_tasks, *self._session_tasks]:
-                        await asyncio.wait(tasks)
-            if any(session.unanswered for session in self._sessions.values()):
+                    if self._finishing:
+                        await asyncio.wait(self._finishing)
+            if self._unanswered():
                 self.worker.not_acknowledged(
                     Timeout(cluster.explain("the consumer closed before the broker responded"))
                 )
-            await self.worker.membership.leave(deadline)
-        except ClientError as error:
-            logger.warning(
-                "group %s: could not leave the group cleanly: %s", self.worker.settings.group, error
-            )
         finally:
             await self._disconnect()
 

@@ -3,25 +3,43 @@
 Both requests advance the same session epoch, so nothing can be acknowledged while a fetch is
 waiting. Records are fetched only while a reader waits for them, because acquiring a record uses up
 one of its deliveries.
+
+Record locks last as long as the connection. After an error response, the session is therefore
+opened again on the same connection, and the broker lets the member keep its records.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from math import inf
 from typing import Final, TypeVar
-from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.messages import share_acknowledge, share_fetch
-from minikafka.protocol.messages.share_acknowledge import ShareAcknowledgeResponse
-from minikafka.protocol.messages.share_fetch import ShareFetchResponse
-from minikafka_client.errors import BrokerError, ClientError
-from minikafka_client.fetched import by_topic, describe
-from minikafka_client.share.batches import AcknowledgeType, acknowledgement_ranges, read_acquired
-from minikafka_client.share.holdings import Acknowledgements, Locks, SharePartition
+from minikafka.protocol.messages.share_acknowledge import (
+    ShareAcknowledgeRequest,
+    ShareAcknowledgeResponse,
+)
+from minikafka.protocol.messages.share_fetch import (
+    PartitionData,
+    ShareFetchRequest,
+    ShareFetchResponse,
+)
+from minikafka_client.cluster.client_channel import ClientChannel
+from minikafka_client.errors import BrokerError, ClientError, NotConnected
+from minikafka_client.fetched import describe
+from minikafka_client.share.batches import AcknowledgeType
+from minikafka_client.share.locks import Locks, Outbox
+from minikafka_client.share.record import SharePartition
+from minikafka_client.share.requests import (
+    acknowledge_topics,
+    by_id,
+    fetch_topics,
+    forgotten_topics,
+)
+from minikafka_client.share.trouble import is_transient
 from minikafka_client.share.worker import Worker
 from minikafka_client.wakeup import Wakeup
 
@@ -32,10 +50,6 @@ R = TypeVar("R", ShareFetchResponse, ShareAcknowledgeResponse)
 _OPEN_EPOCH: Final = 0
 _CLOSE_EPOCH: Final = -1
 _LAST_EPOCH: Final = 2**31 - 1
-_LINGER_S: Final = 0.05
-"""How long acknowledgements wait for a ShareFetch request that can carry them. Sending them in a
-separate request costs the broker an additional write.
-"""
 _FIRST_WAIT_S: Final = 0.25
 
 
@@ -43,41 +57,27 @@ class ShareSession:
     """A share session with one broker.
 
     It holds the session epoch, the record locks, and the partitions that the broker has registered
-    for the session.
+    for the session. `wanted` holds the assigned partitions to fetch from this broker.
     """
 
     def __init__(self, worker: Worker, node_id: int) -> None:
         self.due = Wakeup()
-        self.locks = Locks(self._note_pending)
+        self.locks = Locks(self.due.set, self._refused)
         self.wanted: Collection[SharePartition] = ()
-        """The consumer's assigned partitions that this share session should fetch from its
-        broker.
-        """
         self.is_fetching = False
         self._worker = worker
         self._cluster = worker.cluster
         self._node_id = node_id
+        self._channel: ClientChannel | None = None
         self._epoch = _OPEN_EPOCH
-        self._partitions: set[SharePartition] = set()
-        self._send_at = inf
-        self._in_flight: Acknowledgements = {}
+        self._partitions: dict[SharePartition, None] = {}
+        self._knows_start = worker.settings.start is None
         self._is_closing = False
-        self._has_warned = False
-
-    @property
-    def unanswered(self) -> list[Acknowledgements]:
-        """The share session's acknowledgements that are unsent or are waiting for a response.
-
-        The list has one dict for each of these two groups that is not empty. A dict is emptied when
-        the broker responds to its acknowledgements or the session fails.
-        """
-        return [each for each in (self._in_flight, self.locks.pending) if each]
+        self._warn_at = -inf
 
     def flush(self) -> None:
-        """Make the share session send its pending acknowledgements now instead of with the next
-        fetch.
-        """
-        self._send_at = 0.0
+        """Send the pending acknowledgements now instead of with the next fetch."""
+        self.locks.acknowledgements.flush()
         self.due.set()
 
     def close(self) -> None:
@@ -87,172 +87,170 @@ class ShareSession:
         The broker then releases all records that were not acknowledged.
         """
         self._is_closing = True
-        self.due.set()
+        self.flush()
 
     async def run(self) -> None:
-        """Send a share session's fetches, acknowledgements and lock renewals until the session
-        closes.
-        """
-        worker, locks, backoff = self._worker, self.locks, self._cluster.backoff()
+        """Send fetches, acknowledgements and lock renewals until the session closes."""
+        worker, backoff = self._worker, self._cluster.backoff()
         what = f"requests to broker {self._node_id}"
-        while not self._is_closing:
-            now = worker.now()
-            due_at = min(self._send_at if locks.pending else inf, locks.renewal_due)
+        while not self._is_closing or self.locks.acknowledgements:
             try:
-                if locks.renewal_due <= now:
-                    await self._renew(now)
-                elif worker.demand and self.wanted:
-                    await self._fetch(worker.demand)
-                elif due_at <= now:
-                    await self._acknowledge(self._take_pending(), self._epoch)
-                else:
-                    worker.trouble.clear(what)
-                    await self.due.wait(None if due_at == inf else due_at - now)
-                    continue
+                wake_at = await self._step(worker.now())
             except ClientError as error:
                 self._reset(error)
                 worker.failed(what, error)
-                await asyncio.sleep(backoff.next_delay_s())
-            else:
-                worker.trouble.clear(what)
-                backoff.reset()
+                if not self._is_closing or self.locks.acknowledgements:
+                    await asyncio.sleep(backoff.next_delay_s())
+                continue
+            finally:
+                worker.answered.set()
+            worker.trouble.clear(what)
+            backoff.reset()
+            if wake_at is not None and (not self._is_closing or self.locks.acknowledgements):
+                await self.due.wait(None if wake_at == inf else wake_at - worker.now())
         if self._epoch != _OPEN_EPOCH:
-            try:
-                await self._acknowledge(self._take_pending(), _CLOSE_EPOCH)
-            except ClientError as error:
-                self._reset(error)
+            with contextlib.suppress(ClientError):  # Disconnecting closes the session too.
+                await self._acknowledge(self.locks.acknowledgements, _CLOSE_EPOCH)
 
-    def _note_pending(self) -> None:
-        self._send_at = self._worker.now() + _LINGER_S
-        self.due.set()
+    async def _step(self, now: float) -> float | None:
+        """Send the most urgent request. If none is due, return the time to check again."""
+        worker, locks, node_id = self._worker, self.locks, self._node_id
+        if self._channel is not None and self._channel.closed is not None:
+            self._reset(NotConnected(f"the connection to broker {node_id} has closed"))
+        if locks.renewal_due <= now:
+            locks.queue_renewals(now, is_attended=worker.is_attended)
+        outbox = min(locks.renewals, locks.acknowledgements, key=lambda each: each.due_at)
+        wake_at = min(outbox.due_at, locks.renewal_due)
+        if wake_at <= now or not self.wanted:
+            worker.turns.withdraw(node_id)
+        if wake_at <= now:
+            if self._epoch == _OPEN_EPOCH:
+                await self._fetch(0, 0)  # Only a fetch can open a session.
+            else:
+                await self._acknowledge(outbox, self._epoch)
+            return None
+        if self.wanted and not self._knows_start and worker.is_acquiring:
+            await worker.configs.wait_for_start(node_id)
+            self._knows_start = True
+            return None
+        if not (self.wanted and (demand := worker.demand)):
+            return wake_at
+        wait_s = self._wait_s(now)
+        if not worker.turns.claim(node_id, now, wait_s):
+            return min(wake_at, worker.turns.recheck_at(now))
+        has_records = False
+        try:
+            has_records = await self._fetch(demand, wait_s)
+        finally:
+            worker.turns.finish(node_id, has_records=has_records)
+        return None
 
-    def _take_pending(self) -> Acknowledgements:
-        self._in_flight = self.locks.take_pending()
-        return self._in_flight
+    def _wait_s(self, now: float) -> float:
+        # The wait must be short, because locks cannot be renewed while a fetch is waiting.
+        duration_s = self.locks.duration_s
+        longest_s = _FIRST_WAIT_S if duration_s == inf else duration_s / 4
+        return min(longest_s, self._worker.longest_wait_s(now))
 
     # --- requests
 
-    async def _fetch(self, max_records: int) -> None:
-        worker, settings, wanted = self._worker, self._worker.settings, set(self.wanted)
-        acknowledgements = self._take_pending()
-        named = (wanted - self._partitions).union(acknowledgements)
-        forgotten = (self._partitions | named) - wanted
-        # The wait must be short, because locks cannot be renewed while a fetch is waiting.
-        longest_s = _FIRST_WAIT_S if self.locks.duration_s == inf else self.locks.duration_s / 4
-        wait_ms = min(settings.fetch_max_wait_ms, int(1000 * longest_s))
-        request = share_fetch.ShareFetchRequest(
+    async def _fetch(self, max_records: int, wait_s: float) -> bool:
+        """Send one ShareFetch request, and return whether it has acquired anything."""
+        worker, settings, outbox = self._worker, self._worker.settings, self.locks.acknowledgements
+        wanted = dict.fromkeys(self.wanted)
+        acknowledgements = {} if self._epoch == _OPEN_EPOCH else outbox.take(worker.now())
+        named = {each: None for each in wanted if each not in self._partitions}
+        named |= dict.fromkeys(acknowledgements)
+        forgotten = [each for each in self._partitions | named if each not in wanted]
+        request = ShareFetchRequest(
             group_id=settings.group,
             member_id=worker.member_id,
             share_session_epoch=self._epoch,
-            max_wait_ms=wait_ms,
+            max_wait_ms=int(1000 * wait_s),
             min_bytes=settings.fetch_min_bytes,
             max_bytes=settings.fetch_max_bytes,
             max_records=max_records,
-            batch_size=max_records,
+            batch_size=max(max_records, 1),
             share_acquire_mode=settings.acquire_mode,
-            topics=_fetch_topics(named, acknowledgements),
-            forgotten_topics_data=[
-                share_fetch.ForgottenTopic(topic_id=topic_id, partitions=indexes)
-                for topic_id, indexes in by_topic(_by_id(forgotten)).items()
-            ],
+            topics=fetch_topics(named, acknowledgements),
+            forgotten_topics_data=forgotten_topics(forgotten),
         )
         self.is_fetching = True
         try:
-            answer = await self._ask(request, ShareFetchResponse, wait_ms / 1000)
+            answer = await self._ask(request, ShareFetchResponse, wait_s)
         finally:
             self.is_fetching = False
             worker.readable.set()
         self._partitions = wanted
-        self.locks.duration_s = answer.acquisition_lock_timeout_ms / 1000
-        known = _by_id(wanted | forgotten)
+        known, has_records = by_id([*wanted, *forgotten]), False
         for topic in answer.responses:
             for data in topic.partitions:
                 if (partition := known.get((topic.topic_id, data.partition_index))) is not None:
                     self._receive(partition, data)
-        self._answered()
+                    has_records |= bool(data.acquired_records)
+        outbox.settle_all(None, worker.now())
+        if max_records and not has_records:
+            worker.empty_at |= dict.fromkeys(wanted, worker.now())
+        return has_records
 
-    def _receive(self, partition: SharePartition, data: share_fetch.PartitionData) -> None:
-        worker, where = self._worker, describe([partition.topic_partition])
-        if data.acknowledge_error_code:
-            error = BrokerError(data.acknowledge_error_code, where, data.acknowledge_error_message)
-            worker.not_acknowledged(error)
-        if data.error_code:
-            worker.back_off(partition, BrokerError(data.error_code, where, data.error_message))
+    def _receive(self, partition: SharePartition, data: PartitionData) -> None:
+        worker, locks, now = self._worker, self.locks, self._worker.now()
+        refusal = _error(partition, data.acknowledge_error_code, data.acknowledge_error_message)
+        self._settle(locks.acknowledgements, partition, refusal)
+        if (error := _error(partition, data.error_code, data.error_message)) is not None:
+            worker.back_off(partition, error)
             return
         worker.recovered(partition)
-        if data.acquired_records:
-            acquired = read_acquired(
-                partition.topic_partition, data, check_crcs=worker.settings.check_crcs
-            )
-            worker.holdings.add(self.locks, partition, acquired.records, worker.now())
-            worker.received.value += len(acquired.records)
-            for offset, kind in acquired.others.items():
-                self.locks.add_acknowledgement(partition, offset, kind)
-            if acquired.error is not None:
-                worker.back_off(partition, acquired.error)
-
-    async def _acknowledge(self, acknowledgements: Acknowledgements, epoch: int) -> None:
-        for error in (await self._send(acknowledgements, epoch)).values():
-            self._worker.not_acknowledged(error)
-        self._answered()
-
-    async def _renew(self, now: float) -> None:
-        """Renew the acquisition locks of the records that this share session holds.
-
-        Expired locks and records held for longer than `max_hold_ms` are skipped. Renewals use a
-        separate request, because an error applies to all acknowledgements of a partition.
-        """
-        locks = self.locks
-        if not (due := locks.take_renewals(now)):
+        if not data.acquired_records:
             return
-        acknowledgements: Acknowledgements = {}
-        for held in due:
-            acknowledgements.setdefault(held.partition, {})[held.record.offset] = (
-                AcknowledgeType.RENEW
-            )
-        try:
-            refusals = await self._send(acknowledgements, self._epoch, is_renewal=True)
-        except BrokerError as error:
-            # Brokers before Kafka 4.2 cannot renew locks.
-            if error.code is not ErrorCode.UNSUPPORTED_VERSION:
-                raise
-            refusals = dict.fromkeys(acknowledgements, error)
-        for held in due:
-            if held.partition not in refusals and locks.is_locked(held, now):
-                locks.lock(held, self._worker.now())
-        if refusals and not self._has_warned:
-            logger.warning("record locks could not be renewed: %s", next(iter(refusals.values())))
-        self._has_warned = bool(refusals)
+        worker.empty_at.pop(partition, None)
+        acquired, number = worker.batches.read(partition, data), next(worker.fetch_numbers)
+        worker.holdings.add(locks, partition, acquired.records, number, now)
+        worker.received.value += len(acquired.records)
+        for offset in acquired.gaps:
+            locks.acknowledge(locks.grant(partition, offset, number, now), AcknowledgeType.GAP, now)
+        if worker.is_for_service:
+            worker.holdings.add(locks, partition, acquired.unreadable, number, now)
+        elif acquired.unreadable:
+            for record in acquired.unreadable:
+                lock = locks.grant(partition, record.offset, number, now)
+                locks.acknowledge(lock, AcknowledgeType.RELEASE, now)
+            worker.back_off(partition, acquired.unreadable[0].error)
 
-    async def _send(
-        self, acknowledgements: Acknowledgements, epoch: int, *, is_renewal: bool = False
-    ) -> dict[SharePartition, BrokerError]:
-        """Send one ShareAcknowledge request, and return the errors by partition."""
-        request = share_acknowledge.ShareAcknowledgeRequest(
-            group_id=self._worker.settings.group,
-            member_id=self._worker.member_id,
+    async def _acknowledge(self, outbox: Outbox, epoch: int) -> None:
+        """Send the acknowledgements or the renewals that are due in a ShareAcknowledge request."""
+        worker, is_renewal = self._worker, outbox is self.locks.renewals
+        if not (acknowledgements := outbox.take(worker.now())) and epoch != _CLOSE_EPOCH:
+            return
+        request = ShareAcknowledgeRequest(
+            group_id=worker.settings.group,
+            member_id=worker.member_id,
             share_session_epoch=epoch,
             is_renew_ack=is_renewal,
-            topics=_acknowledge_topics(acknowledgements),
+            topics=acknowledge_topics(acknowledgements),
         )
-        answer = await self._ask(request, ShareAcknowledgeResponse, 0)
-        if answer.acquisition_lock_timeout_ms > 0:
-            self.locks.duration_s = answer.acquisition_lock_timeout_ms / 1000
-        known = _by_id(acknowledgements)
-        return {
-            partition: BrokerError(
-                each.error_code, describe([partition.topic_partition]), each.error_message
-            )
-            for topic in answer.responses
-            for each in topic.partitions
-            if each.error_code and (partition := known.get((topic.topic_id, each.partition_index)))
-        }
+        try:
+            answer = await self._ask(request, ShareAcknowledgeResponse, 0)
+        except BrokerError as error:
+            # Brokers before Kafka 4.2 cannot renew locks.
+            if not is_renewal or error.code is not ErrorCode.UNSUPPORTED_VERSION:
+                raise
+            outbox.settle_all(error, worker.now())
+            return
+        known = by_id(acknowledgements)
+        for topic in answer.responses:
+            for each in topic.partitions:
+                if (partition := known.get((topic.topic_id, each.partition_index))) is not None:
+                    refusal = _error(partition, each.error_code, each.error_message)
+                    self._settle(outbox, partition, refusal)
+        outbox.settle_all(None, worker.now())
+
+    def _settle(self, outbox: Outbox, partition: SharePartition, error: BrokerError | None) -> None:
+        outbox.settle(partition, error, self._worker.now())
+        if error is not None and is_transient(error):
+            self._cluster.refresh_soon()  # The retries end if the partition has a new leader.
 
     async def _ask(
-        self,
-        request: share_fetch.ShareFetchRequest | share_acknowledge.ShareAcknowledgeRequest,
-        response: type[R],
-        wait_s: float,
+        self, request: ShareFetchRequest | ShareAcknowledgeRequest, response: type[R], wait_s: float
     ) -> R:
         cluster = self._cluster
         timeout_s = cluster.config.request_timeout_s + wait_s
@@ -263,73 +261,47 @@ class ShareSession:
             cluster.deadline(timeout_s),
             response_timeout_s=timeout_s,
         )
+        self._channel = cluster.connected(self._node_id) or self._channel
         if answer.error_code:
             where = f"group {request.group_id} at broker {self._node_id}"
             raise BrokerError(answer.error_code, where, answer.error_message)
         self._epoch = self._epoch % _LAST_EPOCH + 1
+        if answer.acquisition_lock_timeout_ms > 0:
+            self.locks.duration_s = answer.acquisition_lock_timeout_ms / 1000
         return answer
 
-    def _answered(self) -> None:
-        self._in_flight.clear()
-        self._worker.answered.set()
+    # --- failures
+
+    def _refused(self, is_renewal: bool, error: ClientError) -> None:
+        if not is_renewal:
+            self._worker.not_acknowledged(error)
+        elif (now := self._worker.now()) >= self._warn_at:
+            self._warn_at = now + self.locks.duration_s
+            logger.warning("record locks could not be renewed: %s", error)
 
     def _reset(self, cause: ClientError) -> None:
-        """Discard the share session's state after an error, so that the next fetch opens a new
-        session.
+        """Make the next fetch open a new session, and decide whether the locks have survived.
 
-        Unconfirmed acknowledgements are reported as failed. If the session still has acquired
-        records, also close the connection, which makes the broker release them.
+        They survive a transient error response. Otherwise the unconfirmed acknowledgements fail,
+        and the connection is closed, which makes the broker release the records.
         """
-        if self.unanswered:
-            self._worker.not_acknowledged(cause)
-        if (self.locks or self.unanswered) and (channel := self._cluster.connected(self._node_id)):
-            channel.close("the share session on this connection has ended")
-        self._epoch, self._partitions = _OPEN_EPOCH, set()
-        self.locks.lose_all()
-        self.locks.take_pending().clear()
-        self._answered()
+        locks, now = self.locks, self._worker.now()
+        self._epoch, self._partitions = _OPEN_EPOCH, {}
+        outboxes = (locks.acknowledgements, locks.renewals)
+        if isinstance(cause, BrokerError) and is_transient(cause):
+            for outbox in outboxes:
+                outbox.settle_all(cause, now)
+                # Expired acknowledgements must fail even if no session can be opened to send them.
+                outbox.take(now)
+                outbox.settle_all(cause, now)
+            return
+        if self._channel is not None and locks.partitions:
+            self._channel.close("the share session on this connection has ended")
+        self._channel = None
+        for outbox in outboxes:
+            outbox.fail_all(cause, now)
+        locks.lose(locks.partitions)
 
 
-def _by_id(partitions: Iterable[SharePartition]) -> dict[tuple[UUID, int], SharePartition]:
-    return {(each.topic_id, each.topic_partition.partition): each for each in partitions}
-
-
-def _fetch_topics(
-    named: Iterable[SharePartition], acknowledgements: Acknowledgements
-) -> list[share_fetch.FetchTopic]:
-    topics: dict[UUID, list[share_fetch.FetchPartition]] = {}
-    for each in named:
-        batches = [
-            share_fetch.AcknowledgementBatch(
-                first_offset=first, last_offset=last, acknowledge_types=[kind]
-            )
-            for first, last, kind in acknowledgement_ranges(acknowledgements.get(each, {}))
-        ]
-        topics.setdefault(each.topic_id, []).append(
-            share_fetch.FetchPartition(
-                partition_index=each.topic_partition.partition, acknowledgement_batches=batches
-            )
-        )
-    return [share_fetch.FetchTopic(topic_id=key, partitions=each) for key, each in topics.items()]
-
-
-def _acknowledge_topics(
-    acknowledgements: Acknowledgements,
-) -> list[share_acknowledge.AcknowledgeTopic]:
-    topics: dict[UUID, list[share_acknowledge.AcknowledgePartition]] = {}
-    for each, types in acknowledgements.items():
-        batches = [
-            share_acknowledge.AcknowledgementBatch(
-                first_offset=first, last_offset=last, acknowledge_types=[kind]
-            )
-            for first, last, kind in acknowledgement_ranges(types)
-        ]
-        topics.setdefault(each.topic_id, []).append(
-            share_acknowledge.AcknowledgePartition(
-                partition_index=each.topic_partition.partition, acknowledgement_batches=batches
-            )
-        )
-    return [
-        share_acknowledge.AcknowledgeTopic(topic_id=key, partitions=each)
-        for key, each in topics.items()
-    ]
+def _error(partition: SharePartition, code: int, message: str | None) -> BrokerError | None:
+    return BrokerError(code, describe([partition.topic_partition]), message) if code else None

@@ -6,12 +6,25 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
+from minikafka.protocol.errors import ErrorCode
+from minikafka_client.errors import BrokerError, ClientError
+
 logger = logging.getLogger(__name__)
 
 _WARN_AFTER_S: Final = 3.0
 """How long an operation must keep failing before it is reported. Brief failures are normal when a
 leader or a coordinator changes.
 """
+
+
+def is_transient(error: ClientError) -> bool:
+    """Return whether a share consumer repeats a request after this error.
+
+    Kafka does not define `UNKNOWN_SERVER_ERROR` as retriable, but its brokers return that error for
+    passing conditions, such as a topic that has just been deleted.
+    """
+    is_unknown = isinstance(error, BrokerError) and error.code is ErrorCode.UNKNOWN_SERVER_ERROR
+    return error.retriable or is_unknown
 
 
 class FailureTracker:
@@ -41,6 +54,10 @@ class FailureTracker:
         `what` names the operation with a plural noun, such as "heartbeats".
         """
         now = self._now()
+        if what not in self._since and getattr(reason, "code", 0) is ErrorCode.UNKNOWN_SERVER_ERROR:
+            logger.warning(
+                "group %s: %s are repeated after an error: %s", self._group, what, reason
+            )
         if now - self._since.setdefault(what, now) >= _WARN_AFTER_S:
             if what not in self._lasting:
                 logger.warning("group %s: %s keep failing: %s", self._group, what, reason)

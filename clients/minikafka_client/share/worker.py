@@ -4,32 +4,49 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
+from itertools import count
+from math import inf
+from typing import Final
 
 from minikafka_client.cluster import Cluster
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.errors import ClientError
 from minikafka_client.fetched import describe
-from minikafka_client.share.holdings import Holdings, SharePartition
+from minikafka_client.share.batches import BatchReader
+from minikafka_client.share.group_configs import GroupConfigs
+from minikafka_client.share.holdings import Holdings
 from minikafka_client.share.membership import ShareMembership
-from minikafka_client.share.settings import ShareSettings
-from minikafka_client.share.trouble import FailureTracker
+from minikafka_client.share.record import SharePartition
+from minikafka_client.share.settings import ACQUIRE_MODES, ShareSettings
+from minikafka_client.share.trouble import FailureTracker, is_transient
+from minikafka_client.share.turns import FetchTurns
 from minikafka_client.wakeup import Wakeup
 
 logger = logging.getLogger(__name__)
+
+_SHORTEST_WAIT_S: Final = 0.01
 
 
 class Worker:
     """The state that a share consumer's sessions and reading tasks have in common.
 
     It holds the acquired records, the number of records that the tasks are waiting for, and the
-    errors that have occurred.
+    errors that have occurred. `wake_sessions` makes every session check what it can send.
     """
 
-    def __init__(self, cluster: Cluster, settings: ShareSettings) -> None:
+    def __init__(
+        self, cluster: Cluster, settings: ShareSettings, wake_sessions: Callable[[], None]
+    ) -> None:
         self.cluster = cluster
         self.settings = settings
         self.now = asyncio.get_running_loop().time
-        self.holdings = Holdings(settings.max_hold_ms / 1000)
+        self.wake_sessions = wake_sessions
+        self.configs = GroupConfigs(cluster, settings)
+        self.batches = BatchReader(check_crcs=settings.check_crcs)
+        self.fetch_numbers = count()
+        is_strict = settings.acquire_mode == ACQUIRE_MODES["record_limit"]
+        self.turns = FetchTurns(wake_sessions, is_exclusive=is_strict)
         self.readable = asyncio.Event()
         self.answered = asyncio.Event()
         """An event that is set whenever a broker has responded to acknowledgements."""
@@ -38,10 +55,18 @@ class Worker:
         self.trouble = FailureTracker(settings.group, self.now)
         self.membership = ShareMembership(cluster, settings, self.trouble, self.routing_due.set)
         self.member_id = self.membership.member_id
-        self.asked_count = 0
-        """The total number of records that the tasks that are waiting on the share consumer have
-        asked for.
+        self.holdings = Holdings(self.member_id, settings.max_hold_ms / 1000)
+        self.reads: list[tuple[int, float]] = []
+        """The number of records that each waiting read has asked for, and the read's deadline."""
+        self.is_attended = True
+        """False after a read has timed out or was cancelled, until the next read begins."""
+        self.is_for_service = False
+        """Whether a `ShareService` reads the records. It receives unreadable records too, and its
+        first fetch after a pause asks for one record, which may come from a crashed worker.
         """
+        self.fetches_singly = False
+        self.empty_at: dict[SharePartition, float] = {}
+        """When each partition last had nothing to deliver, if it has delivered nothing since."""
         self.is_acquiring = True
         self.retry_at: dict[SharePartition, float] = {}
         """The loop time at which to retry each partition whose last fetch failed."""
@@ -57,16 +82,27 @@ class Worker:
         """
         if not self.is_acquiring or self.holdings.has_waiting:
             return 0
-        return min(self.asked_count, self.settings.max_records)
+        is_single = self.fetches_singly or (self.is_for_service and self.turns.is_idle)
+        asked_count = sum(wanted for wanted, _ in self.reads)
+        return min(asked_count, 1 if is_single else self.settings.max_records)
+
+    def longest_wait_s(self, now: float) -> float:
+        """Return how long the next fetch may wait, so that it does not outlast the reads."""
+        deadline = max((deadline for _, deadline in self.reads), default=inf)
+        return min(
+            self.settings.fetch_max_wait_ms / 1000,
+            self.turns.longest_wait_s(),
+            max(_SHORTEST_WAIT_S, deadline - now),
+        )
 
     def failed(self, what: str, error: ClientError) -> None:
         """Record that a share consumer's operation has failed, and schedule a metadata refresh.
 
-        `what` names the operation. An error that is not retriable is also queued to be raised to
+        `what` names the operation. An error that is not transient is also queued to be raised to
         the application.
         """
         self.trouble.note(what, error)
-        if not error.retriable:
+        if not is_transient(error):
             self.errors.report(what, error)
         self.cluster.refresh_soon()
         self.routing_due.set()
@@ -74,7 +110,7 @@ class Worker:
     def back_off(self, partition: SharePartition, error: ClientError) -> None:
         """Exclude a failing partition from fetches until its backoff has passed."""
         config = self.cluster.config
-        delay_ms = config.retry_backoff_ms if error.retriable else config.retry_backoff_max_ms
+        delay_ms = config.retry_backoff_ms if is_transient(error) else config.retry_backoff_max_ms
         self.retry_at[partition] = self.now() + delay_ms / 1000
         self.failed(_fetches(partition), error)
 

@@ -1,0 +1,155 @@
+"""The share consumer of a `ShareService`, with what the service needs beyond the public methods."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from minikafka.protocol.messages.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+)
+from minikafka.records.batch import walk
+from minikafka.records.compression import Codec, compress
+from minikafka.records.errors import CorruptRecordError, MissingExtraError
+from minikafka_client.errors import AuthorizationError, ClientError, ConfigError
+from minikafka_client.fetched import TopicPartition, by_topic
+from minikafka_client.offsets import LATEST, FoundOffset, try_list_offsets
+from minikafka_client.share import ShareConsumer
+from minikafka_client.share.group_configs import DELIVERY_LIMIT
+
+logger = logging.getLogger(__name__)
+
+_WINDOW: Final = "share.partition.max.record.locks"
+_ISOLATION: Final = "share.isolation.level"
+_DEFAULT_WINDOW: Final = 2000
+_LOOKUP_TIMEOUT_S: Final = 5.0
+_PEEK_BYTES: Final = 1 << 20
+_NAMES_AT_MOST: Final = 12
+"""The last version of Fetch that identifies topics by name."""
+
+
+class QueueConsumer(ShareConsumer[bytes, bytes]):
+    """A share consumer that follows the group's configs, and avoids wasting deliveries.
+
+    It returns an `UnreadableRecord` for each offset that it cannot decode, instead of releasing it.
+    """
+
+    _configs: Mapping[str, str] = {}
+    config_refusal: AuthorizationError | None = None
+
+    @property
+    def limit(self) -> int | None:
+        """The group's delivery limit as of the last `refresh_configs`, or None if it is unknown."""
+        return int(self._configs[DELIVERY_LIMIT]) if DELIVERY_LIMIT in self._configs else None
+
+    @property
+    def window(self) -> int:
+        """How many records the group may read beyond a partition's oldest unfinished record."""
+        return int(self._configs.get(_WINDOW, _DEFAULT_WINDOW))
+
+    async def start(self) -> None:
+        await super().start()
+        self._open.worker.is_for_service = True
+        await self.refresh_configs()
+        await self._check_codecs()
+
+    async def refresh_configs(self) -> None:
+        runtime, keys = self._open, [DELIVERY_LIMIT, _WINDOW, _ISOLATION]
+        if self.config_refusal is None:
+            try:
+                self._configs = await runtime.worker.configs.read(keys, runtime.cluster.deadline())
+            except AuthorizationError as error:
+                self.config_refusal = error
+
+    def prepare_read(self, *, is_single: bool, reserved_delivery: float) -> None:
+        """Set whether a fetch asks for one record, and which delivery is kept for dead letters."""
+        worker = self._open.worker
+        worker.fetches_singly, worker.holdings.last_delivery = is_single, reserved_delivery
+
+    def empty_since(self, since: float) -> set[TopicPartition]:
+        """Return the partitions whose last fetch was after `since` and has acquired nothing."""
+        empty_at = self._open.worker.empty_at
+        return {each.topic_partition for each, at in empty_at.items() if at >= since}
+
+    async def end_offsets(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+        """Return the offset up to which the group may read in each partition that can be asked."""
+        cluster = self._open.cluster
+        isolation_level = int(self._configs.get(_ISOLATION) == "read_committed")
+        asked = dict.fromkeys(partitions, LATEST)
+        found = await try_list_offsets(cluster, asked, cluster.deadline(), isolation_level)
+        return {key: each.offset for key, each in found.items() if isinstance(each, FoundOffset)}
+
+    async def _check_codecs(self) -> None:
+        """Raise ConfigError if the group's oldest unfinished records need a missing codec.
+
+        A plain fetch uses up no delivery, so a supervisor may restart such a worker any number of
+        times. Partitions that cannot be checked in time are skipped.
+        """
+        if not (missing := _missing_codecs()):
+            return
+        cluster, by_leader = self._open.cluster, dict[int, dict[TopicPartition, int]]()
+        try:
+            backlog = await self.backlog(1000 * _LOOKUP_TIMEOUT_S)
+        except ClientError as error:
+            logger.debug("could not check the codecs of the waiting records: %s", error)
+            return
+        for partition, (start_offset, lag) in backlog.items():
+            if lag and start_offset is not None and (leader := cluster.leader(*partition)) >= 0:
+                by_leader.setdefault(leader, {})[partition] = start_offset
+        peeks = (self._peek(leader, offsets, missing) for leader, offsets in by_leader.items())
+        for problem in await asyncio.gather(*peeks):
+            if problem is not None:
+                raise ConfigError(problem)
+
+    async def _peek(
+        self, leader: int, offsets: Mapping[TopicPartition, int], missing: Mapping[int, str]
+    ) -> str | None:
+        """Return a message about the first batch at `offsets` that needs a missing codec."""
+        cluster = self._open.cluster
+        topics = [
+            FetchTopic(
+                topic=topic,
+                partitions=[
+                    FetchPartition(
+                        partition=index,
+                        fetch_offset=offsets[TopicPartition(topic, index)],
+                        partition_max_bytes=_PEEK_BYTES,
+                    )
+                    for index in indexes
+                ],
+            )
+            for topic, indexes in by_topic(offsets).items()
+        ]
+        request = FetchRequest(topics=topics, max_bytes=self._settings.fetch_max_bytes)
+        with contextlib.suppress(ClientError, CorruptRecordError):
+            deadline = cluster.deadline(_LOOKUP_TIMEOUT_S)
+            answer = await cluster.ask(
+                leader, request, FetchResponse, deadline, at_most=_NAMES_AT_MOST
+            )
+            for topic in answer.responses:
+                for data in topic.partitions:
+                    # Decoded records are always bytes.
+                    for _, header in walk(data.records or b""):  # type: ignore[arg-type]
+                        if header.codec in missing:
+                            where = f"{topic.topic}-{data.partition_index}"
+                            return (
+                                f"{where} at offset {header.base_offset}: {missing[header.codec]}"
+                            )
+        return None
+
+
+def _missing_codecs() -> dict[int, str]:
+    """Return the error message for each compression codec that is not installed."""
+    missing: dict[int, str] = {}
+    for codec in Codec:
+        try:
+            compress(codec, b"")
+        except MissingExtraError as error:
+            missing[codec] = str(error)
+    return missing
