@@ -1,4 +1,4 @@
-"""Tests how `ShareService` accepts, releases and dead-dead_letters records."""
+"""Tests how `ShareService` accepts, releases and dead-letters records."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -9,7 +9,7 @@ from harness.queue_stage import QueueStage, queue_staged
 from harness.sdk_topics import committed_records, new_topic
 from harness.waiting import eventually
 
-from minikafka_client import Producer, Retry, ShareRecord
+from minikafka_client import Admin, BrokerError, NewTopic, Producer, Retry, ShareRecord
 
 FAST_RETRY = Retry(attempts=None, backoff_ms=1, backoff_max_ms=5, give_up_on=(KeyError,))
 
@@ -30,7 +30,7 @@ async def dead_letters(queue: QueueStage, topic: str) -> dict[bytes, tuple[bytes
 
 
 async def test_failed_record_is_redelivered_and_finally_dead_lettered(queue: QueueStage) -> None:
-    await queue.fill(4, {"share.delivery.count.limit": 3})
+    await queue.fill(4, {"share.delivery.count.limit": 4})
     async with Producer(queue.bootstrap) as producer:
         await producer.send(queue.topic, b"no number")
     dead, calls = await new_topic(queue.broker), []
@@ -110,26 +110,69 @@ async def test_long_job_keeps_its_lock_and_no_extra_record_is_acquired(queue: Qu
     assert calls == [(0, 1)]
 
 
-async def test_stop_drains_and_dead_letters_an_unfinished_last_delivery(
-    queue: QueueStage,
-) -> None:
-    await queue.fill(3, {"share.delivery.count.limit": 2})
+async def test_stop_drains_and_releases_an_unfinished_record(queue: QueueStage) -> None:
+    await queue.fill(2)
     dead, entered, stopping = await new_topic(queue.broker), [], asyncio.Event()
 
     async def handle(job: ShareRecord[bytes, int]) -> None:
-        if (job.value, job.delivery_count) == (2, 1):
-            raise OSError("not now")
         entered.append(job.value)
         await (stopping if job.value == 0 else asyncio.Event()).wait()
 
-    service = queue.serve(handle, retry=FAST_RETRY, dead_letter_topic=dead, drain_timeout_ms=300)
-    await eventually(lambda: len(entered) == 3)
+    service = queue.serve(handle, dead_letter_topic=dead, drain_timeout_ms=300)
+    await eventually(lambda: len(entered) == 2)
     service.stop()
     stopping.set()
     await queue.tasks[0]
-    assert await dead_letters(queue, dead) == {b"2": (b"2", b"TimeoutError")}
+    assert await dead_letters(queue, dead) == {}
     async with queue.worker() as worker:
         (left,) = await worker.next_batch(30_000)
         assert (left.value, left.delivery_count) == (1, 2)
         worker.accept(left)
+    await queue.until_done()
+
+
+async def test_last_delivery_goes_to_the_dead_letter_topic_without_a_call(
+    queue: QueueStage,
+) -> None:
+    await queue.fill(1, {"share.delivery.count.limit": 2})
+    async with queue.worker() as crashing:
+        await queue.take(crashing, 1)
+    dead, calls = await new_topic(queue.broker), []
+    queue.serve(calls.append, dead_letter_topic=dead)
+    await queue.until_done()
+    assert (calls, await dead_letters(queue, dead)) == ([], {b"0": (b"1", b"UnfinishedDeliveries")})
+
+
+@pytest.mark.slow
+async def test_acknowledgement_from_a_deleted_topic_does_not_apply_to_its_successor(
+    queue: QueueStage,
+) -> None:
+    await queue.fill(1)
+    async with queue.worker() as worker, Admin(queue.bootstrap) as admin:
+        (old,) = await queue.take(worker, 1)
+        await admin.delete_topic(queue.topic)
+        await admin.create_topic(NewTopic(queue.topic, 1, 1))
+        async with Producer(queue.bootstrap) as producer:
+            await producer.send(queue.topic, b"7")
+        (new,) = await queue.take(worker, 1)
+        assert new[:3] == old[:3]
+        worker.accept(old)
+        with pytest.raises(BrokerError, match="INVALID_RECORD_STATE"):
+            await worker.commit()
+        worker.release(new)
+        (again,) = await queue.take(worker, 1)
+        assert (again.value, again.delivery_count) == (7, 2)
+
+
+@pytest.mark.slow
+async def test_window_that_one_long_job_blocks_is_reported(queue: QueueStage) -> None:
+    await queue.fill(0, {"share.partition.max.record.locks": 100})
+    async with Producer(queue.bootstrap) as producer:
+        for _ in range(15):
+            await producer.send_many(queue.topic, [b"1"] * 10)
+    finish = asyncio.Event()
+    service = queue.serve(lambda job: finish.wait() if job.offset == 3 else None)
+    await eventually(lambda: "record at offset 3" in (service.health().problem or ""))
+    assert not service.health().healthy
+    finish.set()
     await queue.until_done()

@@ -19,7 +19,7 @@ _RELEASES_AT_MOST: Final = 4096
 _SINGLE_READS: Final = 32
 """For how many reads a worker asks for one record after it has started or has met a suspect."""
 
-_OUTAGE_AFTER_RECORDS: Final = 5
+_OUTAGE_AFTER_FAILURES: Final = 5
 _STRETCH: Final = 10
 _PROBE_INTERVAL_S: Final = 2.0
 _PROBES_AT_MOST: Final = 8
@@ -59,7 +59,7 @@ class DeliveryBudget:
 
 
 class Stage(NamedTuple):
-    """Records that start together. While an exclusive stage runs, the worker starts nothing else."""
+    """Records that start together. Nothing else starts while an exclusive stage runs."""
 
     records: list[ShareRecord]
     is_exclusive: bool
@@ -96,7 +96,9 @@ class Isolation:
         Their order is reversed from one delivery to the next, so a record that has waited behind
         a crashing one comes before it the next time.
         """
-        last, suspects, others = [], [], []
+        last: list[ShareRecord] = []
+        suspects: list[ShareRecord] = []
+        others: list[ShareRecord] = []
         for record in records:
             count = record.delivery_count
             is_explained = self._released.pop(record[:3], None) == count - 1
@@ -122,19 +124,22 @@ class Outage:
         self._longest_s = min(retry.backoff_max_ms, _STRETCH**2 * retry.backoff_ms) / 1000
         self._rest_s = min(retry.backoff_max_ms, _STRETCH * retry.backoff_ms) / 1000
         self._failed: set[Hashable] = set()
+        self._failure_count = 0
         self._since = self._rests_until = 0.0
 
     @property
     def is_on(self) -> bool:
-        """Whether several different records have failed since the handler last succeeded."""
-        return len(self._failed) >= _OUTAGE_AFTER_RECORDS
+        """Whether several calls in a row have failed, and not all for the same record."""
+        return self._failure_count >= _OUTAGE_AFTER_FAILURES and len(self._failed) > 1
 
     def note_success(self) -> None:
         self._failed.clear()
+        self._failure_count = 0
 
     def note_failure(self, record: ShareRecord, now: float, *, is_only_attempt: bool) -> None:
         if not self.is_on:
             self._failed.add(record[:3])
+            self._failure_count += 1
             self._since = now
         if is_only_attempt:  # Such a record has no backoff that could slow the service down.
             self._rests_until = now + self._rest_s

@@ -136,11 +136,9 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
                 for data in topic.partitions:
                     # Decoded records are always bytes.
                     for _, header in walk(data.records or b""):  # type: ignore[arg-type]
-                        if header.codec in missing:
+                        if (reason := missing.get(header.codec)) is not None:
                             where = f"{topic.topic}-{data.partition_index}"
-                            return (
-                                f"{where} at offset {header.base_offset}: {missing[header.codec]}"
-                            )
+                            return f"{where} at offset {header.base_offset}: {reason}"
         return None
 
 

@@ -48,6 +48,7 @@ class UnreadableBatch(ClientError):
 class _Job(Work):
     record: ShareRecord
     task: asyncio.Task[None] | None = None
+    refusal: str | None = None
 
     @property
     def where(self) -> str:
@@ -90,6 +91,11 @@ class QueueWorkers:
     def in_progress(self) -> list[Work]:
         """The records that the service has acquired and has not acknowledged yet."""
         return [*self._jobs]
+
+    @property
+    def problem(self) -> str | None:
+        """A message about a dead letter that the broker refuses. Any thread may read this."""
+        return next((job.refusal for job in [*self._jobs] if job.refusal), None)
 
     def follow_limit(self) -> None:
         """Adapt the number of attempts to the delivery limit that the consumer has read."""
@@ -224,8 +230,9 @@ class QueueWorkers:
                 # Stopping the service would archive a record that is in its last delivery.
                 if job.failure is None or not (is_transient(error) or self._budget.is_last(record)):
                     raise
-                job.obstacle, delay_s = str(error), job.backoff.next_delay_s()
-                logger.error("the dead letter of %s will be written again: %s", job.where, error)
+                job.refusal = f"the dead letter of {job.where} was refused: {error}"
+                delay_s = job.backoff.next_delay_s()
+                logger.error("%s; the service keeps the record and tries again", job.refusal)
             if job.attempts > attempts:
                 self._note_outcome(job, has_succeeded=delay_s is None and job.failure is None)
             if delay_s is None:

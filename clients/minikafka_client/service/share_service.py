@@ -138,7 +138,8 @@ class ShareService(ServiceLoop, Generic[K, V]):
         return health._replace(healthy=self._processor.timeout_ms is not None, problem=blocked[0])
 
     def _condition(self) -> Condition:
-        return Condition(self._queue.problem, self._workers.in_progress, {}, self._queue.assignment)
+        problem = self._queue.problem or self._workers.problem
+        return Condition(problem, self._workers.in_progress, {}, self._queue.assignment)
 
     async def _read(self, scope: Scope) -> None:
         self._warn_about_losses()

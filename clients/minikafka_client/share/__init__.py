@@ -2,8 +2,8 @@
 
     membership ──> partitions ──> one session per leader <──> holdings <──> the application
 
-`holdings`, `locks`, `turns` and `batches` do no I/O. `runtime` connects the parts, and `consumer` is
-the public interface.
+`holdings`, `locks`, `turns` and `batches` do no I/O. `runtime` connects the parts, and `consumer`
+is the public interface.
 """
 
 from minikafka_client.share.consumer import ShareConsumer

@@ -85,6 +85,11 @@ class Outbox:
         """The time at which the acknowledgements need a request of their own."""
         return min((self._retry_at.get(each, self._send_at) for each in self._pending), default=inf)
 
+    @property
+    def retry_at(self) -> float:
+        """The time at which the first of the failed acknowledgements is to be sent again."""
+        return min(self._retry_at.values(), default=inf)
+
     def add(self, lock: Lock, kind: AcknowledgeType, send_at: float) -> None:
         self._send_at = min(self._send_at, send_at) if self._pending else send_at
         self._pending.setdefault(lock.partition, {})[lock] = kind

@@ -146,10 +146,11 @@ class ShareSession:
         return None
 
     def _wait_s(self, now: float) -> float:
-        # The wait must be short, because locks cannot be renewed while a fetch is waiting.
-        duration_s = self.locks.duration_s
-        longest_s = _FIRST_WAIT_S if duration_s == inf else duration_s / 4
-        return min(longest_s, self._worker.longest_wait_s(now))
+        # The wait must be short, because nothing can be renewed or retried during a fetch.
+        locks = self.locks
+        longest_s = _FIRST_WAIT_S if locks.duration_s == inf else locks.duration_s / 4
+        retry_at = min(locks.renewals.retry_at, locks.acknowledgements.retry_at)
+        return min(longest_s, retry_at - now, self._worker.longest_wait_s(now))
 
     # --- requests
 

@@ -11,8 +11,7 @@ from math import inf
 from typing import Final
 
 _ROUND_S: Final = 0.1
-"""How long an idle consumer takes to ask all other leaders, which is how long a new record may wait.
-"""
+"""How long an idle consumer takes to ask all other leaders. A new record may wait that long."""
 _SHORTEST_WAIT_S: Final = 0.025
 _GRACE_S: Final = 2.0
 """How late a leader's response may be before the next leader is asked anyway."""

@@ -7,7 +7,6 @@ import logging
 from collections.abc import Callable
 from itertools import count
 from math import inf
-from typing import Final
 
 from minikafka_client.cluster import Cluster
 from minikafka_client.consumer.error_queue import ErrorQueue
@@ -24,8 +23,6 @@ from minikafka_client.share.turns import FetchTurns
 from minikafka_client.wakeup import Wakeup
 
 logger = logging.getLogger(__name__)
-
-_SHORTEST_WAIT_S: Final = 0.01
 
 
 class Worker:
@@ -92,7 +89,7 @@ class Worker:
         return min(
             self.settings.fetch_max_wait_ms / 1000,
             self.turns.longest_wait_s(),
-            max(_SHORTEST_WAIT_S, deadline - now),
+            max(0.0, deadline - now),
         )
 
     def failed(self, what: str, error: ClientError) -> None:

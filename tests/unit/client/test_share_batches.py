@@ -1,37 +1,41 @@
 """Tests decoding a ShareFetch response. Above all, a record is never acknowledged as a gap."""
 
+from uuid import UUID
+
 import pytest
 
 from minikafka.protocol.messages.share_fetch import AcquiredRecords, PartitionData
 from minikafka.records.builder import build_batch
 from minikafka_client import CorruptData, TopicPartition
-from minikafka_client.share.batches import AcknowledgeType, acknowledgement_ranges, read_acquired
+from minikafka_client.share.batches import AcknowledgeType, BatchReader, acknowledgement_ranges
+from minikafka_client.share.record import SharePartition
 
-GAP, ACCEPT, RELEASE = AcknowledgeType.GAP, AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE
-
-
-def batch(first, count, **kind):
-    return build_batch([(0, None, b"x", ())] * count, base_offset=first, **kind)
+GAP, ACCEPT = AcknowledgeType.GAP, AcknowledgeType.ACCEPT
+PARTITION = SharePartition(UUID(int=1), TopicPartition("t", 0))
 
 
-def read(data, *ranges):
+def batch(first, count, value=b"x", **kind):
+    return build_batch([(0, None, value, ())] * count, base_offset=first, **kind)
+
+
+def read(data, *ranges, reader=None):
     acquired = [
         AcquiredRecords(first_offset=a, last_offset=b, delivery_count=c) for a, b, c in ranges
     ]
     response = PartitionData(records=memoryview(data), acquired_records=acquired)
-    return read_acquired(TopicPartition("t", 0), response, check_crcs=True)
+    return (reader or BatchReader(check_crcs=True)).read(PARTITION, response)
 
 
 def test_only_acquired_offsets_count_and_holes_and_markers_are_gaps():
     data = batch(0, 4) + batch(4, 1, control=True) + batch(7, 3)
-    records, others, error = read(data, (1, 1, 3), (3, 8, 1))
+    records, gaps, unreadable = read(data, (1, 1, 3), (3, 8, 1))
     assert [(each.offset, each.delivery_count) for each in records] == [
         (1, 3),
         (3, 1),
         (7, 1),
         (8, 1),
     ]
-    assert (others, error) == ({4: GAP, 5: GAP, 6: GAP}, None)
+    assert (gaps, unreadable) == ([4, 5, 6], [])
 
 
 @pytest.mark.parametrize(
@@ -43,11 +47,22 @@ def test_only_acquired_offsets_count_and_holes_and_markers_are_gaps():
     ],
     ids=["crc", "cut short", "magic"],
 )
-def test_unreadable_records_are_released(damage):
-    records, others, error = read(batch(0, 2) + damage(batch(2, 2)), (0, 3, 1))
-    assert [each.offset for each in records] == [0, 1]
-    assert others == {2: RELEASE, 3: RELEASE}
-    assert error is None or isinstance(error, CorruptData)
+def test_unreadable_records_are_not_gaps(damage):
+    records, gaps, unreadable = read(batch(0, 2) + damage(batch(2, 2)), (0, 3, 1))
+    assert ([each.offset for each in records], gaps) == ([0, 1], [])
+    assert [(each.offset, type(each.error)) for each in unreadable] == [
+        (2, CorruptData),
+        (3, CorruptData),
+    ]
+
+
+def test_a_batch_is_decoded_once_and_only_while_its_header_is_the_same():
+    reader, data = BatchReader(check_crcs=True), batch(0, 4)
+    read(data, (0, 0, 1), reader=reader)
+    undecodable = data[:-1] + b"\xff"
+    assert [each.value for each in read(undecodable, (1, 1, 1), reader=reader).records] == [b"x"]
+    other = batch(0, 4, b"y")
+    assert [each.value for each in read(other, (2, 2, 1), reader=reader).records] == [b"y"]
 
 
 def test_acknowledgements_are_runs_of_one_type():
