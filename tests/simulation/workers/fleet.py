@@ -1,4 +1,4 @@
-"""Real `ShareService` workers on simulated machines, with a supervisor and a history of their jobs."""
+"""Real `ShareService` workers on simulated machines, with a supervisor and a job history."""
 
 import asyncio
 from collections import defaultdict

@@ -87,6 +87,5 @@ MUTANTS = {
     "partitions kept while draining": WorkerMutant(stay_in_the_group, "drain", PROMPT),
     "a job from each leader": WorkerMutant(ask_all_leaders, "calm cluster", BOUNDED),
     "acknowledgements never retried": WorkerMutant(never_retry, "errors", ONCE),
-    "stale locks harm later jobs": WorkerMutant(send_stale_locks_along, "leaders", ONCE),
     "a server error is fatal": WorkerMutant(stop_at_server_errors, "errors", SURVIVES),
 }

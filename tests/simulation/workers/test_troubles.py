@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from harness.consumer_scenario import World, scenario
 from harness.waiting import eventually
+from simulation.workers.mutants import send_stale_locks_along
 from simulation.workers.scenario import LOCK_S, QUEUE_SETTINGS
 
 from minikafka.sim.cluster.topologies import TOPOLOGIES
@@ -138,6 +139,30 @@ async def test_a_record_that_arrives_after_a_read_has_ended_is_not_renewed(
             await producer.send(world.name, b"late")
         (late,) = await other.next_batch(2000 * LOCK_S)
         assert (late.value, late.delivery_count) == (b"late", 1 + is_cancelled)
+
+
+@pytest.mark.parametrize("is_planted", [False, True])
+@on_three_nodes
+async def test_a_lock_from_before_a_leader_change_does_not_harm_a_later_record(
+    world: World, monkeypatch: pytest.MonkeyPatch, is_planted: bool
+) -> None:
+    if is_planted:
+        send_stale_locks_along(monkeypatch)
+    await world.admin.create_topic(NewTopic(world.name, 1, 3))
+    lock = {"share.record.lock.duration.ms": 30_000}
+    await world.admin.alter_configs(ResourceType.GROUP, world.name, lock)
+    await world.write("old")
+    async with worker_of(world) as worker, worker_of(world) as other:
+        await worker.next_batch()
+        replicas = list((await world.admin.describe_topic(world.name)).partitions[0].replicas)
+        for order in (replicas[::-1], replicas):
+            await world.admin.alter_partition_reassignments({world.first: order})
+            await world.admin.elect_leaders([world.first])
+            await asyncio.sleep(0.3)
+        await other.next_batch()
+        await world.write("new")
+        assert [each.value for each in await worker.next_batch()] == [b"new"]
+        assert bool(await other.next_batch(40_000)) == is_planted
 
 
 @on_three_nodes
