@@ -134,7 +134,9 @@ class ServiceLoop(ABC):
         if self._failure is not None:
             problem = str(self._failure)
         if problem is None and state in ("running", "draining"):
-            problem = self._watchdog.problem(jobs, stalls)
+            dead_letters = self._processor.dead_letters
+            problem = dead_letters.problem if dead_letters else None
+            problem = problem or self._watchdog.problem(jobs, stalls)
         healthy = state == "running" and problem is None
         return Health(healthy, state, problem, assignment, sum(self.lag().values()), len(jobs))
 
@@ -217,6 +219,8 @@ class ServiceLoop(ABC):
     async def _start_and_read(self, scope: Scope) -> None:
         if self._processor.dead_letters is not None:
             await self._processor.dead_letters.producer.start()
+            watching = self._processor.dead_letters.watch()
+            spawn_essential(scope, self._task_cancelled, watching, "dead-letter topic")
         await self._consumer.start()
         if not self._stopping.is_set():
             self._state = "running"

@@ -204,6 +204,8 @@ class RecordProcessor:
             await self._caught_up.wait()
         now = asyncio.get_running_loop().time
         began = now()
+        if self.timeout_ms is not None:
+            job.allowed_until = began + self.timeout_ms / 1000
         try:
             with self._span(job, record):
                 await self._call_in_time(record)
@@ -214,6 +216,7 @@ class RecordProcessor:
             # timeout can leave the count raised, and so can a failing TaskGroup before Python 3.13.
             if job.is_abandoned:
                 raise asyncio.CancelledError from error
+            job.allowed_until = began
             raise HandlerError(job.record, job.attempts, error) from error
         self._handled.value += 1
         self._latency.record(now() - began)

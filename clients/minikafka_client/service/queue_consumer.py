@@ -17,6 +17,7 @@ from minikafka.protocol.messages.fetch import (
 from minikafka.records.batch import walk
 from minikafka.records.compression import Codec, compress
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
+from minikafka_client.cluster import Cluster
 from minikafka_client.errors import AuthorizationError, ClientError, ConfigError
 from minikafka_client.fetched import TopicPartition, by_topic
 from minikafka_client.offsets import LATEST, FoundOffset, try_list_offsets
@@ -30,6 +31,7 @@ _ISOLATION: Final = "share.isolation.level"
 _DEFAULT_WINDOW: Final = 2000
 _LOOKUP_TIMEOUT_S: Final = 5.0
 _PEEK_BYTES: Final = 1 << 20
+_PEEK_TOTAL_BYTES: Final = 50 << 20
 _NAMES_AT_MOST: Final = 12
 """The last version of Fetch that identifies topics by name."""
 
@@ -40,18 +42,12 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
     It returns an `UnreadableRecord` for each offset that it cannot decode, instead of releasing it.
     """
 
-    _configs: Mapping[str, str] = {}
+    limit: int | None = None
+    """The group's delivery limit as of the last `refresh_configs`, or None if it is unknown."""
+    window = _DEFAULT_WINDOW
+    """How many records the group may read beyond a partition's oldest unfinished record."""
     config_refusal: AuthorizationError | None = None
-
-    @property
-    def limit(self) -> int | None:
-        """The group's delivery limit as of the last `refresh_configs`, or None if it is unknown."""
-        return int(self._configs[DELIVERY_LIMIT]) if DELIVERY_LIMIT in self._configs else None
-
-    @property
-    def window(self) -> int:
-        """How many records the group may read beyond a partition's oldest unfinished record."""
-        return int(self._configs.get(_WINDOW, _DEFAULT_WINDOW))
+    _isolation_level = 0
 
     async def start(self) -> None:
         await super().start()
@@ -63,9 +59,13 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
         runtime, keys = self._open, [DELIVERY_LIMIT, _WINDOW, _ISOLATION]
         if self.config_refusal is None:
             try:
-                self._configs = await runtime.worker.configs.read(keys, runtime.cluster.deadline())
+                configs = await runtime.worker.configs.read(keys, runtime.cluster.deadline())
             except AuthorizationError as error:
                 self.config_refusal = error
+                return
+            self.limit = int(configs[DELIVERY_LIMIT]) if DELIVERY_LIMIT in configs else None
+            self.window = int(configs.get(_WINDOW, _DEFAULT_WINDOW))
+            self._isolation_level = int(configs.get(_ISOLATION) == "read_committed")
 
     def prepare_read(self, *, is_single: bool, reserved_delivery: float) -> None:
         """Set whether a fetch asks for one record, and which delivery is kept for dead letters."""
@@ -80,9 +80,8 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
     async def end_offsets(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
         """Return the offset up to which the group may read in each partition that can be asked."""
         cluster = self._open.cluster
-        isolation_level = int(self._configs.get(_ISOLATION) == "read_committed")
         asked = dict.fromkeys(partitions, LATEST)
-        found = await try_list_offsets(cluster, asked, cluster.deadline(), isolation_level)
+        found = await try_list_offsets(cluster, asked, cluster.deadline(), self._isolation_level)
         return {key: each.offset for key, each in found.items() if isinstance(each, FoundOffset)}
 
     async def _check_codecs(self) -> None:
@@ -102,44 +101,42 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
         for partition, (start_offset, lag) in backlog.items():
             if lag and start_offset is not None and (leader := cluster.leader(*partition)) >= 0:
                 by_leader.setdefault(leader, {})[partition] = start_offset
-        peeks = (self._peek(leader, offsets, missing) for leader, offsets in by_leader.items())
+        peeks = (_peek(cluster, leader, offsets, missing) for leader, offsets in by_leader.items())
         for problem in await asyncio.gather(*peeks):
             if problem is not None:
                 raise ConfigError(problem)
 
-    async def _peek(
-        self, leader: int, offsets: Mapping[TopicPartition, int], missing: Mapping[int, str]
-    ) -> str | None:
-        """Return a message about the first batch at `offsets` that needs a missing codec."""
-        cluster = self._open.cluster
-        topics = [
-            FetchTopic(
-                topic=topic,
-                partitions=[
-                    FetchPartition(
-                        partition=index,
-                        fetch_offset=offsets[TopicPartition(topic, index)],
-                        partition_max_bytes=_PEEK_BYTES,
-                    )
-                    for index in indexes
-                ],
-            )
-            for topic, indexes in by_topic(offsets).items()
-        ]
-        request = FetchRequest(topics=topics, max_bytes=self._settings.fetch_max_bytes)
-        with contextlib.suppress(ClientError, CorruptRecordError):
-            deadline = cluster.deadline(_LOOKUP_TIMEOUT_S)
-            answer = await cluster.ask(
-                leader, request, FetchResponse, deadline, at_most=_NAMES_AT_MOST
-            )
-            for topic in answer.responses:
-                for data in topic.partitions:
-                    # Decoded records are always bytes.
-                    for _, header in walk(data.records or b""):  # type: ignore[arg-type]
-                        if (reason := missing.get(header.codec)) is not None:
-                            where = f"{topic.topic}-{data.partition_index}"
-                            return f"{where} at offset {header.base_offset}: {reason}"
-        return None
+
+async def _peek(
+    cluster: Cluster, leader: int, offsets: Mapping[TopicPartition, int], missing: Mapping[int, str]
+) -> str | None:
+    """Return a message about the first batch at `offsets` that needs a missing codec."""
+    topics = [
+        FetchTopic(
+            topic=topic,
+            partitions=[
+                FetchPartition(
+                    partition=index,
+                    fetch_offset=offsets[TopicPartition(topic, index)],
+                    partition_max_bytes=_PEEK_BYTES,
+                )
+                for index in indexes
+            ],
+        )
+        for topic, indexes in by_topic(offsets).items()
+    ]
+    request = FetchRequest(topics=topics, max_bytes=_PEEK_TOTAL_BYTES)
+    with contextlib.suppress(ClientError, CorruptRecordError):
+        deadline = cluster.deadline(_LOOKUP_TIMEOUT_S)
+        answer = await cluster.ask(leader, request, FetchResponse, deadline, at_most=_NAMES_AT_MOST)
+        for topic in answer.responses:
+            for data in topic.partitions:
+                # Decoded records are always bytes.
+                for _, header in walk(data.records or b""):  # type: ignore[arg-type]
+                    if (reason := missing.get(header.codec)) is not None:
+                        where = f"{topic.topic}-{data.partition_index}"
+                        return f"{where} at offset {header.base_offset}: {reason}"
+    return None
 
 
 def _missing_codecs() -> dict[int, str]:
