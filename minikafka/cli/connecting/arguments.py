@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
-from argparse import ArgumentParser
-from typing import Final
+from argparse import ArgumentParser, ArgumentTypeError
+from typing import Final, Literal
 
 BOOTSTRAP_VARIABLE: Final = "MINIKAFKA_BOOTSTRAP_SERVER"
+REGISTRY_VARIABLE: Final = "MINIKAFKA_SCHEMA_REGISTRY"
+DEFAULT_REGISTRY: Final = "http://localhost:8081"
 _DEFAULT: Final = "localhost:9092"
 
 
@@ -61,6 +63,26 @@ def add_admin_connection(parser: ArgumentParser) -> None:
     """
     add_connection(parser)
     parser.add_argument("--json", action="store_true", help="print one JSON document")
+
+
+def add_schema_registry(parser: ArgumentParser, purpose: str) -> None:
+    """Add the `--schema-registry` option, whose help text starts with `purpose`."""
+    parser.add_argument(
+        "--schema-registry",
+        metavar="URL",
+        help=f"{purpose}. Without this option, the URL is the setting schema.registry.url, "
+        f"${REGISTRY_VARIABLE} or {DEFAULT_REGISTRY}. For a secured registry, set "
+        "basic.auth.user.info and schema.registry.ssl.ca.location with -F or -X.",
+    )
+
+
+def schema_version(text: str) -> int | Literal["latest"]:
+    """Parse an argument that selects a version of a subject."""
+    if text == "latest":
+        return "latest"
+    if not text.isdecimal() or int(text) < 1:
+        raise ArgumentTypeError("a version is a positive number or 'latest'")
+    return int(text)
 
 
 def add_regex(parser: ArgumentParser, *letters: str) -> None:

@@ -38,7 +38,7 @@ def configured_arguments(options: Namespace, table: _Table) -> Arguments:
     file or a setting is invalid.
     """
     found = {} if options.command_config is None else _from_file(options.command_config, table)
-    if not isinstance(options.bootstrap_server, DefaultBootstrap):
+    if "bootstrap" in found and not isinstance(options.bootstrap_server, DefaultBootstrap):
         found.pop("bootstrap", None)
     return found | client_arguments(options.configs, table)
 
@@ -47,6 +47,12 @@ def admin_arguments(arguments: Arguments) -> Arguments:
     """Return the subset of a consumer's arguments that an admin client also accepts."""
     names = {name for name, _ in ADMIN.values()} | SECURITY_ARGUMENTS
     return {name: value for name, value in arguments.items() if name in names}
+
+
+def pop_registry_arguments(arguments: Arguments) -> Arguments:
+    """Remove the arguments that come from the `REGISTRY` settings, and return them."""
+    names = [name for name in arguments if name.startswith("registry.")]
+    return {name.removeprefix("registry."): arguments.pop(name) for name in names}
 
 
 def _from_file(path: str, table: _Table) -> Arguments:
@@ -60,7 +66,7 @@ def _from_file(path: str, table: _Table) -> Arguments:
             raise UsageError(f"{path}: the security setting {shown[key]} is malformed")
         if key in table or is_security_key(key):
             words.append(f"{key}={value.strip()}")
-        elif key not in PRODUCER and key not in CONSUMER:
+        elif key not in PRODUCER and key not in CONSUMER and key not in REGISTRY:
             sys.stderr.write(f"minikafka: {path}: {shown[key]} is ignored\n")
     try:
         return client_arguments(words, table)
@@ -173,6 +179,19 @@ CONSUMER: Final[_Table] = {
     "heartbeat.interval.ms": ("heartbeat_interval_ms", int),
     "enable.auto.commit": ("auto_commit", _BOOLEAN),
     "auto.commit.interval.ms": ("auto_commit_ms", float),
+}
+_CREDENTIALS_SOURCE: Final = _one_of({"USER_INFO": "USER_INFO", "URL": "URL"})
+REGISTRY: Final[_Table] = {
+    "schema.registry.url": ("registry.url", str),
+    "schema.registry.request.timeout.ms": ("registry.timeout_ms", float),
+    "basic.auth.credentials.source": ("registry.credentials_source", _CREDENTIALS_SOURCE),
+    "basic.auth.user.info": ("registry.basic_auth", str),
+    "schema.registry.basic.auth.user.info": ("registry.basic_auth", str),
+    "bearer.auth.token": ("registry.bearer_token", str),
+    "schema.registry.ssl.ca.location": ("registry.ssl_cafile", str),
+    "schema.registry.ssl.certificate.location": ("registry.ssl_certfile", str),
+    "schema.registry.ssl.key.location": ("registry.ssl_keyfile", str),
+    "schema.registry.ssl.key.password": ("registry.ssl_password", str),
 }
 SHARE_CONSUMER: Final[_Table] = {
     **ADMIN,

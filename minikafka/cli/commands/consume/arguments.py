@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, RawDescriptionHelpFormatter
 from typing import Final
 
-from minikafka.cli.connecting.arguments import add_connection, add_regex
+from minikafka.cli.connecting.arguments import add_connection, add_regex, add_schema_registry
 
 _EPILOG: Final = """\
 format tokens for -f:
@@ -88,6 +88,12 @@ def parser() -> ArgumentParser:
         help="with read_committed, skip records of aborted and open transactions",
     )
     _add_output(found)
+    add_schema_registry(found, "decode keys and values to JSON with this schema registry")
+    found.add_argument(
+        "--decode",
+        choices=("key", "value", "both"),
+        help="the parts of a record to decode (default: both with --schema-registry)",
+    )
     return found
 
 

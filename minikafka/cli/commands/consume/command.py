@@ -23,13 +23,19 @@ from minikafka.cli.commands.consume.offsets import (
     starts,
     stops,
 )
-from minikafka.cli.commands.consume.printing import plain_delimiter, record_printer
+from minikafka.cli.commands.consume.printing import Printer
 from minikafka.cli.commands.consume.share_group import consume_share_group
 from minikafka.cli.connecting.administration import gap_lines, new_survey
-from minikafka.cli.connecting.client_configs import CONSUMER, admin_arguments, configured_arguments
+from minikafka.cli.connecting.client_configs import (
+    CONSUMER,
+    REGISTRY,
+    admin_arguments,
+    configured_arguments,
+    pop_registry_arguments,
+)
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.connecting.selection import select_topics
-from minikafka.cli.exits import FAILED, OK, IncompleteError, UsageError
+from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageError
 from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.output import print_message
 from minikafka.cli.terminal.progress import Progress
@@ -61,6 +67,8 @@ partitions during this time.
 def run(options: Namespace) -> int:
     if options.count is not None and options.count < 0:
         raise UsageError("-c must not be negative")
+    if any(topic.startswith(("http://", "https://")) for topic in options.topics):
+        raise UsageError("-r means --regex; pass the URL of a registry with --schema-registry")
     if options.share is not None:
         return run_async(consume_share_group(options))
     return run_async(_Consumption(options).run())
@@ -77,13 +85,12 @@ class _Consumption:
 
     def __init__(self, options: Namespace) -> None:
         self._options = options
-        self._arguments = configured_arguments(options, CONSUMER)
+        self._arguments = configured_arguments(options, {**CONSUMER, **REGISTRY})
         self._bootstrap = self._arguments.pop("bootstrap", options.bootstrap_server)
         self._range = parse_range(options.offsets)
         self._ends = options.exit or self._range.until_ms is not None
         self._left: int | None = options.count
-        self._show = record_printer(options)
-        self._plain = plain_delimiter(options)
+        self._printer = Printer(options, pop_registry_arguments(self._arguments))
         self._stops: dict[TopicPartition, int] = {}
         self._written: dict[TopicPartition, int] = {}
         self._done: dict[TopicPartition, int] = {}
@@ -103,13 +110,13 @@ class _Consumption:
         end that `--exit` or `-o e@TIME` selects. Without these options, run until interrupted.
 
         Return the exit status, which is 1 if records may be missing because a partition was
-        unavailable.
+        unavailable, or if a record could not be decoded.
         """
         if self._left == 0:
             return OK
         bootstrap = self._bootstrap
         admin = Admin(bootstrap, **admin_arguments(self._arguments))
-        async with connected(admin, bootstrap):
+        async with self._printer, connected(admin, bootstrap):
             self._survey = new_survey(admin, bootstrap, self._arguments)
             topics = await select_topics(
                 self._survey, self._options.topics, regex=self._options.regex
@@ -118,7 +125,8 @@ class _Consumption:
             if self._ends and "group" in self._arguments:
                 await self._require_coordinator()
             await self._consume(topics)
-        return FAILED if self._missing and self._left != 0 else OK
+        is_incomplete = self._missing and self._left != 0
+        return FAILED if is_incomplete or self._printer.has_failures else OK
 
     async def _consume(self, topics: list[str]) -> None:
         arguments, bootstrap = self._arguments, self._bootstrap
@@ -145,7 +153,7 @@ class _Consumption:
             try:
                 async with stop_on_broken_pipe(sys.stdout.fileno()):
                     await self._pump(progress, interval_ms / 1000)
-            except asyncio.CancelledError:
+            except (asyncio.CancelledError, ToolError):
                 # The flushed offsets are committed when the consumer leaves its group.
                 self._flush()
                 raise
@@ -307,7 +315,7 @@ class _Consumption:
                     return
                 batch = await self._consumer.next_batch(_POLL_MS)
             if batch is not None:
-                shown = self._write(batch)
+                shown = await self._write(batch)
                 progress.add(shown, batch.size_bytes)
                 if self._left is not None:
                     self._left -= shown
@@ -345,7 +353,7 @@ class _Consumption:
                 self._skip_partitions([topic_partition], survey)
         return True
 
-    def _write(self, batch: FetchedBatch) -> int:
+    async def _write(self, batch: FetchedBatch) -> int:
         """Write the records of a fetched batch to stdout, up to the partition's end position and
         the `--count` limit. Return how many records were written.
         """
@@ -354,20 +362,20 @@ class _Consumption:
         whole = (stop is None or batch.next_offset <= stop) and (
             self._left is None or len(batch) <= self._left
         )
-        if whole and self._plain is not None:
+        if whole and (delimiter := self._printer.plain_delimiter) is not None:
             values = batch.values()
-            sys.stdout.buffer.write(b"".join([(each or b"") + self._plain for each in values]))
+            sys.stdout.buffer.write(b"".join([(each or b"") + delimiter for each in values]))
             self._written[topic_partition] = batch.next_offset
             return len(values)
-        return self._write_some(batch, topic_partition, stop)
+        return await self._write_some(batch, topic_partition, stop)
 
-    def _write_some(
+    async def _write_some(
         self, batch: FetchedBatch, topic_partition: TopicPartition, stop: int | None
     ) -> int:
         records = batch.records()
         wanted = [each for each in records if stop is None or each.offset < stop]
         wanted = list(islice(wanted, self._left))
-        sys.stdout.buffer.write(b"".join(map(self._show, wanted)))
+        sys.stdout.buffer.write(await self._printer.format(wanted))
         if self._left is not None and len(wanted) == self._left:
             self._written[topic_partition] = wanted[-1].offset + 1
         else:

@@ -3,15 +3,60 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Self
 
+from minikafka.cli.connecting.client_configs import Arguments
+from minikafka.cli.connecting.schema_registry import names_registry, registry_extra
 from minikafka.cli.notation.escapes import unescape
 from minikafka.cli.notation.record_format import NULL, compile_format
 from minikafka.records.json_records import record_json
 from minikafka_client import ConsumerRecord
 
+if TYPE_CHECKING:
+    from minikafka.cli.commands.consume.decoding import Decoder
 
-def plain_delimiter(options: Namespace) -> bytes | None:
+
+class Printer:
+    """Formats records, after decoding them with a schema registry if the options ask for that.
+
+    `registry` holds the arguments for the registry's client. `plain_delimiter` is the text that
+    follows each record if only raw values are printed, and None otherwise.
+    """
+
+    def __init__(self, options: Namespace, registry: Arguments) -> None:
+        self._show = _record_printer(options)
+        self._as_json = options.json
+        self._decoder: Decoder | None = None
+        if names_registry(options) or options.decode is not None:
+            with registry_extra():
+                from minikafka.cli.commands.consume import decoding
+
+            self._decoder = decoding.Decoder(options, registry)
+        self.plain_delimiter = None if self._decoder else _plain_delimiter(options)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        if self._decoder is not None:
+            await self._decoder.close()
+
+    @property
+    def has_failures(self) -> bool:
+        """Whether a key or value with a schema id could not be decoded."""
+        return self._decoder is not None and self._decoder.failures > 0
+
+    async def format(self, records: Sequence[ConsumerRecord]) -> bytes:
+        """Return the output for some records. Raises ToolError if the registry is unavailable."""
+        if self._decoder is None:
+            return b"".join(map(self._show, records))
+        if self._as_json:
+            return b"".join([await self._decoder.json_line(each) for each in records])
+        return b"".join([self._show(await self._decoder.with_text(each)) for each in records])
+
+
+def _plain_delimiter(options: Namespace) -> bytes | None:
     """Return the delimiter to print after each record if the command-line options ask for nothing
     but the raw values. Otherwise return None.
     """
@@ -20,7 +65,7 @@ def plain_delimiter(options: Namespace) -> bytes | None:
     return None if options.null else unescape(options.delimiter)
 
 
-def record_printer(options: Namespace) -> Callable[[ConsumerRecord], bytes]:
+def _record_printer(options: Namespace) -> Callable[[ConsumerRecord], bytes]:
     """Return a function that formats a record according to the options.
 
     Raises UsageError if the format string is invalid.

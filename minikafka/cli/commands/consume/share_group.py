@@ -11,16 +11,18 @@ from argparse import Namespace
 from typing import Final
 
 from minikafka.cli.commands.consume.offsets import BEGINNING, END, parse_range
-from minikafka.cli.commands.consume.printing import record_printer
+from minikafka.cli.commands.consume.printing import Printer
 from minikafka.cli.connecting.administration import new_survey
 from minikafka.cli.connecting.client_configs import (
+    REGISTRY,
     SHARE_CONSUMER,
     admin_arguments,
     configured_arguments,
+    pop_registry_arguments,
 )
 from minikafka.cli.connecting.running import connected
 from minikafka.cli.connecting.selection import select_topics
-from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.progress import Progress
 from minikafka_client import Admin, ShareConsumer
@@ -43,7 +45,8 @@ async def consume_share_group(options: Namespace) -> int:
             "--share cannot be combined with -g, -p or --isolation, because the share group "
             "controls assignment and isolation"
         )
-    arguments = configured_arguments(options, SHARE_CONSUMER)
+    arguments = configured_arguments(options, {**SHARE_CONSUMER, **REGISTRY})
+    printer = Printer(options, pop_registry_arguments(arguments))
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
     async with connected(Admin(bootstrap, **admin_arguments(arguments)), bootstrap) as admin:
         survey = new_survey(admin, bootstrap, arguments)
@@ -61,23 +64,23 @@ async def consume_share_group(options: Namespace) -> int:
         **arguments,
     )
     progress = Progress(shown=not options.quiet and not sys.stdout.isatty())
-    async with connected(worker, bootstrap):
+    async with printer, connected(worker, bootstrap):
         try:
             async with stop_on_broken_pipe(sys.stdout.fileno()):
-                await _pump(worker, options, progress)
+                await _pump(worker, printer, options, progress)
         finally:
             progress.end()
         await worker.commit()
-    return OK
+    return FAILED if printer.has_failures else OK
 
 
 async def _pump(
-    worker: ShareConsumer[bytes, bytes], options: Namespace, progress: Progress
+    worker: ShareConsumer[bytes, bytes], printer: Printer, options: Namespace, progress: Progress
 ) -> None:
-    show, left = record_printer(options), options.count
+    left = options.count
     while left != 0:
         records = await worker.next_batch(_IDLE_MS, max_records=left)
-        printed = b"".join(map(show, records))
+        printed = await printer.format(records)
         sys.stdout.buffer.write(printed)
         sys.stdout.buffer.flush()
         for record in records:

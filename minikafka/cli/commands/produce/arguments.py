@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from argparse import ArgumentParser
 
-from minikafka.cli.connecting.arguments import add_connection
+from minikafka.cli.connecting.arguments import add_connection, add_schema_registry, schema_version
 
 
 def parser() -> ArgumentParser:
@@ -66,7 +66,39 @@ def parser() -> ArgumentParser:
         help="send all records to TOPIC, even if an input line names another topic",
     )
     found.add_argument("-q", "--quiet", action="store_true", help="do not show progress")
+    _add_schemas(found)
     return found
+
+
+def _add_schemas(found: ArgumentParser) -> None:
+    add_schema_registry(found, "encode keys and values from JSON with this schema registry")
+    found.add_argument(
+        "--encode",
+        choices=("key", "value", "both"),
+        help="the parts of a record to encode (default with --schema-registry: the value, and the "
+        "key if the subject TOPIC-key exists)",
+    )
+    for field in ("key", "value"):
+        found.add_argument(
+            f"--{field}-subject",
+            metavar="SUBJECT",
+            help=f"the subject of the {field}'s schema (default: TOPIC-{field})",
+        )
+        choice = found.add_mutually_exclusive_group()
+        choice.add_argument(
+            f"--{field}-version",
+            type=schema_version,
+            metavar="N",
+            help="the version of that subject (default: latest)",
+        )
+        choice.add_argument(
+            f"--{field}-schema-id", type=int, metavar="ID", help=f"the id of the {field}'s schema"
+        )
+        found.add_argument(
+            f"--{field}-message",
+            metavar="NAME",
+            help=f"the full name of the {field}'s Protobuf message (default: the schema's first)",
+        )
 
 
 def _add_input_format(found: ArgumentParser) -> None:

@@ -11,10 +11,17 @@ import sys
 from argparse import Namespace
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from minikafka.cli.connecting.client_configs import PRODUCER, Arguments, configured_arguments
+from minikafka.cli.connecting.client_configs import (
+    PRODUCER,
+    REGISTRY,
+    Arguments,
+    configured_arguments,
+    pop_registry_arguments,
+)
 from minikafka.cli.connecting.running import connected, run_async
+from minikafka.cli.connecting.schema_registry import names_registry, registry_extra
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.notation.escapes import unescape
 from minikafka.cli.notation.record_format import compile_input, parse_header
@@ -23,6 +30,9 @@ from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.standard_input import split_input
 from minikafka.records.json_records import Line, parse_record
 from minikafka_client import BufferFull, ClientError, Producer
+
+if TYPE_CHECKING:
+    from minikafka.cli.commands.produce.encoding import Encoder
 
 Parse = Callable[[bytes], Line]
 
@@ -47,12 +57,13 @@ class _Production:
     def __init__(self, options: Namespace) -> None:
         self._options = options
         self._arguments = _arguments(options)
+        self._encoder = _encoder(options, pop_registry_arguments(self._arguments))
         self._max_block_ms = self._arguments.pop("max_block_ms", 60_000)
         self._parse, self._delimiter = _parser(options)
         self._headers = tuple(parse_header(each.encode()) for each in options.headers)
         self._key = None if options.key is None else options.key.encode("utf-8", "surrogateescape")
         plain = self._key is None and not self._headers and options.partition is None
-        self._is_plain = plain and self._parse is Line and not options.null
+        self._is_plain = plain and self._parse is Line and not options.null and not self._encoder
         self._partitions: dict[str, int] = {}
         self._failure: ClientError | None = None
         self._line = 0
@@ -77,6 +88,9 @@ class _Production:
             except asyncio.CancelledError:
                 await producer.flush(_FLUSH_TIMEOUT_MS)
                 raise
+            finally:
+                if self._encoder is not None:
+                    await self._encoder.close()
             await producer.flush()
         progress.end()
         if self._failure is not None:
@@ -86,16 +100,16 @@ class _Production:
     async def _send_input(self, producer: Producer, progress: Progress) -> None:
         is_first = True
         async for parts in split_input(sys.stdin.fileno(), self._delimiter):
-            if self._parse is parse_record:
-                parts = [part for part in parts if part.strip()]
-            else:
+            if not self._options.json and self._encoder is None:
                 self._warn_of_editors(parts, is_first=is_first)
                 is_first = False
             if self._is_plain:
                 await self._send_values(producer, parts)
             else:
                 for part in parts:
-                    await self._send(producer, self._record(part))
+                    self._line += 1
+                    if not self._options.json or part.strip():
+                        await self._send(producer, await self._record(part))
             progress.add(len(parts), sum(map(len, parts)))
             if self._failure is not None:
                 return
@@ -121,12 +135,17 @@ class _Production:
             self._warned.add(text)
             print_message(f"minikafka produce: warning: {text}")
 
-    def _record(self, part: bytes) -> Line:
-        self._line += 1
+    async def _record(self, part: bytes) -> Line:
         try:
-            line = self._parse(part)
+            if self._encoder is None:
+                return self._with_options(self._parse(part))
+            return await self._encoder.record(
+                part, self._parse, self._with_options, self._destination
+            )
         except ValueError as error:
             raise ToolError(f"record {self._line}: {error}") from error
+
+    def _with_options(self, line: Line) -> Line:
         key, value = line.key, line.value
         if key is None:
             key = self._key
@@ -134,7 +153,7 @@ class _Production:
             key, value = key or None, value or None
         return line._replace(key=key, value=value, headers=self._headers + line.headers)
 
-    async def _send(self, producer: Producer, line: Line) -> None:
+    def _destination(self, line: Line) -> str:
         given, named = self._options.topic, line.topic or self._options.topic
         topic = given if given is not None and (line.is_copy or self._options.copy) else named
         if given not in (None, topic):
@@ -144,6 +163,10 @@ class _Production:
             )
         if topic is None:
             raise ToolError(f"record {self._line} does not name a topic, and no TOPIC was given")
+        return str(topic)
+
+    async def _send(self, producer: Producer, line: Line) -> None:
+        topic, named = self._destination(line), line.topic or self._options.topic
         count = self._partitions.get(topic) or await self._find(producer, topic)
         partition = line.partition
         is_elsewhere = topic != named and (
@@ -191,7 +214,7 @@ class _Production:
 
 
 def _arguments(options: Namespace) -> Arguments:
-    found = configured_arguments(options, PRODUCER)
+    found = configured_arguments(options, {**PRODUCER, **REGISTRY})
     if options.compression is not None:
         found["compression"] = options.compression
     if options.acks is not None:
@@ -199,6 +222,23 @@ def _arguments(options: Namespace) -> Arguments:
     if found.get("compression") == "none":
         del found["compression"]
     return found
+
+
+def _encoder(options: Namespace, registry: Arguments) -> Encoder | None:
+    """Return an encoder if an option asks for one."""
+    choices = [
+        getattr(options, f"{field}_{name}")
+        for field in ("key", "value")
+        for name in ("subject", "version", "schema_id", "message")
+    ]
+    if not names_registry(options) and all(each is None for each in (options.encode, *choices)):
+        if "url" in registry:
+            print_message("minikafka produce: schema.registry.url is ignored without --encode")
+        return None
+    with registry_extra():
+        from minikafka.cli.commands.produce import encoding
+
+    return encoding.Encoder(options, registry)
 
 
 def _parser(options: Namespace) -> tuple[Parse, bytes]:

@@ -1,0 +1,149 @@
+"""Encodes the keys and values that `minikafka produce` reads, with a schema registry.
+
+Each subject is looked up once, so a version that is registered during a run is not used.
+"""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from collections.abc import Callable
+from typing import Literal, NamedTuple
+
+from minikafka.cli.connecting.client_configs import Arguments
+from minikafka.cli.connecting.schema_registry import explained, new_registry
+from minikafka.cli.exits import UsageError
+from minikafka.cli.notation.decoded_records import FIELDS, DecodedLine, Document, Field, header_name
+from minikafka.cli.notation.record_format import NULL
+from minikafka.operations.schema_codecs import Codec, SchemaCodecs
+from minikafka.records.json_records import Line
+from minikafka_client.errors import SchemaRegistryError
+from minikafka_client.schema_registry.lag import is_not_found
+
+
+class _Choice(NamedTuple):
+    """The options that select the schema of the keys or of the values."""
+
+    subject: str | None
+    version: int | Literal["latest"] | None
+    schema_id: int | None
+    message: str | None
+
+    @property
+    def is_given(self) -> bool:
+        return self.names_schema or self.message is not None
+
+    @property
+    def names_schema(self) -> bool:
+        return (self.subject, self.version, self.schema_id) != (None, None, None)
+
+
+class Encoder:
+    """Turns input lines with JSON documents into records in the registry's wire format."""
+
+    def __init__(self, options: Namespace, arguments: Arguments) -> None:
+        self._options = options
+        self._choices = {
+            field: _Choice(*(getattr(options, f"{field}_{name}") for name in _Choice._fields))
+            for field in FIELDS
+        }
+        for field, choice in self._choices.items():
+            if choice.is_given and options.encode not in (None, "both", field):
+                raise UsageError(f"--encode {options.encode} contradicts the --{field}-… options")
+        self._registry = new_registry(options, arguments)
+        self._codecs = SchemaCodecs(self._registry)
+        self._ids: dict[tuple[Field, str], int] = {}
+        self._has_key_subject: dict[str, bool] = {}
+
+    async def close(self) -> None:
+        await self._registry.close()
+
+    async def record(
+        self,
+        data: bytes,
+        parse: Callable[[bytes], Line],
+        with_options: Callable[[Line], Line],
+        destination: Callable[[Line], str],
+    ) -> Line:
+        """Return the record for one input line. Raises ValueError if it cannot be encoded.
+
+        `parse` reads a line unless it is JSON, `with_options` applies options such as `-k` to a
+        record, and `destination` returns a record's topic.
+        """
+        try:
+            documents: dict[Field, Document | None] = {}
+            if self._options.json:
+                given = DecodedLine(data)
+                topic = destination(given.envelope())
+                encoded = [each for each in given.unlabelled if await self._encodes(each, topic)]
+                line, documents = given.split(encoded)
+            else:
+                topic = destination(line := parse(data))
+            line = with_options(line)
+            for field in FIELDS:
+                text = getattr(line, field)
+                if (
+                    field not in documents
+                    and text is not None
+                    and await self._encodes(field, topic)
+                ):
+                    if text == NULL and self._options.null:
+                        line = _with(line, field, None)
+                    else:
+                        documents[field] = _document(field, text)
+                if document := documents.get(field):
+                    line = _with(line, field, await self._encode(field, topic, document))
+        except SchemaRegistryError as error:
+            raise ValueError(explained(error)) from error
+        return line
+
+    async def _encodes(self, field: Field, topic: str) -> bool:
+        """Return whether to encode a field for which the input names no schema."""
+        if self._options.encode is not None:
+            return self._options.encode in ("both", field)
+        if field == "value" or self._choices[field].is_given:
+            return True
+        if topic not in self._has_key_subject:
+            try:
+                await self._schema_id(field, f"{topic}-key")
+            except SchemaRegistryError as error:
+                if not is_not_found(error):
+                    raise
+            self._has_key_subject[topic] = (field, f"{topic}-key") in self._ids
+        return self._has_key_subject[topic]
+
+    async def _encode(self, field: Field, topic: str, document: Document) -> bytes:
+        codec = await self._codec(field, topic, document)
+        message = self._choices[field].message
+        if message is not None and not codec.messages:
+            raise ValueError(f"--{field}-message needs a Protobuf schema, not {codec.label}")
+        try:
+            return codec.prefix + codec.from_json(document.text, message or document.message)
+        except ValueError as error:
+            raise ValueError(f"cannot encode the {field} ({codec.label}): {error}") from None
+
+    async def _codec(self, field: Field, topic: str, document: Document) -> Codec:
+        choice = self._choices[field]
+        subject = choice.subject or f"{topic}-{field}"
+        schema_id = choice.schema_id if choice.names_schema else document.schema_id
+        if schema_id is None:
+            schema_id = await self._schema_id(field, subject)
+        return await self._codecs.of_id(schema_id, subject)
+
+    async def _schema_id(self, field: Field, subject: str) -> int:
+        if (field, subject) not in self._ids:
+            version = self._choices[field].version or "latest"
+            found = await self._registry.get_version(subject, version)
+            self._ids[field, subject] = found.schema_id
+        return self._ids[field, subject]
+
+
+def _document(field: Field, text: bytes) -> Document:
+    if text in (b"", NULL):
+        raise ValueError(f"the {field} is not a JSON document; use -Z to send it as null")
+    return Document(text.decode("utf-8-sig"))
+
+
+def _with(line: Line, field: Field, data: bytes | None) -> Line:
+    """Replace a key or value, and drop the header that described the schema of the original."""
+    line = line._replace(headers=tuple(h for h in line.headers if h[0] != header_name(field)))
+    return line._replace(key=data) if field == "key" else line._replace(value=data)

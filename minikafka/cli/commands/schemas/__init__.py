@@ -1,0 +1,1 @@
+"""The `minikafka schemas` command, which manages the schemas of a schema registry."""

@@ -1,0 +1,111 @@
+"""Argument parser for `minikafka schemas`."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, ArgumentTypeError
+from typing import Final
+
+from minikafka.cli.connecting.arguments import (
+    add_client_settings,
+    add_schema_registry,
+    add_yes,
+    schema_version,
+)
+
+_LEVELS: Final = (
+    "NONE",
+    "BACKWARD",
+    "BACKWARD_TRANSITIVE",
+    "FORWARD",
+    "FORWARD_TRANSITIVE",
+    "FULL",
+    "FULL_TRANSITIVE",
+)
+
+
+def parser() -> ArgumentParser:
+    found = ArgumentParser(
+        "minikafka schemas", description="Manage the schemas of any Confluent-compatible registry."
+    )
+    actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
+
+    listing = actions.add_parser("list", help="list the subjects, or the versions of one subject")
+    _add_subject(listing, "list the versions of this subject", "?")
+    listing.add_argument("--deleted", action="store_true", help="include soft-deleted entries")
+
+    showing = actions.add_parser("show", aliases=["describe"], help="print a schema")
+    _add_subject(showing, "the subject; it may be omitted with --id", "?")
+    choice = showing.add_mutually_exclusive_group()
+    choice.add_argument(
+        "--version", type=schema_version, metavar="N", help="the version (default: latest)"
+    )
+    choice.add_argument("--id", type=int, help="the schema's id")
+
+    registering = actions.add_parser("register", help="register a schema under a subject")
+    _add_schema_file(registering)
+    registering.add_argument("--normalize", action="store_true", help="normalize the schema first")
+
+    checking = actions.add_parser(
+        "check", help="exit with status 1 and the reasons if a schema is incompatible"
+    )
+    _add_schema_file(checking)
+    checking.add_argument(
+        "--version",
+        type=schema_version,
+        metavar="N",
+        help="compare with this version only (default: as for a registration)",
+    )
+
+    level = actions.add_parser("compatibility", help="print or set a compatibility level")
+    _add_subject(level, "the subject (default: the level of the whole registry)", "?")
+    level.add_argument("--set", type=str.upper, choices=_LEVELS, help="the new level")
+
+    deleting = actions.add_parser("delete", help="delete a subject or one of its versions")
+    _add_subject(deleting, "the subject")
+    deleting.add_argument(
+        "--version", type=schema_version, metavar="N", help="delete only this version"
+    )
+    deleting.add_argument(
+        "--permanent",
+        action="store_true",
+        help="also remove the schemas, so that records written with them cannot be decoded",
+    )
+    deleting.add_argument("--dry-run", action="store_true", help="only show what would be deleted")
+    add_yes(deleting)
+
+    for action in (listing, showing, registering, checking, level, deleting):
+        add_schema_registry(action, "the registry's URL")
+        add_client_settings(action)
+        action.add_argument("--json", action="store_true", help="print one JSON document")
+    return found
+
+
+def _add_subject(action: ArgumentParser, text: str, count: str | None = None) -> None:
+    action.add_argument("subject", type=_subject, nargs=count, metavar="SUBJECT", help=text)
+
+
+def _subject(name: str) -> str:
+    # In a URL, these names would address the whole registry instead of one subject.
+    if name in ("", ".", ".."):
+        raise ArgumentTypeError(f"{name!r} is not the name of a subject")
+    return name
+
+
+def _add_schema_file(action: ArgumentParser) -> None:
+    _add_subject(action, "the subject, such as orders-value")
+    action.add_argument("file", metavar="FILE", help="the schema file, or - for stdin")
+    action.add_argument(
+        "--type",
+        type=str.lower,
+        choices=("avro", "protobuf", "json"),
+        help="the schema's format (default: inferred from the file's name or content)",
+    )
+    action.add_argument(
+        "--reference",
+        dest="references",
+        action="append",
+        default=[],
+        metavar="NAME=SUBJECT[:VERSION]",
+        help="resolve an Avro type, a Protobuf import or a $ref with this version of a subject "
+        "(default: its latest version); may be repeated",
+    )

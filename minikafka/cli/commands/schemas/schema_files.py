@@ -1,0 +1,69 @@
+"""Reads the schema that `minikafka schemas` registers or checks."""
+
+from __future__ import annotations
+
+import json
+import sys
+from argparse import Namespace
+from pathlib import Path
+from typing import Final
+
+from minikafka.cli.exits import ToolError, UsageError
+from minikafka_client.schema_registry import Schema, SchemaReference, SchemaRegistry
+from minikafka_client.schema_registry.schemas import SchemaType
+
+_FILE_BYTES_MAX: Final = 8 << 20
+_TYPES: Final[dict[str, SchemaType]] = {"avro": "AVRO", "protobuf": "PROTOBUF", "json": "JSON"}
+_SUFFIXES: Final = {".avsc": "avro", ".avro": "avro", ".proto": "protobuf"}
+
+
+def read_schema(options: Namespace) -> Schema:
+    """Read the file that the options name. The result has no references yet."""
+    path = Path(options.file)
+    if options.file == "-":
+        data = sys.stdin.buffer.read(_FILE_BYTES_MAX + 1)
+    else:
+        with path.open("rb") as file:
+            data = file.read(_FILE_BYTES_MAX + 1)
+    if len(data) > _FILE_BYTES_MAX:
+        raise ToolError(f"{path} is larger than {_FILE_BYTES_MAX} bytes")
+    try:
+        text = data.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        raise ToolError(f"{path} is not UTF-8 text") from None
+    name = options.type or _SUFFIXES.get(path.suffix.lower()) or _type_of(text)
+    if name is None:
+        raise UsageError(f"cannot infer the format of {path}; specify it with --type")
+    return Schema(text, _TYPES[name])
+
+
+async def with_references(registry: SchemaRegistry, schema: Schema, words: list[str]) -> Schema:
+    """Add the references that the `--reference` options name to a schema."""
+    references = []
+    for word in words:
+        name, _, target = word.partition("=")
+        if not name or not target:
+            raise UsageError(f"--reference expects NAME=SUBJECT[:VERSION], not {word!r}")
+        subject, _, version = target.rpartition(":")
+        if subject and version.isdecimal():
+            references.append(SchemaReference(name, subject, int(version)))
+        else:
+            subject = target.removesuffix(":latest")
+            latest = await registry.get_version(subject)
+            references.append(SchemaReference(name, subject, latest.version))
+    return schema._replace(references=references)
+
+
+def _type_of(text: str) -> str | None:
+    """Return the format of a schema that is written in JSON, unless it could be either format."""
+    try:
+        document = json.loads(text)
+    except (ValueError, RecursionError):
+        return None
+    match document:
+        case str() | list() | {"type": "record" | "enum" | "fixed"}:
+            return "avro"
+        case {"$schema": _} | {"properties": _} | {"type": "object"}:
+            return "json"
+        case _:
+            return None

@@ -1,0 +1,134 @@
+"""The JSON lines that `consume --json` writes and `produce --json` reads with a schema registry.
+
+    {…, "key": "k", "keySchema": null, "value": {"id": 7}, "valueSchema": {"id": 3}}
+
+A decoded key or value is a JSON document, and its schema is named beside it. If the schema is null,
+the key or value has the same form as without a registry. Documents are handled as text, because
+parsing them would round their numbers.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection, Mapping
+from typing import Final, Literal, NamedTuple
+from uuid import UUID
+
+from minikafka.records.json_records import Line, bytes_json, parse_record
+from minikafka.records.json_text import check_json
+from minikafka_client import ConsumerRecord
+
+Field = Literal["key", "value"]
+FIELDS: Final[tuple[Field, ...]] = ("key", "value")
+
+_SEPARATOR: Final = re.compile(r"\s*[{:,}]\s*")
+
+
+class Document(NamedTuple):
+    """A key or value as JSON text, with its schema id and Protobuf message if they are known."""
+
+    text: str
+    schema_id: int | UUID | None = None
+    message: str | None = None
+
+
+def header_name(field: Field) -> str:
+    """Return the name of the header that may hold a schema id in place of the data's prefix."""
+    return f"__{field}_schema_id"
+
+
+def decoded_json(record: ConsumerRecord, documents: Mapping[Field, Document]) -> str:
+    """Format a record as one line of JSON, with `documents` in place of its key or value."""
+    members = {
+        "topic": _json(record.topic),
+        "partition": _json(record.partition),
+        "offset": _json(record.offset),
+        "timestamp": _json(record.timestamp_ms),
+    }
+    for field in FIELDS:
+        document = documents.get(field)
+        members[field] = document.text if document else _json(bytes_json(getattr(record, field)))
+        members[f"{field}Schema"] = _json(document and _schema_json(document))
+    members["headers"] = _json([[name, bytes_json(each)] for name, each in record.headers])
+    return _object(members)
+
+
+class DecodedLine:
+    """One input line of `produce --json`. Its methods raise ValueError if the line is invalid.
+
+    `unlabelled` lists the fields that the line contains without saying whether they have a schema.
+    """
+
+    def __init__(self, data: bytes) -> None:
+        self._members = members = _members(data.decode("utf-8-sig"))
+        if "payload" in members:
+            raise ValueError("the lines of `kcat -J` cannot be encoded with a schema")
+        self.unlabelled = [
+            field
+            for field in FIELDS
+            if members.get(field, "null") != "null" and f"{field}Schema" not in members
+        ]
+
+    def envelope(self) -> Line:
+        """Return the record without its key and value."""
+        return self._without(FIELDS)
+
+    def split(self, encoded: Collection[Field]) -> tuple[Line, dict[Field, Document | None]]:
+        """Return the record without its documents, and the document of each field that it has.
+
+        Of the unlabelled fields, those in `encoded` are documents. None stands for plain bytes.
+        """
+        documents: dict[Field, Document | None] = {}
+        for field in FIELDS:
+            if schema := json.loads(self._members.get(f"{field}Schema", "null")):
+                documents[field] = _document(field, self._members.get(field, "null"), schema)
+            elif field in self.unlabelled and field in encoded:
+                documents[field] = Document(self._members[field])
+            elif self._members.get(field, "null") != "null":
+                documents[field] = None
+        return self._without([field for field in FIELDS if documents.get(field)]), documents
+
+    def _without(self, fields: Collection[Field]) -> Line:
+        omitted = {*fields, "keySchema", "valueSchema"}
+        rest = {name: text for name, text in self._members.items() if name not in omitted}
+        return parse_record(_object(rest).encode())
+
+
+def _schema_json(document: Document) -> dict[str, object]:
+    schema_id, message = document.schema_id, document.message
+    named = {"id": str(schema_id) if isinstance(schema_id, UUID) else schema_id}
+    return {**named, "message": message} if message else {**named}
+
+
+def _document(field: Field, text: str, schema: object) -> Document:
+    if isinstance(schema, dict) and schema.keys() <= {"id", "message"}:
+        schema_id, message = schema.get("id"), schema.get("message")
+        if isinstance(schema_id, int | str | None) and isinstance(message, str | None):
+            parsed = UUID(schema_id) if isinstance(schema_id, str) else schema_id
+            return Document(text, parsed, message)
+    raise ValueError(f'{field}Schema must be null or have the form {{"id": 1, "message": "NAME"}}')
+
+
+def _members(text: str) -> dict[str, str]:
+    """Return the text of each member of a JSON object."""
+    check_json(text)
+    if not text.lstrip().startswith("{"):
+        raise ValueError("the line is not a JSON object")
+    decoder, end = json.JSONDecoder(parse_int=len), 0
+    pieces: list[str] = []
+    while (separator := _SEPARATOR.match(text, end)) and "}" not in separator[0]:
+        start = separator.end()
+        if text[start] == "}":
+            break
+        end = decoder.raw_decode(text, start)[1]
+        pieces.append(text[start:end])
+    return dict(zip(map(json.loads, pieces[::2]), pieces[1::2], strict=True))
+
+
+def _object(members: Mapping[str, str]) -> str:
+    return "{" + ", ".join(f"{json.dumps(name)}: {text}" for name, text in members.items()) + "}"
+
+
+def _json(value: object) -> str:
+    return json.dumps(value, ensure_ascii=False)
