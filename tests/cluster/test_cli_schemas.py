@@ -82,6 +82,8 @@ def test_schemas_are_registered_listed_and_shown(cli, tmp_path):
     assert "not found" in cli.run("schemas", "show", "missing", code=1).err
     assert "--type" in cli.run("schemas", "register", "s", "-", stdin=b"{}", code=2).err
     cli.run("schemas", "list", "-Xschema.registry.ssl.ca.location=ca.pem", code=2)
+    cli.register(odd := 'a.{"b": null}?#%-value', order(ID))
+    cli.run("schemas", "delete", odd, "--permanent")
     cli.run("schemas", "compatibility", "", "--set", "none", code=2)
 
 

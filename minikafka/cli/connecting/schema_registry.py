@@ -65,5 +65,7 @@ def new_registry(options: Namespace, arguments: Arguments) -> SchemaRegistry:
 
 def explained(error: ClientError) -> str:
     """Return an error's message with the names of settings in place of the SDK's arguments."""
-    keys = {name.removeprefix("registry."): key for key, (name, _) in reversed(REGISTRY.items())}
+    keys: dict[str, str] = {}
+    for key, (name, _) in REGISTRY.items():
+        keys.setdefault(name.removeprefix("registry."), key)
     return re.sub(r"\w+_\w+", lambda word: keys.get(word[0], word[0]), str(error))

@@ -26,9 +26,9 @@ def test_the_command_line_overrides_the_file(tmp_path: Path) -> None:
 def test_keys_of_other_tools_are_skipped(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert arguments(tmp_path, "acks=all\nschema.registry.url=x") == {}
+    assert arguments(tmp_path, "acks=all\nschema.registry.url=x\nkey.serializer=y") == {}
     (warning,) = capsys.readouterr().err.splitlines()
-    assert warning.endswith("schema.registry.url is ignored")
+    assert warning.endswith("key.serializer is ignored")
 
 
 def test_a_jaas_password_may_hold_any_character(tmp_path: Path) -> None:

@@ -375,7 +375,10 @@ class _Consumption:
         records = batch.records()
         wanted = [each for each in records if stop is None or each.offset < stop]
         wanted = list(islice(wanted, self._left))
-        sys.stdout.buffer.write(await self._printer.format(wanted))
+        printed = await self._printer.format(wanted)
+        if topic_partition not in self._consumer.assignment:
+            return 0  # The partition went to another member while a schema was being fetched.
+        sys.stdout.buffer.write(printed)
         if self._left is not None and len(wanted) == self._left:
             self._written[topic_partition] = wanted[-1].offset + 1
         else:
