@@ -50,6 +50,10 @@ _UNUSED_PLUGIN = "every pytest run loads the plugin, and pays only for what it u
 EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/admin/client.py", rules.sizes, "Admin", _SDK),
     ("clients/minikafka_client/consumer/consumer.py", rules.sizes, "Consumer", _SDK),
+    ("minikafka/cli/commands/consume/printing.py", rules.imports, "decoding", _OPTIONAL),
+    ("minikafka/cli/commands/produce/command.py", rules.imports, "encoding", _OPTIONAL),
+    ("minikafka/cli/connecting/schema_registry.py", rules.imports, "Schema", _OPTIONAL),
+    ("minikafka/cli/commands/schemas/command.py", rules.imports, "actions", _OPTIONAL),
     ("clients/minikafka_client/__init__.py", rules.imports, "import_module", _OPTIONAL),
     ("clients/minikafka_client/options/constructor.py", rules.imports, "translate", _OPTIONAL),
     ("clients/minikafka_client/security/settings.py", rules.imports, "Authenticator", _OPTIONAL),

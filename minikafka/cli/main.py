@@ -41,6 +41,7 @@ Administer a cluster:
   groups        describe groups, show their lag and reset their offsets
   transactions  list transactions and abort hanging ones
   configs       describe and alter the configs of topics, brokers and groups
+  schemas       list, show, register, check and delete the schemas of a registry
   cluster       check health, manage the quorum and decommission brokers
 
 Control access:
@@ -77,6 +78,7 @@ _TOOLS: Final = (
     "groups",
     "transactions",
     "configs",
+    "schemas",
     "cluster",
     "doctor",
     "acls",

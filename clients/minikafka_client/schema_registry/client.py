@@ -114,7 +114,7 @@ class SchemaRegistry:
             SchemaRegistryError: The request failed. The status is 409 for an incompatible schema
                 and 422 for an invalid one.
         """
-        path = f"{_subject_path(subject)}/versions{_query(normalize)}"
+        path = f"{_subject_path(subject)}/versions{_query(normalize=normalize)}"
         return int(await self._cached(_post(path, schema), itemgetter("id")))
 
     async def lookup(
@@ -133,7 +133,7 @@ class SchemaRegistry:
         Raises:
             SchemaRegistryError: The request failed. The status is 404 if no version matches.
         """
-        path = _subject_path(subject) + _query(normalize)
+        path = _subject_path(subject) + _query(normalize=normalize)
         return await self._cached(_post(path, schema), _read_version)
 
     async def get_schema(self, schema_id: int | UUID, subject: str | None = None) -> Schema:
@@ -189,7 +189,7 @@ class SchemaRegistry:
         return ResolvedSchema(schema, await _with_subject(self.resolve_references, schema, subject))
 
     async def get_version(
-        self, subject: str, version: int | Literal["latest"] = "latest"
+        self, subject: str, version: int | Literal["latest"] = "latest", *, deleted: bool = False
     ) -> RegisteredSchema:
         """Fetch one version of a subject.
 
@@ -197,6 +197,7 @@ class SchemaRegistry:
             subject: The name of the subject.
             version: The version number, or `"latest"`. A numbered version is cached for a minute,
                 and the latest version is never cached.
+            deleted: Whether a soft-deleted version is found too.
 
         Returns:
             The version with its schema and schema id.
@@ -206,7 +207,7 @@ class SchemaRegistry:
                 does not exist.
         """
         send = self._send if version in ("latest", -1) else self._cached
-        path = f"{_subject_path(subject)}/versions/{version}"
+        path = f"{_subject_path(subject)}/versions/{version}{_query(deleted=deleted)}"
         return await send(("GET", path, None), _read_version)
 
     async def resolve_references(
@@ -257,24 +258,29 @@ class SchemaRegistry:
         references = await _follow_references(schema, found_under or subject, referenced)
         return ResolvedSchema(schema, references)
 
-    async def list_subjects(self) -> list[str]:
+    async def list_subjects(self, *, deleted: bool = False) -> list[str]:
         """Return the sorted names of all subjects.
+
+        Args:
+            deleted: Whether to include soft-deleted subjects.
 
         Raises:
             SchemaRegistryError: The registry rejected the request or could not be reached.
         """
-        return await self._send(("GET", "/subjects", None), sorted)
+        return await self._send(("GET", f"/subjects{_query(deleted=deleted)}", None), sorted)
 
-    async def list_versions(self, subject: str) -> list[int]:
+    async def list_versions(self, subject: str, *, deleted: bool = False) -> list[int]:
         """Return the sorted version numbers of a subject.
 
         Args:
             subject: The name of the subject.
+            deleted: Whether to include soft-deleted versions.
 
         Raises:
             SchemaRegistryError: The request failed. The status is 404 if the subject is unknown.
         """
-        return await self._send(("GET", f"{_subject_path(subject)}/versions", None), sorted)
+        path = f"{_subject_path(subject)}/versions{_query(deleted=deleted)}"
+        return await self._send(("GET", path, None), sorted)
 
     async def is_compatible(self, subject: str, schema: Schema) -> bool:
         """Return whether a schema is compatible with the latest version of a subject.
@@ -289,29 +295,81 @@ class SchemaRegistry:
         path = f"/compatibility{_subject_path(subject)}/versions/latest"
         return bool(await self._send(_post(path, schema), itemgetter("is_compatible")))
 
-    async def set_compatibility(self, subject: str, level: str) -> None:
+    async def incompatibilities(
+        self, subject: str, schema: Schema, version: int | Literal["latest"] | None = None
+    ) -> list[str]:
+        """Check a schema against a subject without registering it.
+
+        Args:
+            subject: The name of the subject, whose compatibility level applies.
+            schema: The candidate schema.
+            version: The only version to compare with. By default, the registry compares with the
+                same versions as for a registration.
+
+        Returns:
+            The reasons why the schema is incompatible, or an empty list if it is compatible.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
+        path = f"/compatibility{_subject_path(subject)}/versions"
+        path += "" if version is None else f"/{version}"
+        return await self._send(_post(path + _query(verbose=True), schema), _read_reasons)
+
+    async def get_compatibility(self, subject: str | None = None) -> str:
+        """Return the compatibility level that applies to a subject, such as `"BACKWARD"`.
+
+        Args:
+            subject: The name of the subject, or None for the registry's default level.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
+        path = _config_path(subject) + _query(defaultToGlobal=True)
+        return str(await self._send(("GET", path, None), itemgetter("compatibilityLevel")))
+
+    async def set_compatibility(self, subject: str | None, level: str) -> None:
         """Set the compatibility level of a subject.
 
         Args:
-            subject: The name of the subject.
+            subject: The name of the subject, or None for the registry's default level.
             level: A level such as `"BACKWARD"`, `"FULL_TRANSITIVE"` or `"NONE"`.
 
         Raises:
             SchemaRegistryError: The registry rejected the request or could not be reached.
         """
         body = json.dumps({"compatibility": level})
-        await self._send(("PUT", f"/config/{quote(subject, safe='')}", body), dict)
+        await self._send(("PUT", _config_path(subject), body), dict)
 
-    async def delete_subject(self, subject: str) -> None:
-        """Soft-delete all versions of a subject, and clear this client's cache.
+    async def delete_subject(self, subject: str, *, permanent: bool = False) -> None:
+        """Delete all versions of a subject, and clear this client's cache.
 
         Args:
             subject: The name of the subject.
+            permanent: Whether to remove a subject that is already soft-deleted. By default, the
+                subject is soft-deleted, and its schemas can still be fetched by id.
 
         Raises:
             SchemaRegistryError: The registry rejected the request or could not be reached.
         """
-        await self._send(("DELETE", _subject_path(subject), None), list)
+        path = _subject_path(subject) + _query(permanent=permanent)
+        await self._send(("DELETE", path, None), list)
+        self._results.clear()
+
+    async def delete_version(self, subject: str, version: int, *, permanent: bool = False) -> None:
+        """Delete one version of a subject, and clear this client's cache.
+
+        Args:
+            subject: The name of the subject.
+            version: The version number.
+            permanent: Whether to remove a version that is already soft-deleted. By default, the
+                version is soft-deleted, and its schema can still be fetched by id.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
+        path = f"{_subject_path(subject)}/versions/{version}{_query(permanent=permanent)}"
+        await self._send(("DELETE", path, None), int)
         self._results.clear()
 
     async def _referenced(self, subject: str, version: int) -> RegisteredSchema:
@@ -408,6 +466,12 @@ def _read_version(document: Mapping[str, Any]) -> RegisteredSchema:
     return RegisteredSchema.from_json(document)
 
 
+def _read_reasons(document: Mapping[str, Any]) -> list[str]:
+    if document["is_compatible"]:
+        return []
+    return list(map(str, document.get("messages") or ["the registry gave no reason"]))
+
+
 def _warn_of_rules(document: Mapping[str, Any]) -> None:
     """Log a warning if the schema has data contract rules, which the SDK does not apply.
 
@@ -431,8 +495,13 @@ def _subject_path(subject: str) -> str:
     return f"/subjects/{quote(subject, safe='')}"
 
 
-def _query(normalize: bool) -> str:
-    return "?normalize=true" if normalize else ""
+def _config_path(subject: str | None) -> str:
+    return "/config" if subject is None else f"/config/{quote(subject, safe='')}"
+
+
+def _query(**flags: bool) -> str:
+    query = "&".join(f"{name}=true" for name, is_set in flags.items() if is_set)
+    return f"?{query}" if query else ""
 
 
 def _post(path: str, schema: Schema) -> _Request:
