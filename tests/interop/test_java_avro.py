@@ -101,6 +101,7 @@ class Generator:
 
 def parsed(text: str) -> ParsedSchema | None:
     try:
+        parse_schema("AVRO", text, normalize=True)  # This also checks the defaults, as Java does.
         return parse_schema("AVRO", text)
     except InvalidSchemaError:
         return None

@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from itertools import count
 from typing import Any
@@ -12,6 +12,7 @@ from harness.registry_requests import handler_for, record
 from harness.waiting import eventually
 
 from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.registry.store.log import SchemaLog
 from minikafka.registry.store.store import Store
 from minikafka.registry.store.topic import StoreOptions, UnsuitableTopicError
 from minikafka.runtime.tasks import Scope
@@ -109,6 +110,18 @@ def play(
         assert (world.failures, loop.errors) == ([], [])
 
 
+def before_next_append(monkeypatch, action: Callable[[], Awaitable[object]]) -> None:
+    """Run `action` once, after an instance has decided on a write and before it sends the batch."""
+    append = SchemaLog.append
+
+    async def delayed(*arguments: Any) -> None:
+        monkeypatch.setattr(SchemaLog, "append", append)
+        await action()
+        await append(*arguments)
+
+    monkeypatch.setattr(SchemaLog, "append", delayed)
+
+
 async def register_many(instance: Instance, name: str, acknowledged: dict, total: int) -> None:
     """Register new schemas, and note each id. Other instances use the same subjects."""
     for number in range(total):
@@ -196,28 +209,46 @@ def test_faults_lose_no_acknowledged_schema(seed):
     play(scenario, seed, brokers=3)
 
 
-def test_write_that_arrives_after_another_instances_write_is_not_appended():
+def test_write_that_arrives_after_another_instances_write_is_not_appended(monkeypatch):
     async def scenario(world: World) -> None:
         slow, other = world.instance(), world.instance()
         await slow.register("s", record("R"))
-        link = (slow.machine.name, world.nodes[0].machine.name)
-        world.loop.network.cut(*link, both=False)
-        late = slow.ask("POST", "/subjects/s/versions", record("R", "late"))
-        await asyncio.sleep(3)  # It has given up catching up, and has sent its batch.
-        assert await other.register("s", record("R", "first")) == 2
-        world.loop.network.heal(*link, both=False)
-        assert await late == {"id": 3}
+        before_next_append(monkeypatch, partial(other.register, "s", record("R", "first")))
+        assert await slow.register("s", record("R", "late")) == 3
         await assert_kept(world, {2: ("s", record("R", "first")), 3: ("s", record("R", "late"))})
 
     play(scenario)
 
 
-def test_write_whose_response_is_lost_takes_effect_once():
+def test_instance_that_was_cut_off_until_the_producer_id_expired_gives_no_id_twice():
+    """The broker then accepts any sequence number, so it cannot refuse an outdated decision."""
+
+    async def scenario(world: World) -> None:
+        stale, other = world.instance(), world.instance()
+        await stale.register("s", record("R"))
+        link = (stale.machine.name, world.nodes[0].machine.name)
+        world.loop.network.cut(*link, both=False)
+        assert await other.register("s", record("R", "first")) == 2
+        await asyncio.sleep(3)
+        late = stale.ask("POST", "/subjects/s/versions", record("R", "late"))
+        await asyncio.sleep(3)  # It has given up catching up briefly.
+        world.loop.network.heal(*link, both=False)
+        assert await late == {"id": 3}
+        await assert_kept(world, {2: ("s", record("R", "first")), 3: ("s", record("R", "late"))})
+
+    play(scenario, **{"producer.id.expiration.ms": "1000"})
+
+
+def test_write_whose_response_is_lost_takes_effect_once(monkeypatch):
     async def scenario(world: World) -> None:
         instance = world.instance()
         await instance.register("s", record("R"))
         link = (world.nodes[0].machine.name, instance.machine.name)
-        world.loop.network.cut(*link, both=False)
+
+        async def cut() -> None:
+            world.loop.network.cut(*link, both=False)
+
+        before_next_append(monkeypatch, cut)
         deletion = instance.ask("DELETE", "/subjects/s")
         await eventually(world.records, lambda found: len(found) == 4)
         world.loop.network.heal(*link, both=False)

@@ -36,7 +36,7 @@ def parse_schema(
     `normalize`, the printed form is sorted wherever the order has no meaning.
 
     Pass `strict=False` for a schema that is already stored or is being imported. Other registries
-    accept mistakes that do not prevent a comparison, such as an Avro default of the wrong type.
+    accept mistakes that do not prevent a comparison, such as an invalid Avro name.
 
     Raises `InvalidSchemaError`, which is a `SchemaTooLargeError` if a limit is exceeded.
     """

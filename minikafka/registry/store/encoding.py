@@ -111,7 +111,7 @@ def _record(key: Json, value: Json, *, is_foreign: bool) -> Record | None:
         case "CLEAR_SUBJECT" if value or subject == GLOBAL:
             return ClearSubject(subject)
         case "CONFIG":
-            config = {
+            config: Json = {
                 name: _typed(each, CONFIG_FIELDS.get(name, object))
                 for name, each in value.items()
                 if name != "subject" and each is not None

@@ -220,7 +220,7 @@ class SchemaLog:
 
 def _committed(data: PartitionData) -> Iterator[tuple[BatchHeader, list[Record]]]:
     """Yield the header and the records of each batch. Markers and aborted batches have none."""
-    view = memoryview(data.records or b"")
+    view = memoryview(data.records or b"")  # type: ignore[arg-type]  # Only brokers have Regions.
     aborted = AbortedTransactions(data.aborted_transactions or ())
     for at, header in walk(view):
         raw = view[at : at + header.size_bytes]

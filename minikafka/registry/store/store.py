@@ -100,6 +100,9 @@ class Store:
         if not decision.records:
             return decision.result
         async with self._time_limit(), self._writing:
+            # The decision above may come from memory, and a broker that has forgotten the idle
+            # producer id accepts any sequence number. It would not refuse an outdated batch.
+            await self._replica.catch_up()
             while True:
                 if not (self._is_prepared and self._replica.is_loaded):
                     await self._prepare()

@@ -126,7 +126,7 @@ def test_ids_do_not_overflow(registry):
 
 
 def test_flawed_schema_can_be_imported_and_found_but_not_registered(registry):
-    flawed = {"schema": A["schema"].replace('"default":0', '"default": "zero"')}
+    flawed = {"schema": A["schema"].replace('"name":"a"', '"name": "a-b"')}
     assert registry.register("s", flawed) == Code.INVALID_SCHEMA
     registry.put("/mode/s", mode="IMPORT")
     assert registry.register("s", flawed | {"id": 9}) == 9

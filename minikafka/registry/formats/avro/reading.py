@@ -27,6 +27,7 @@ _TYPE_KEYS: Final = frozenset(
 )
 _FIELD_KEYS: Final = frozenset({"name", "type", "doc", "default", "order", "aliases"})
 _NAME: Final = re.compile(r"[^\W\d]\w*")
+_NAMESPACE_PART: Final = re.compile(r"[^\W\d][\w-]*")
 _JSON_TYPES: Final = {str: "a string", list: "an array", int: "an integer"}
 
 
@@ -95,8 +96,11 @@ class SchemaReader:
             namespace = source["namespace"]
         name = _full_name(_required(source, "name", str), namespace)
         check_name_length(name)
-        for part in name.split("."):
-            self._check_name(part)
+        *outer, simple_name = name.split(".")
+        # Before 1.12, Java accepted hyphens in namespaces, which connectors derive from topics.
+        for part in outer:
+            self._check_name(part, _NAMESPACE_PART)
+        self._check_name(simple_name)
         if name in PRIMITIVE_TYPES:
             raise InvalidSchemaError(f"A named type cannot have the name {name!r}.")
         if name in self._own_names:
@@ -161,8 +165,8 @@ class SchemaReader:
             return [self._value(item) for item in value]
         return value
 
-    def _check_name(self, name: str) -> None:
-        if self._strict and not _NAME.fullmatch(name):
+    def _check_name(self, name: str, pattern: re.Pattern[str] = _NAME) -> None:
+        if self._strict and not pattern.fullmatch(name):
             raise InvalidSchemaError(
                 f"The name {name!r} is invalid. A name consists of letters, digits and "
                 "underscores, and does not start with a digit."

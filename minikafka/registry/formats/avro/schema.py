@@ -45,6 +45,7 @@ def parse(
     reader = SchemaReader(definitions, normalize=normalize, strict=strict)
     root = reader.read(text)
     resolvable = builder.build(root)
-    if strict:
+    # Confluent's registry checks defaults only when it normalizes, so many schemas have wrong ones.
+    if strict and normalize:
         check_defaults(reader.fields, definitions)
     return AvroSchema(print_schema(root, inlined={}), root, definitions, resolvable)

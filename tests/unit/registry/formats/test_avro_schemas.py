@@ -81,10 +81,8 @@ def test_normalization_sorts_properties_and_aliases_but_not_fields() -> None:
         (record(name="1st"), "'1st' is invalid"),
         (record(name="int"), "cannot have the name"),
         (record(("a", fixed(1)), ("b", fixed(1))), "defined twice"),
-        (record(("a", "int", "1")), "default"),
-        (record(("a", "int", 2**31)), "default"),
-        (record(("a", ["null", "int"], "null")), "default"),
-        (record(("a", record(("b", "int"), name="S"), {})), "default"),
+        (record(name="a.b-c"), "'b-c' is invalid"),
+        (record(namespace="a b"), "'a b' is invalid"),
         (record(aliases="A"), '"aliases" must be an array'),
         (enum("AA"), "duplicate symbol"),
         (enum("A", default="B"), "not one of its symbols"),
@@ -97,12 +95,27 @@ def test_invalid_schema_is_refused_with_the_reason(schema: Any, reason: str) -> 
         avro(schema)
 
 
+@pytest.mark.parametrize(
+    ("kind", "default"),
+    [("int", "1"), ("int", 2**31), (["null", "int"], "null"), (record(("b", "int"), name="S"), {})],
+)
+def test_default_of_another_type_is_refused_only_with_normalize(kind: Any, default: Any) -> None:
+    schema = record(("a", kind, default))
+    assert json.loads(avro(schema).text) == schema
+    with pytest.raises(InvalidSchemaError, match="not a value of its type"):
+        avro(schema, normalize=True)
+
+
 def test_default_may_match_any_branch_of_a_union() -> None:
-    assert '"default":null' in avro(record(("a", ["string", "null"], None))).text
+    assert '"default":null' in avro(record(("a", ["string", "null"], None)), normalize=True).text
+
+
+def test_namespace_may_contain_hyphens() -> None:
+    assert '"namespace":"my-db.shop"' in avro(record(name="my-db.shop.R")).text
 
 
 def test_stored_schema_may_have_mistakes_that_other_registries_accept() -> None:
-    stored = avro(record(("a", "int", "1"), namespace="my-db"), strict=False)
+    stored = avro(record(("a", "int", "1"), ("b-c", "int")), normalize=True, strict=False)
     assert avro(record(("a", "long"))).incompatibilities(stored) == []
 
 
