@@ -147,9 +147,11 @@ async def assert_kept(world: World, acknowledged: dict) -> None:
 def test_instances_that_write_at_once_give_no_id_twice():
     async def scenario(world: World) -> None:
         acknowledged, instances = {}, [world.instance() for _ in range(3)]
-        await asyncio.gather(
-            *(register_many(each, f"i{n}", acknowledged, 12) for n, each in enumerate(instances))
-        )
+        names = (f"i{number}" for number in count())
+        for _ in range(4):  # Without a common start, the writers would drift apart and never race.
+            await asyncio.gather(
+                *(register_many(each, next(names), acknowledged, 3) for each in instances)
+            )
         assert sorted(acknowledged) == list(range(1, 37))
         await assert_kept(world, acknowledged)
         same = await asyncio.gather(*(each.register("new", record("N")) for each in instances))

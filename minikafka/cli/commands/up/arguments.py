@@ -49,6 +49,18 @@ def parser() -> ArgumentParser:
         metavar="KEY=VALUE",
         help="apply this setting to every broker; may be repeated",
     )
+    _add_services(found)
+    _add_test_cluster(found)
+    found.add_argument(
+        "--exit-with-parent",
+        action=BooleanOptionalAction,
+        help="stop when the parent process exits (default: enabled if the data is temporary, "
+        "unless the command was started in the background)",
+    )
+    return found
+
+
+def _add_services(found: ArgumentParser) -> None:
     found.add_argument(
         "--console",
         action="store_true",
@@ -69,14 +81,6 @@ def parser() -> ArgumentParser:
         help="the port of the schema registry, or 0 for any free port (default: 8081, or a free "
         "port if that is in use)",
     )
-    _add_test_cluster(found)
-    found.add_argument(
-        "--exit-with-parent",
-        action=BooleanOptionalAction,
-        help="stop when the parent process exits (default: enabled if the data is temporary, "
-        "unless the command was started in the background)",
-    )
-    return found
 
 
 def _add_test_cluster(found: ArgumentParser) -> None:
