@@ -90,6 +90,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/registry/api/server.py", rules.supervised, "threads", "the parsers would block"),
     ("minikafka/testing/processes/fork_server.py", rules.imports, "run_registry", _OPTIONAL),
     ("minikafka/testing/cluster.py", rules.sizes, "Cluster", _SDK),
+    ("minikafka/operations/schema_codecs/*", rules.imports, "inside", _OPTIONAL),
+    ("minikafka/operations/schema_codecs/protobuf.py", rules.imports, "import_module", _OPTIONAL),
     ("minikafka/console/reading/registry.py", rules.imports, "", _OPTIONAL),
     ("minikafka/console/reading/registry.py", rules.exceptions, "Exception", "one record's fault"),
     ("minikafka/registry/formats/parsing.py", rules.imports, "import_module", _OPTIONAL),

@@ -134,9 +134,11 @@ def test_skipped_records_are_reported_and_no_topic_is_created(topics: Topics) ->
         (b"twice", topics.headers(0, group="b")),
         (b"recreated", topics.headers(0, partition=1)),
         (b"orphan", topics.headers(1, topic=gone)),
+        (None, topics.headers(2, error_class="UnreadableBatch")),
     )
     outcome, messages = topics.run("resend", "--all", code=1)
     assert [outcome[key] for key in ("duplicates", "withoutOrigin", "undeliverable")] == [1, 1, 1]
+    assert outcome["withoutContent"] == 1
     assert f"{gone}: UNKNOWN_TOPIC_OR_PARTITION" in messages
     assert "names no original topic" in topics.run("resend", "0:1", code=1)[1]
     topics.run("resend", "0:1", "0:4", "--to", topics.original)

@@ -18,13 +18,12 @@ from typing import Final
 from minikafka.channel.backoff import Backoff
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.tasks import Scope
-from minikafka_client.errors import ClientError, DeserializationError, HandlerError
+from minikafka_client.errors import ClientError, DeserializationError, HandlerError, is_transient
 from minikafka_client.service.deliveries import DeliveryBudget, Isolation, Outage
 from minikafka_client.service.processor import RecordProcessor
 from minikafka_client.service.queue_consumer import QueueConsumer
 from minikafka_client.service.work import Work
 from minikafka_client.share.record import ShareRecord, UnreadableRecord
-from minikafka_client.share.trouble import is_transient
 
 logger = logging.getLogger(__name__)
 

@@ -9,9 +9,8 @@ from minikafka_client.admin.configs import ConfigAdmin
 from minikafka_client.admin.share_groups import ShareGroupAdmin
 from minikafka_client.admin.types import ResourceType
 from minikafka_client.cluster import Cluster
-from minikafka_client.errors import AuthorizationError, BrokerError
+from minikafka_client.errors import AuthorizationError, BrokerError, is_transient
 from minikafka_client.share.settings import ShareSettings
-from minikafka_client.share.trouble import is_transient
 
 DELIVERY_LIMIT: Final = "share.delivery.count.limit"
 _RESET: Final = "share.auto.offset.reset"

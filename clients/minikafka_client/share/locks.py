@@ -11,10 +11,9 @@ from math import inf
 from typing import Final, TypeAlias
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka_client.errors import BrokerError, ClientError
+from minikafka_client.errors import BrokerError, ClientError, is_transient
 from minikafka_client.share.batches import AcknowledgeType
 from minikafka_client.share.record import SharePartition
-from minikafka_client.share.trouble import is_transient
 
 _LINGER_S: Final = 0.05
 """How long acknowledgements wait for a ShareFetch request that can carry them. Sending them in a

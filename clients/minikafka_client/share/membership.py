@@ -20,10 +20,10 @@ from minikafka.protocol.messages.share_group_heartbeat import (
 )
 from minikafka.runtime.entropy import random_uuid
 from minikafka_client.cluster import Cluster
-from minikafka_client.errors import ClientError
+from minikafka_client.errors import ClientError, is_transient
 from minikafka_client.group_coordinator import GroupCoordinator
 from minikafka_client.share.settings import ShareSettings
-from minikafka_client.share.trouble import FailureTracker, is_transient
+from minikafka_client.share.trouble import FailureTracker
 
 logger = logging.getLogger(__name__)
 

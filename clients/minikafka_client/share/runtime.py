@@ -16,14 +16,13 @@ from minikafka.runtime.tasks import Scope, call_in_loop
 from minikafka_client.cluster import Cluster
 from minikafka_client.cluster.lifetime import shared_result, spawn_essential
 from minikafka_client.cluster.versions import unsupported
-from minikafka_client.errors import BrokerError, ClientError, Closed, Timeout
+from minikafka_client.errors import BrokerError, ClientError, Closed, Timeout, is_transient
 from minikafka_client.fetched import TopicPartition, describe
 from minikafka_client.share.locks import Lock
 from minikafka_client.share.reader import ShareReader
 from minikafka_client.share.record import SharePartition
 from minikafka_client.share.session import ShareSession
 from minikafka_client.share.settings import ShareSettings
-from minikafka_client.share.trouble import is_transient
 from minikafka_client.share.worker import Worker
 
 logger = logging.getLogger(__name__)

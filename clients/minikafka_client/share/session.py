@@ -28,7 +28,7 @@ from minikafka.protocol.messages.share_fetch import (
     ShareFetchResponse,
 )
 from minikafka_client.cluster.client_channel import ClientChannel
-from minikafka_client.errors import BrokerError, ClientError, NotConnected
+from minikafka_client.errors import BrokerError, ClientError, NotConnected, is_transient
 from minikafka_client.fetched import describe
 from minikafka_client.share.batches import AcknowledgeType
 from minikafka_client.share.locks import Locks, Outbox
@@ -39,7 +39,6 @@ from minikafka_client.share.requests import (
     fetch_topics,
     forgotten_topics,
 )
-from minikafka_client.share.trouble import is_transient
 from minikafka_client.share.worker import Worker
 from minikafka_client.wakeup import Wakeup
 

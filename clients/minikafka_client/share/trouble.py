@@ -7,7 +7,6 @@ from collections.abc import Callable
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka_client.errors import BrokerError, ClientError
 
 logger = logging.getLogger(__name__)
 
@@ -15,16 +14,6 @@ _WARN_AFTER_S: Final = 3.0
 """How long an operation must keep failing before it is reported. Brief failures are normal when a
 leader or a coordinator changes.
 """
-
-
-def is_transient(error: ClientError) -> bool:
-    """Return whether a share consumer repeats a request after this error.
-
-    Kafka does not define `UNKNOWN_SERVER_ERROR` as retriable, but its brokers return that error for
-    passing conditions, such as a topic that has just been deleted.
-    """
-    is_unknown = isinstance(error, BrokerError) and error.code is ErrorCode.UNKNOWN_SERVER_ERROR
-    return error.retriable or is_unknown
 
 
 class FailureTracker:

@@ -10,7 +10,7 @@ from math import inf
 
 from minikafka_client.cluster import Cluster
 from minikafka_client.consumer.error_queue import ErrorQueue
-from minikafka_client.errors import ClientError
+from minikafka_client.errors import ClientError, is_transient
 from minikafka_client.fetched import describe
 from minikafka_client.share.batches import BatchReader
 from minikafka_client.share.group_configs import GroupConfigs
@@ -18,7 +18,7 @@ from minikafka_client.share.holdings import Holdings
 from minikafka_client.share.membership import ShareMembership
 from minikafka_client.share.record import SharePartition
 from minikafka_client.share.settings import ACQUIRE_MODES, ShareSettings
-from minikafka_client.share.trouble import FailureTracker, is_transient
+from minikafka_client.share.trouble import FailureTracker
 from minikafka_client.share.turns import FetchTurns
 from minikafka_client.wakeup import Wakeup
 

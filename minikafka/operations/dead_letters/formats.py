@@ -48,6 +48,13 @@ class DeadLetter(NamedTuple):
         return f"{self.record.partition}:{self.record.offset}"
 
     @property
+    def has_content(self) -> bool:
+        """Whether the key and the value are the original's. They are not if the worker could not
+        read the original's batch.
+        """
+        return self.error_class != "UnreadableBatch"
+
+    @property
     def cause(self) -> str | None:
         """The class and the message of the error, as in `KeyError: 'id'`, or None if unknown."""
         return ": ".join(filter(None, (self.error_class, self.error_message))) or None

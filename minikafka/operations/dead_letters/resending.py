@@ -36,12 +36,14 @@ class ResendPlan:
     `to_topic` replaces the original topics if it is not None. `duplicates` counts the additional
     dead letters of one original record. `without_origin` counts the records that name no original
     topic, and `undeliverable` the dead letters whose topic does not exist or may not be described.
+    `without_content` counts the dead letters that hold only the location of an unreadable record.
     """
 
     to_topic: str | None = None
     counts: Counter[str] = field(default_factory=Counter)
     duplicates: int = 0
     without_origin: int = 0
+    without_content: int = 0
     undeliverable: int = 0
     topics: Topics = field(default_factory=dict)
 
@@ -90,6 +92,9 @@ async def _routed(scan: Scan, plan: ResendPlan) -> AsyncGenerator[tuple[DeadLett
                     )
                 else:
                     yield letter, plan.to_topic
+                continue
+            if not letter.has_content:
+                plan.without_content += 1  # Resending it would write a tombstone.
                 continue
             # A recreated topic uses the same offsets again, so the contents are compared too.
             identity = (origin, crc32(record.value or b"", crc32(letter.key or b"")))

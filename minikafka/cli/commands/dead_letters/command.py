@@ -132,6 +132,7 @@ def _print_skipped(plan: ResendPlan) -> None:
     for count, noun, reason in (
         (plan.duplicates, "dead letter", "that only repeated another one"),
         (plan.without_origin, "record", "without dead-letter headers"),
+        (plan.without_content, "dead letter", "with only the location of an unreadable record"),
         (plan.undeliverable, "dead letter", "for unavailable topics (--to selects another topic)"),
     ):
         if count:
@@ -162,6 +163,7 @@ def _print_outcome(
             "failed": failed,
             "duplicates": plan.duplicates,
             "withoutOrigin": plan.without_origin,
+            "withoutContent": plan.without_content,
             "undeliverable": plan.undeliverable,
         }
     )

@@ -22,6 +22,8 @@ _ARRIVAL_S, _WORK_S, _SLOW_S, _JOINING_S = 0.05, 0.1, 5.0, 20.0
 _RETRY: Final = Retry(attempts=_ATTEMPTS, backoff_ms=1_000, backoff_max_ms=1_000)
 _DEAD_LETTERS: Final = "dead-letters"
 _SETTINGS: Final = {
+    # A queue's last delivery is reserved for writing the dead letter.
+    "group.share.delivery.count.limit": str(_ATTEMPTS + 1),
     "share.coordinator.state.topic.num.partitions": "1",
     "share.coordinator.state.topic.replication.factor": "1",
     "share.coordinator.state.topic.min.isr": "1",
