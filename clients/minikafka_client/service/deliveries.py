@@ -1,4 +1,4 @@
-"""Decides how a `ShareService` spends the limited deliveries of its records (ADR 56).
+"""Decides how a `ShareService` spends the limited deliveries of its records (ADR 52).
 
 A crash costs a delivery of every record that the worker holds, and so does each failed attempt in
 an outage. This module does no I/O, and times are in seconds.

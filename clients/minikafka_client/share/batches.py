@@ -51,7 +51,7 @@ class BatchReader:
     """Extracts the acquired records from the whole batches in a ShareFetch response.
 
     A worker that takes a few records at a time receives the same batch many times. The reader
-    therefore keeps the decoded records of each partition's unfinished batch (ADR 56).
+    therefore keeps the decoded records of each partition's unfinished batch (ADR 52).
     """
 
     def __init__(self, *, check_crcs: bool) -> None:

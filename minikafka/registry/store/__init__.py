@@ -1,1 +1,1 @@
-"""Keeps the registry's state in a compacted topic, which several instances may share (ADR 55)."""
+"""Keeps the registry's state in a compacted topic, which several instances may share (ADR 51)."""

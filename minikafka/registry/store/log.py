@@ -2,7 +2,7 @@
 
 All instances write as one idempotent producer, and each takes the next sequence number from the
 last batch that it has read. The leader appends only the batch that continues the sequence (KIP-98).
-An instance that has not read all earlier batches therefore cannot append (ADR 55).
+An instance that has not read all earlier batches therefore cannot append (ADR 51).
 """
 
 from __future__ import annotations

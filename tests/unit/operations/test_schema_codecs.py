@@ -108,7 +108,8 @@ async def test_protobuf_uses_names_imports_and_the_chosen_message(tmp_path):
             message Order {
               map<string, int32> tags = 1;
               enum State { NEW = 0; PAID = 1; }
-              message Line { Money unit_price = 1; State state = 2; google.protobuf.Timestamp at = 3; }
+              message Line { Money unit_price = 1; State state = 2;
+                google.protobuf.Timestamp at = 3; }
             }""",
     }
     async with standing_in() as (registry, client):
