@@ -11,7 +11,7 @@ from bench.__main__ import BASELINE_HELP, DIRECTORY_HELP, ONLY_HELP, ROUNDS_HELP
 from bench.cluster.comparison import ClusterComparison
 from bench.everyday.clients import FranzGo, PythonClients
 from bench.everyday.load import Load
-from bench.limits.search import Limit
+from bench.limits.search import DEFAULT_STEPS, Limit
 from minikafka.experiments.runner import interrupt_on_termination
 
 _STEP_S = 2.0
@@ -54,12 +54,18 @@ def main() -> int:
         "--only", action="append", choices=[each.name for each in limits], help=ONLY_HELP
     )
     parser.add_argument("--first", type=int, metavar="SIZE", help="start the search at this size")
+    parser.add_argument(
+        "--steps",
+        type=int,
+        default=DEFAULT_STEPS,
+        help="try at most this many sizes in each search (default: %(default)s)",
+    )
     parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
     parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)
     options = parser.parse_args()
     chosen = [each for each in limits if not options.only or each.name in options.only]
     for each in chosen:
-        each.first = options.first or each.first
+        each.first, each.steps = options.first or each.first, options.steps
         if (problem := each.load_of(each.first).client.install()) is not None:
             sys.exit(f"Cannot run {each.name} because {problem}.")
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -16,17 +16,20 @@ MAX_P99_MS = 100
 # Clients that cannot send at the planned rate would hide their backlog from the latency.
 _MIN_SHARE_OF_RATE = 0.85
 _PRECISION = 1.25
+DEFAULT_STEPS = 8
 
 
-def largest_size(keeps_up: Callable[[int], bool], first: int, most: int) -> tuple[int, int]:
+def largest_size(
+    keeps_up: Callable[[int], bool], first: int, most: int, steps: int
+) -> tuple[int, int]:
     """Return the largest size that was found to keep up, and the smallest that was found not to.
 
     The search doubles or halves `first`, and then bisects until the two sizes differ by at most a
-    quarter. The first result is 0 if not even a sixteenth of `first` keeps up. The second is 0 if
-    `most` keeps up.
+    quarter. It tries at most `steps` sizes, and none above `most`. A result is 0 if no such size
+    was found.
     """
     good, bad, size = 0, 0, first
-    while True:
+    for _ in range(steps):
         good, bad = (size, bad) if keeps_up(size) else (good, size)
         if not bad:
             size = min(2 * good, most)
@@ -35,7 +38,8 @@ def largest_size(keeps_up: Callable[[int], bool], first: int, most: int) -> tupl
         else:
             size = _two_digits(math.sqrt(good * bad))
         if size in (good, bad) or size < first / 16 or 0 < bad <= good * _PRECISION:
-            return good, bad
+            break
+    return good, bad
 
 
 def _two_digits(number: float) -> int:
@@ -53,6 +57,7 @@ class Limit(ClusterScenario):
         self.name = name
         self.load_of = load_of
         self.first = first
+        self.steps = DEFAULT_STEPS
         self._most = most
         self.figures = (
             Figure("limit", "largest size that keeps up", unit, more_is_better=True),
@@ -76,7 +81,7 @@ class Limit(ClusterScenario):
             min_rate = _MIN_SHARE_OF_RATE * load.client.records_per_s
             return figures["p99_ms"] < MAX_P99_MS and figures["records_per_s"] >= min_rate
 
-        limit, too_much = largest_size(keeps_up, self.first, self._most)
+        limit, too_much = largest_size(keeps_up, self.first, self._most, self.steps)
         return measured[limit] | {"limit": limit, "too_much": too_much}
 
 

@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.codec import Decode, encode
+from minikafka.protocol.decoding import STRING_BYTES_PER_ELEMENT
 from minikafka.protocol.errors import MalformedMessage
 from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from minikafka.protocol.primitives import put_uvarint, uvarint
@@ -31,7 +32,9 @@ MIN_PARTITIONS: Final = 10
 """A request with fewer partitions is decoded as usual, because splitting it saves too little."""
 _MAX_REQUEST_BYTES: Final = 1 << 20
 _MAX_ELEMENTS: Final = 20_000
-"""A request with more topics and partitions is too large to be decoded later in a single step."""
+"""A request with more elements is too large to be decoded later in a single step."""
+_MAX_TAIL_BYTES: Final = STRING_BYTES_PER_ELEMENT
+"""The limit on the fields after the topics. Below it, they have at most one element per byte."""
 _MAX_NAME_BYTES: Final = 249
 _TOPIC_ID_BYTES: Final = 16
 _VERSION_OF_SESSIONS: Final = 7
@@ -124,9 +127,11 @@ class PackedFetchCodec:
         size = self._entry_bytes
         runs, end = (self._flexible_runs if self._is_flexible else self._classic_runs)(body, at)
         entries = b"".join(map(itemgetter(1), runs))
-        count = len(entries) // size
-        if end > len(body) or not MIN_PARTITIONS <= count <= _MAX_ELEMENTS - len(runs):
-            raise ValueError("the request is truncated, or has too few or too many partitions")
+        count, tail_bytes = len(entries) // size, len(body) - end
+        if not 0 <= tail_bytes < _MAX_TAIL_BYTES:
+            raise ValueError("the request is truncated, or has many bytes after its topics")
+        if not MIN_PARTITIONS <= count <= _MAX_ELEMENTS - len(runs) - tail_bytes:
+            raise ValueError("the request has too few or too many partitions")
         if self._is_flexible and entries[size - 1 :: size].strip(b"\0"):
             raise ValueError("a partition has tagged fields")
         return PackedTopics(self, runs, count), end

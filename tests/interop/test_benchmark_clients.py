@@ -1,4 +1,4 @@
-"""The benchmark's franz-go program and its use of Kafka's perf test account for every record."""
+"""The benchmark's client programs and its use of Kafka's perf test account for every record."""
 
 import subprocess
 from pathlib import Path
@@ -8,7 +8,7 @@ from harness.broker import target
 
 from bench.acls.comparison import WITH_ACLS, AclComparison
 from bench.cluster.comparison import ClusterComparison
-from bench.everyday.clients import GO_SOURCES, FranzGo, PerfTest
+from bench.everyday.clients import GO_SOURCES, FranzGo, PerfTest, PythonClients
 from bench.everyday.load import Load
 from bench.everyday.rounds import LoadFailed
 from bench.everyday.secured import TlsComparison
@@ -18,6 +18,8 @@ from bench.everyday.secured import TlsComparison
     "load",
     [
         Load("groups", FranzGo(4, 4, records_per_s=500, seconds=0.3), topic_count=2),
+        Load("confluent", PythonClients("confluent_kafka", 1, 2, 2, 200, seconds=0.3)),
+        Load("aiokafka", PythonClients("aiokafka", 1, 2, 2, 200, seconds=0.3)),
         Load("perf-test", PerfTest(records=20_000, record_bytes=1024)),
     ],
     ids=lambda load: load.name,

@@ -161,9 +161,10 @@ def test_errors_are_counted_over_all_nodes(three, clients):
     assert "Produce of writer: INVALID_RECORD for t-1" in texts(three, "error")
 
 
-def test_partition_error_affects_a_waiting_fetch_but_not_other_partitions(one, clients):
-    one.create_topic("t", 2)
-    writer, reader = clients.writer(), clients.reader("t", 2, fetch_wait_max_ms=300)
+@pytest.mark.parametrize("count", [2, 12], ids=["no session", "implicit session"])
+def test_partition_error_affects_a_waiting_fetch_but_not_other_partitions(one, clients, count):
+    one.create_topic("t", count)
+    writer, reader = clients.writer(), clients.reader("t", count, fetch_wait_max_ms=300)
     writer.send("t", partition=1)
     assert next_message(reader).partition() == 1
     with one.faults.error("Fetch", "TOPIC_AUTHORIZATION_FAILED", topic="t", partition=1):

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 MAX_TOTAL_WEIGHT: Final = 80_000
 """The limit on the total weight of a broker's implicit sessions. A partition weighs 1 and a topic
-weighs 2. One unit takes about 600 bytes.
+weighs 2. ADR 49 gives the memory that this amounts to.
 """
 IDLE_EVICTION_MS: Final = 10_000
 """The time after which an unused session can be evicted for a new one."""
@@ -85,7 +85,8 @@ class ImplicitSession(FetchedPartitions):
         raises `RepeatedPartitionError`, the session must be closed.
         """
         self._request = request
-        before, topics = self.topics, {}
+        before = self.topics
+        topics: dict[bytes, SessionTopic] = {}
         for name, entries in request.entries_by_topic().items():
             topic = topics[name] = before.pop(name, None) or SessionTopic()
             if entries != topic.entries:

@@ -70,13 +70,13 @@ def fetch_response(
 
 
 def by_topic(
-    answers: Iterable[tuple[PartitionFetch, PartitionData | bytes]], new_array: Callable[[], Any]
+    answers: Iterable[tuple[PartitionFetch, Any]], new_array: Callable[[], Any]
 ) -> list[FetchableTopicResponse]:
     """Group the responses of partitions by topic, in the order of the topics' first partitions.
 
-    `new_array` must be `EncodedArray` if some of the responses are already encoded.
+    Each response is a `PartitionData`, or may be its bytes if `new_array` is `EncodedArray`.
     """
-    topics: dict[object, Any] = {}
+    topics: dict[object, FetchableTopicResponse] = {}
     for fetch, data in answers:
         key = fetch.topic_id.int or fetch.topic
         topic = topics.get(key)
@@ -105,7 +105,7 @@ def _with_quiet_partitions(
         read_counts[topic] = read_counts.get(topic, 0) + 1
         if fetch.key not in session.dirty:
             encode(data, partial(setattr, fetch, "quiet_response"))
-            topic.traffic = fetch.partition and fetch.partition.traffic
+            topic.traffic = None if fetch.partition is None else fetch.partition.traffic
         elif data.error_code in UNRESOLVED:
             unresolved.add(fetch)
         elif topic not in busy:
