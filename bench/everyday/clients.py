@@ -108,13 +108,13 @@ class FranzGo:
 
 @dataclass(frozen=True)
 class PythonClients:
-    """Producers and consumers that use the module `library`, confluent_kafka or aiokafka.
+    """Producers and consumers that use the module `module_name`, confluent_kafka or aiokafka.
 
     They send the same kind of records as `FranzGo`, but with random values. The fields correspond
     to those of `Plan` in python_clients/plan.py.
     """
 
-    library: str
+    module_name: str
     producers: int
     consumers: int
     groups: int = 1

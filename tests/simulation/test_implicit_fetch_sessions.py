@@ -113,8 +113,8 @@ class Changes:
         if not old or self.random.random() < 0.5:
             fields = {"topic_id": topic_id, "leader": 1, "leader_epoch": 0, "partition_epoch": 0}
             records.append(TopicRecord(name=OTHER, topic_id=topic_id))
-            for each in range(8):
-                records.append(PartitionRecord(partition_id=each, replicas=[1], isr=[1], **fields))
+            fields |= {"replicas": [1], "isr": [1]}
+            records += [PartitionRecord(partition_id=each, **fields) for each in range(8)]
         self.world.commit(*records)
 
     async def toggle_acl(self, leader, index):
@@ -265,8 +265,7 @@ def test_planted_bug_is_found(monkeypatch, owner, name, bug):
     monkeypatch.setattr(owner, name, bug)
     # The client drops its connection if it cannot decode a response.
     with pytest.raises((AssertionError, ConnectionLost), match=r"responses differ|FETCH: Fetch"):
-        for seed in range(5):
-            compare_responses(16, seed)
+        [compare_responses(16, seed) for seed in range(5)]
 
 
 def request_for(keys, offsets=(), **fields):
@@ -287,6 +286,7 @@ async def fetched(channel, request):
 
 def test_consumer_of_a_follower_learns_of_a_truncation():
     async def client(world):
+        world.controller_delay_s = 100  # A change of the ISR would also mark the partition dirty.
         world.change(isr=[1])
         await world.until(lambda: len(world.nodes[1].image.partition(TOPIC, 0).isr) == 1)
         await world.produce(1, b"lost", acks=1)

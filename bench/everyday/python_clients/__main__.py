@@ -129,7 +129,7 @@ def _consume(library: ModuleType, plan: Plan, readers: Sequence[Reader], pipe: C
 
 
 def main(plan: Plan) -> None:
-    library = import_module(f"{__package__}.with_{plan.library}")
+    library = import_module(f"{__package__}.with_{plan.module_name}")
     context = multiprocessing.get_context("fork")  # No thread has been started yet.
     progress = Progress(context, plan.consumers)
     readers = [Reader(index, progress) for index in range(plan.consumers)]

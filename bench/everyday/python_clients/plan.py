@@ -31,7 +31,7 @@ class Plan:
     consumers are spread over `groups` groups, whose names start with `name`.
     """
 
-    library: str
+    module_name: str
     producers: int
     consumers: int
     groups: int
@@ -55,7 +55,7 @@ class Record(NamedTuple):
     value: bytes
     number: int
 
-    def headers(self) -> list[tuple[str, bytes]]:
+    def headers(self) -> list[tuple[str, Any]]:
         """Return the headers with which to send the record now."""
         return [("trace", STAMP.pack(self.number, time.monotonic()))]
 
@@ -107,5 +107,6 @@ class Reader:
         self._progress.owned[self.index] = partition_count
 
     def read(self, stamp: bytes) -> None:
-        self.timings.append((*STAMP.unpack(stamp), time.monotonic()))
+        number, sent_s = STAMP.unpack(stamp)
+        self.timings.append((number, sent_s, time.monotonic()))
         self._progress.received[self.index] = len(self.timings)

@@ -5,7 +5,12 @@ import time
 from collections.abc import Collection, Iterable
 from contextlib import AsyncExitStack
 
-from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, ConsumerRebalanceListener, TopicPartition
+from aiokafka import (  # type: ignore[import-untyped]  # aiokafka has no type hints.
+    AIOKafkaConsumer,
+    AIOKafkaProducer,
+    ConsumerRebalanceListener,
+    TopicPartition,
+)
 
 from bench.everyday.python_clients.plan import (
     COMMIT_INTERVAL_MS,
@@ -39,7 +44,7 @@ async def _produce(plan: Plan, records: Iterable[Record]) -> None:
         await asyncio.gather(*deliveries)
 
 
-class _StartAtThisRound(ConsumerRebalanceListener):
+class _StartAtThisRound(ConsumerRebalanceListener):  # type: ignore[misc]  # The base is untyped.
     def __init__(self, plan: Plan, consumer: AIOKafkaConsumer, reader: Reader) -> None:
         self._plan, self._consumer, self._reader = plan, consumer, reader
 
@@ -66,7 +71,10 @@ async def _consume(plan: Plan, reader: Reader) -> None:
     )
     consumer.subscribe(list(plan.end_offsets), listener=_StartAtThisRound(plan, consumer, reader))
     async with consumer:
-        while not reader.should_stop:
-            for records in (await consumer.getmany(timeout_ms=250)).values():
-                for record in () if reader.should_stop else records:
+        while True:
+            by_partition = await consumer.getmany(timeout_ms=250)
+            if reader.should_stop:
+                return
+            for records in by_partition.values():
+                for record in records:
                     reader.read(record.headers[0][1])

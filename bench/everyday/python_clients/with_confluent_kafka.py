@@ -3,6 +3,7 @@
 import sys
 import time
 from collections.abc import Iterable
+from typing import cast
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 
@@ -68,5 +69,6 @@ def consume(plan: Plan, reader: Reader) -> None:
             # The client retries. If records are lost, the counts show that.
             print(f"fetching failed: {message.error()}", file=sys.stderr)
         else:
-            reader.read(message.headers()[0][1])
+            ((_, stamp),) = cast("list[tuple[str, bytes]]", message.headers())
+            reader.read(stamp)
     consumer.close()

@@ -88,7 +88,7 @@ class ImplicitSession(FetchedPartitions):
         before = self.topics
         topics: dict[bytes, SessionTopic] = {}
         for name, entries in request.entries_by_topic().items():
-            topic = topics[name] = before.pop(name, None) or SessionTopic()
+            topic = topics[name] = before.pop(name) if name in before else SessionTopic()
             if entries != topic.entries:
                 self._take_topic(request.codec, name, topic, entries)
         self.topics = topics
