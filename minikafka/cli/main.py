@@ -28,10 +28,12 @@ usage: minikafka <command> [arguments]
 Run a cluster:
   broker        run a broker (the same as minikafka-broker)
   up            run a cluster of brokers on this machine
+  registry      serve a schema registry for a cluster
 
 Produce and consume:
   produce       send records from stdin as lines, in a custom format or as JSON
   consume       print records as lines, in a custom format or as JSON
+  dead-letters  list dead letters and send them back to their original topics
 
 Administer a cluster:
   topics        create, describe, alter and delete topics
@@ -39,6 +41,7 @@ Administer a cluster:
   groups        describe groups, show their lag and reset their offsets
   transactions  list transactions and abort hanging ones
   configs       describe and alter the configs of topics, brokers and groups
+  schemas       list, show, register, check and delete the schemas of a registry
   cluster       check health, manage the quorum and decommission brokers
 
 Control access:
@@ -65,14 +68,17 @@ Run `minikafka <command> --help` for the options of a command.
 
 _TOOLS: Final = (
     "up",
+    "registry",
     "console",
     "produce",
     "consume",
+    "dead-letters",
     "topics",
     "partitions",
     "groups",
     "transactions",
     "configs",
+    "schemas",
     "cluster",
     "doctor",
     "acls",

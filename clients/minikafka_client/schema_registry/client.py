@@ -114,7 +114,7 @@ class SchemaRegistry:
             SchemaRegistryError: The request failed. The status is 409 for an incompatible schema
                 and 422 for an invalid one.
         """
-        path = f"{_subject_path(subject)}/versions{_query(normalize)}"
+        path = f"{_subject_path(subject)}/versions{_query(normalize=normalize)}"
         return int(await self._cached(_post(path, schema), itemgetter("id")))
 
     async def lookup(
@@ -133,7 +133,7 @@ class SchemaRegistry:
         Raises:
             SchemaRegistryError: The request failed. The status is 404 if no version matches.
         """
-        path = _subject_path(subject) + _query(normalize)
+        path = _subject_path(subject) + _query(normalize=normalize)
         return await self._cached(_post(path, schema), _read_version)
 
     async def get_schema(self, schema_id: int | UUID, subject: str | None = None) -> Schema:
@@ -149,11 +149,7 @@ class SchemaRegistry:
         Raises:
             SchemaRegistryError: The request failed. The status is 404 if the id is unknown.
         """
-        if isinstance(schema_id, UUID):
-            path = f"/schemas/guids/{schema_id}"
-        else:
-            query = f"?subject={quote(subject, safe='')}" if subject else ""
-            path = f"/schemas/ids/{schema_id}{query}"
+        path = _schema_path(schema_id, subject)
         schema, found_under = await self._cached(("GET", path, None), _read_schema, math.inf)
         if found_under and (schema_id, subject) not in self._found_under:
             self._found_under = {**self._found_under, (schema_id, subject): found_under}
@@ -193,7 +189,7 @@ class SchemaRegistry:
         return ResolvedSchema(schema, await _with_subject(self.resolve_references, schema, subject))
 
     async def get_version(
-        self, subject: str, version: int | Literal["latest"] = "latest"
+        self, subject: str, version: int | Literal["latest"] = "latest", *, deleted: bool = False
     ) -> RegisteredSchema:
         """Fetch one version of a subject.
 
@@ -201,6 +197,7 @@ class SchemaRegistry:
             subject: The name of the subject.
             version: The version number, or `"latest"`. A numbered version is cached for a minute,
                 and the latest version is never cached.
+            deleted: Whether a soft-deleted version is found too.
 
         Returns:
             The version with its schema and schema id.
@@ -210,7 +207,7 @@ class SchemaRegistry:
                 does not exist.
         """
         send = self._send if version in ("latest", -1) else self._cached
-        path = f"{_subject_path(subject)}/versions/{version}"
+        path = f"{_subject_path(subject)}/versions/{version}{_query(deleted=deleted)}"
         return await send(("GET", path, None), _read_version)
 
     async def resolve_references(
@@ -232,39 +229,58 @@ class SchemaRegistry:
         Raises:
             SchemaRegistryError: The registry rejected the request or could not be reached.
         """
-        resolved: dict[str, Schema] = {}
-        seen: set[str] = set()
+        return await _follow_references(schema, subject, self._referenced)
 
-        async def visit(referrer: Schema, referrer_subject: str | None) -> None:
-            for name, target, version in referrer.references:
-                if name not in seen:
-                    seen.add(name)
-                    asked = qualified(target, referrer_subject)
-                    found = await self._referenced(asked, version)
-                    await visit(found.schema, qualified(found.subject, asked))
-                    resolved[name] = found.schema
+    async def resolve_descriptors(
+        self, schema_id: int | UUID, subject: str | None = None
+    ) -> ResolvedSchema:
+        """Fetch a Protobuf schema and its imports as base64-encoded file descriptors.
 
-        await visit(schema, subject)
-        return resolved
+        Args:
+            schema_id: The numeric id or the GUID of the schema.
+            subject: A subject from which the registry determines the context of a numeric id.
 
-    async def list_subjects(self) -> list[str]:
-        """Return the sorted names of all subjects.
+        Returns:
+            The schema and its references. They are `.proto` text if the registry does not support
+            `format=serialized`.
 
         Raises:
             SchemaRegistryError: The registry rejected the request or could not be reached.
         """
-        return await self._send(("GET", "/subjects", None), sorted)
 
-    async def list_versions(self, subject: str) -> list[int]:
+        async def referenced(target: str, version: int) -> RegisteredSchema:
+            path = f"{_subject_path(target)}/versions/{version}?deleted=true&format=serialized"
+            return await self._send(("GET", path, None), RegisteredSchema.from_json)
+
+        path = _schema_path(schema_id, subject)
+        path += f"{'&' if '?' in path else '?'}format=serialized"
+        schema, found_under = await self._send(("GET", path, None), _read_schema)
+        references = await _follow_references(schema, found_under or subject, referenced)
+        return ResolvedSchema(schema, references)
+
+    async def list_subjects(self, *, deleted: bool = False) -> list[str]:
+        """Return the sorted names of all subjects.
+
+        Args:
+            deleted: Whether to include soft-deleted subjects.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
+        return await self._send(("GET", f"/subjects{_query(deleted=deleted)}", None), sorted)
+
+    async def list_versions(self, subject: str, *, deleted: bool = False) -> list[int]:
         """Return the sorted version numbers of a subject.
 
         Args:
             subject: The name of the subject.
+            deleted: Whether to include soft-deleted versions.
 
         Raises:
             SchemaRegistryError: The request failed. The status is 404 if the subject is unknown.
         """
-        return await self._send(("GET", f"{_subject_path(subject)}/versions", None), sorted)
+        path = f"{_subject_path(subject)}/versions{_query(deleted=deleted)}"
+        return await self._send(("GET", path, None), sorted)
 
     async def is_compatible(self, subject: str, schema: Schema) -> bool:
         """Return whether a schema is compatible with the latest version of a subject.
@@ -279,29 +295,81 @@ class SchemaRegistry:
         path = f"/compatibility{_subject_path(subject)}/versions/latest"
         return bool(await self._send(_post(path, schema), itemgetter("is_compatible")))
 
-    async def set_compatibility(self, subject: str, level: str) -> None:
+    async def incompatibilities(
+        self, subject: str, schema: Schema, version: int | Literal["latest"] | None = None
+    ) -> list[str]:
+        """Check a schema against a subject without registering it.
+
+        Args:
+            subject: The name of the subject, whose compatibility level applies.
+            schema: The candidate schema.
+            version: The only version to compare with. By default, the registry compares with the
+                same versions as for a registration.
+
+        Returns:
+            The reasons why the schema is incompatible, or an empty list if it is compatible.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
+        path = f"/compatibility{_subject_path(subject)}/versions"
+        path += "" if version is None else f"/{version}"
+        return await self._send(_post(path + _query(verbose=True), schema), _read_reasons)
+
+    async def get_compatibility(self, subject: str | None = None) -> str:
+        """Return the compatibility level that applies to a subject, such as `"BACKWARD"`.
+
+        Args:
+            subject: The name of the subject, or None for the registry's default level.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
+        path = _config_path(subject) + _query(defaultToGlobal=True)
+        return str(await self._send(("GET", path, None), itemgetter("compatibilityLevel")))
+
+    async def set_compatibility(self, subject: str | None, level: str) -> None:
         """Set the compatibility level of a subject.
 
         Args:
-            subject: The name of the subject.
+            subject: The name of the subject, or None for the registry's default level.
             level: A level such as `"BACKWARD"`, `"FULL_TRANSITIVE"` or `"NONE"`.
 
         Raises:
             SchemaRegistryError: The registry rejected the request or could not be reached.
         """
         body = json.dumps({"compatibility": level})
-        await self._send(("PUT", f"/config/{quote(subject, safe='')}", body), dict)
+        await self._send(("PUT", _config_path(subject), body), dict)
 
-    async def delete_subject(self, subject: str) -> None:
-        """Soft-delete all versions of a subject, and clear this client's cache.
+    async def delete_subject(self, subject: str, *, permanent: bool = False) -> None:
+        """Delete all versions of a subject, and clear this client's cache.
 
         Args:
             subject: The name of the subject.
+            permanent: Whether to remove a subject that is already soft-deleted. By default, the
+                subject is soft-deleted, and its schemas can still be fetched by id.
 
         Raises:
             SchemaRegistryError: The registry rejected the request or could not be reached.
         """
-        await self._send(("DELETE", _subject_path(subject), None), list)
+        path = _subject_path(subject) + _query(permanent=permanent)
+        await self._send(("DELETE", path, None), list)
+        self._results.clear()
+
+    async def delete_version(self, subject: str, version: int, *, permanent: bool = False) -> None:
+        """Delete one version of a subject, and clear this client's cache.
+
+        Args:
+            subject: The name of the subject.
+            version: The version number.
+            permanent: Whether to remove a version that is already soft-deleted. By default, the
+                version is soft-deleted, and its schema can still be fetched by id.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
+        path = f"{_subject_path(subject)}/versions/{version}{_query(permanent=permanent)}"
+        await self._send(("DELETE", path, None), int)
         self._results.clear()
 
     async def _referenced(self, subject: str, version: int) -> RegisteredSchema:
@@ -359,6 +427,25 @@ class SchemaRegistry:
 _GET_VERSION: Final = SchemaRegistry.get_version
 
 
+async def _follow_references(
+    schema: Schema, subject: str | None, fetch: Callable[[str, int], Awaitable[RegisteredSchema]]
+) -> dict[str, Schema]:
+    resolved: dict[str, Schema] = {}
+    seen: set[str] = set()
+
+    async def visit(referrer: Schema, referrer_subject: str | None) -> None:
+        for name, target, version in referrer.references:
+            if name not in seen:
+                seen.add(name)
+                asked = qualified(target, referrer_subject)
+                found = await fetch(asked, version)
+                await visit(found.schema, qualified(found.subject, asked))
+                resolved[name] = found.schema
+
+    await visit(schema, subject)
+    return resolved
+
+
 async def _with_subject(
     method: Callable[..., Awaitable[T]], argument: object, subject: str | None
 ) -> T:
@@ -379,6 +466,12 @@ def _read_version(document: Mapping[str, Any]) -> RegisteredSchema:
     return RegisteredSchema.from_json(document)
 
 
+def _read_reasons(document: Mapping[str, Any]) -> list[str]:
+    if document["is_compatible"]:
+        return []
+    return list(map(str, document.get("messages") or ["the registry gave no reason"]))
+
+
 def _warn_of_rules(document: Mapping[str, Any]) -> None:
     """Log a warning if the schema has data contract rules, which the SDK does not apply.
 
@@ -391,12 +484,24 @@ def _warn_of_rules(document: Mapping[str, Any]) -> None:
         logger.warning("%s has data contract rules, which are not applied: %s", subject, names)
 
 
+def _schema_path(schema_id: int | UUID, subject: str | None) -> str:
+    if isinstance(schema_id, UUID):
+        return f"/schemas/guids/{schema_id}"
+    query = f"?subject={quote(subject, safe='')}" if subject else ""
+    return f"/schemas/ids/{schema_id}{query}"
+
+
 def _subject_path(subject: str) -> str:
     return f"/subjects/{quote(subject, safe='')}"
 
 
-def _query(normalize: bool) -> str:
-    return "?normalize=true" if normalize else ""
+def _config_path(subject: str | None) -> str:
+    return "/config" if subject is None else f"/config/{quote(subject, safe='')}"
+
+
+def _query(**flags: bool) -> str:
+    query = "&".join(f"{name}=true" for name, is_set in flags.items() if is_set)
+    return f"?{query}" if query else ""
 
 
 def _post(path: str, schema: Schema) -> _Request:

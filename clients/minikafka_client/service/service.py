@@ -17,8 +17,10 @@ from minikafka_client.fetched import TopicPartition
 from minikafka_client.options.constructor import native_options
 from minikafka_client.options.translation import translate_call
 from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
+from minikafka_client.service.blocked_partitions import BlockedPartitions
 from minikafka_client.service.dead_letters import DeadLetters
 from minikafka_client.service.feed import Feed, FeedSettings
+from minikafka_client.service.health import Health
 from minikafka_client.service.loop import Condition, ServiceLoop
 from minikafka_client.service.processor import Handler, RecordProcessor, Retry, handler_tracer
 from minikafka_client.service.scheduler import Scheduler
@@ -33,7 +35,10 @@ _REPLACED_OPTIONS: Final = {
 
 
 class Service(ServiceLoop, Generic[K, V]):
-    """Calls a handler for each record of a consumer group, at least once. Start it with `run`.
+    """Calls a handler for each record of a consumer group, at least once.
+
+    Await `run` to run the service until it receives a signal, or use `async with` to run it in the
+    background of another application.
 
     Only finished records are committed. A record can be handled again after a crash or a rebalance,
     so the handler should be idempotent.
@@ -61,12 +66,13 @@ class Service(ServiceLoop, Generic[K, V]):
             rebalance, it is capped at half of `rebalance_timeout_ms`.
         commit_interval_ms: The time between commits of the finished records.
         stuck_after_ms: The time without progress after which `health` reports a record, a partition
-            or the event loop as stuck.
+            or the event loop as stuck. It does not apply to a handler that is within
+            `handler_timeout_ms`.
         max_pending: The maximum number of records of a partition that are held in memory, counted
             from its oldest unfinished record.
         max_request_bytes: The `max_request_bytes` of the producer that writes dead letters.
-        stop_signals: The signals that begin a graceful shutdown. They are handled only if the
-            service runs in the main thread.
+        stop_signals: The signals that begin a graceful shutdown. They are handled only while
+            `run` is awaited in the main thread.
         **options: The options of `Consumer`, except `auto_commit_ms` and
             `on_deserialization_error`. Here `start` defaults to `"earliest"`.
 
@@ -118,6 +124,7 @@ class Service(ServiceLoop, Generic[K, V]):
         make_consumer = partial(Consumer, bootstrap, *names, group=group)
         self._feed = Feed(make_consumer, options, settings, self._scheduler)
         self._consumer = self._feed.consumer
+        self._blocked = BlockedPartitions()
 
     def lag(self) -> dict[TopicPartition, int]:
         """Return the number of unread and unfinished records in each assigned partition.
@@ -125,6 +132,17 @@ class Service(ServiceLoop, Generic[K, V]):
         The numbers are based on each partition's latest fetch. This method is thread-safe.
         """
         return self._feed.lag()
+
+    def health(self) -> Health:
+        """Return the service's current `Health`. This sends no request and is thread-safe.
+
+        A partition that is blocked by one long record is reported as a problem. If
+        `handler_timeout_ms` is set, such a record is expected, and the service stays healthy.
+        """
+        health, blocked = super().health(), self._blocked.problem
+        if not health.healthy or blocked is None:
+            return health
+        return health._replace(healthy=self._processor.timeout_ms is not None, problem=blocked)
 
     def _condition(self) -> Condition:
         feed = self._feed
@@ -136,6 +154,8 @@ class Service(ServiceLoop, Generic[K, V]):
     async def _read(self, scope: Scope) -> None:
         self._scheduler.start()
         spawn_essential(scope, self._task_cancelled, self._feed.commit_periodically(), "commits")
+        watching = self._blocked.run(self._feed.windows.values)
+        spawn_essential(scope, self._task_cancelled, watching, "blocked partitions")
         await self._feed.read()
 
     def _begin_drain(self, timeout_s: float) -> None:

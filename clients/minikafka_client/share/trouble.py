@@ -6,6 +6,8 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
+from minikafka.protocol.errors import ErrorCode
+
 logger = logging.getLogger(__name__)
 
 _WARN_AFTER_S: Final = 3.0
@@ -41,6 +43,10 @@ class FailureTracker:
         `what` names the operation with a plural noun, such as "heartbeats".
         """
         now = self._now()
+        if what not in self._since and getattr(reason, "code", 0) is ErrorCode.UNKNOWN_SERVER_ERROR:
+            logger.warning(
+                "group %s: %s are repeated after an error: %s", self._group, what, reason
+            )
         if now - self._since.setdefault(what, now) >= _WARN_AFTER_S:
             if what not in self._lasting:
                 logger.warning("group %s: %s keep failing: %s", self._group, what, reason)

@@ -49,6 +49,18 @@ def parser() -> ArgumentParser:
         metavar="KEY=VALUE",
         help="apply this setting to every broker; may be repeated",
     )
+    _add_services(found)
+    _add_test_cluster(found)
+    found.add_argument(
+        "--exit-with-parent",
+        action=BooleanOptionalAction,
+        help="stop when the parent process exits (default: enabled if the data is temporary, "
+        "unless the command was started in the background)",
+    )
+    return found
+
+
+def _add_services(found: ArgumentParser) -> None:
     found.add_argument(
         "--console",
         action="store_true",
@@ -61,14 +73,14 @@ def parser() -> ArgumentParser:
         metavar="PORT",
         help="the port of the web console, or 0 for any free port",
     )
-    _add_test_cluster(found)
+    found.add_argument("--registry", action="store_true", help="also serve a schema registry")
     found.add_argument(
-        "--exit-with-parent",
-        action=BooleanOptionalAction,
-        help="stop when the parent process exits (default: enabled if the data is temporary, "
-        "unless the command was started in the background)",
+        "--registry-port",
+        type=int,
+        metavar="PORT",
+        help="the port of the schema registry, or 0 for any free port (default: 8081, or a free "
+        "port if that is in use)",
     )
-    return found
 
 
 def _add_test_cluster(found: ArgumentParser) -> None:
