@@ -1,6 +1,13 @@
 """Imports all trial modules, which registers their trials in `TRIALS`."""
 
-from long_runs.sdk_trials import of_admin, of_consumer, of_producer, of_queues, of_transactions
+from long_runs.sdk_trials import (
+    of_admin,
+    of_consumer,
+    of_lifespans,
+    of_producer,
+    of_queues,
+    of_transactions,
+)
 from long_runs.sdk_trials.world import TRIALS, covered
 
 __all__ = [
@@ -8,6 +15,7 @@ __all__ = [
     "covered",
     "of_admin",
     "of_consumer",
+    "of_lifespans",
     "of_producer",
     "of_queues",
     "of_transactions",
