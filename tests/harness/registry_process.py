@@ -10,7 +10,7 @@ from http.client import HTTPException
 from itertools import count
 from pathlib import Path
 from threading import Event
-from typing import Self
+from typing import Any, Self
 
 from harness.broker import PROJECT
 from harness.registry_requests import HttpRegistry, record
@@ -45,7 +45,9 @@ class RunningRegistry(HttpRegistry):
             assert found or not has_exited, self.output.read_text()
             return found
 
-        return wait_until(search, what=self.output.read_text)
+        match = wait_until(search, what=self.output.read_text)
+        assert match is not None
+        return match
 
     def start(self) -> Self:
         self.spawn()
@@ -72,10 +74,10 @@ def registering(registries: Sequence[HttpRegistry]) -> Iterator[Callable[[], Non
 
     Yield a function that waits until each registry has acknowledged some more schemas.
     """
-    acknowledged: list[list[tuple[int, str, dict]]] = [[] for _ in registries]
+    acknowledged: list[list[tuple[int, str, dict[str, Any]]]] = [[] for _ in registries]
     stopping, numbers = Event(), count()
 
-    def write(registry: HttpRegistry, own: list) -> None:
+    def write(registry: HttpRegistry, own: list[tuple[int, str, dict[str, Any]]]) -> None:
         while not stopping.is_set():
             number = next(numbers)
             subject, schema = f"shared-{number % 3}", record("R", f"f{number}")
