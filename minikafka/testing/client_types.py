@@ -214,6 +214,8 @@ class BlockingConsumer(ABC, Generic[K, V]):
     partitions = _blocking(Consumer.partitions)
     lag = _plain(Consumer.lag)
     stalls = _plain(Consumer.stalls)
+    topic_id = _plain(Consumer.topic_id)
+    missing_topics = _plain(Consumer.missing_topics)
     metrics = _plain(Consumer.metrics)
 
     @abstractmethod

@@ -633,6 +633,11 @@ class AsyncCluster:
         """The methods of `Cluster.faults` as coroutines."""
         return AsyncFaults(self.blocking.faults)
 
+    @property
+    def registry_url(self) -> str | None:
+        """The URL of the cluster's schema registry, or None if none has been started."""
+        return self.blocking.registry_url
+
     start = awaitable(Cluster.start)
     close = awaitable(Cluster.close)
     client_settings = awaitable(Cluster.client_settings)

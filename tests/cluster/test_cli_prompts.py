@@ -102,9 +102,9 @@ def test_delete_continues_after_an_unknown_topic(
 )
 def test_unknown_broker_id_is_reported(words: list[str], capfd: pytest.CaptureFixture[str]) -> None:
     assert main(words) == 1
-    assert (
-        capfd.readouterr().err == f"minikafka {words[0]}: there is no broker 9; the brokers are 0\n"
-    )
+    hint = " (for a controller, use --bootstrap-controller)" if words[0] == "configs" else ""
+    message = f"minikafka {words[0]}: there is no broker 9; the brokers are 0{hint}\n"
+    assert capfd.readouterr().err == message
 
 
 def test_arguments_in_the_style_of_other_tools_are_accepted(

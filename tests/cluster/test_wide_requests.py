@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from harness.broker import RunningBroker
 from harness.peer import Peer
 from long_runs.wide_requests.frames import targets
@@ -36,3 +37,17 @@ def test_response_to_a_split_request_lists_each_topic_once_and_in_order(tmp_path
         response = peer.call(OffsetForLeaderEpochRequest(topics=topics), 4)
     answered = [(t.topic, [p.partition for p in t.partitions]) for t in response.topics]
     assert answered == [(name, list(range(size))) for name, size in sizes.items()]
+
+
+def test_the_setting_limits_the_elements_of_a_request(tmp_path: Path) -> None:
+    def request(count: int) -> OffsetForLeaderEpochRequest:
+        partitions = [OffsetForLeaderPartition(partition=n) for n in range(count)]
+        topic = OffsetForLeaderTopic(topic="t", partitions=partitions)
+        return OffsetForLeaderEpochRequest(topics=[topic])
+
+    broker = RunningBroker(tmp_path)
+    broker.configure({"minikafka.max.request.elements": "20000"})
+    with broker, Peer(broker.host, broker.port) as peer:
+        assert len(peer.call(request(19_990), 4).topics[0].partitions) == 19_990
+        with pytest.raises(ConnectionError):
+            peer.call(request(20_010), 4)

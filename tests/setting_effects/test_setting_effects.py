@@ -44,6 +44,7 @@ ALL_PROBES = PROBES | probes_of(deployment, housekeeping)
 NOT_IN_KAFKA = {
     "minikafka.log.format": "unit/node/test_process_logging.py",
     "minikafka.log.level": "cluster/test_upgrade_while_running.py",
+    "minikafka.max.request.elements": "cluster/test_wide_requests.py",
     "minikafka.metrics.host": "cluster/test_probes.py",
     "minikafka.metrics.port": "cluster/test_metrics.py",
     "minikafka.send.path": "cluster/test_wire_bad_input.py",

@@ -87,14 +87,14 @@ class WideRequests:
         principal are waiting.
         """
         services, is_from_node = context.services, _is_from_node(context)
-        limit = services.settings.max_request_elements
+        limit = services.settings.minikafka_max_request_elements
         if is_from_node:
             limit = max(limit, DEFAULT_MAX_REQUEST_ELEMENTS) + allowance_for_cluster(services.image)
         elif limits_of(api.key) is HANDSHAKE:
             raise TooManyElements(request_class(api.key).__name__, count, HANDSHAKE.at_once)
         if count > limit:
             error = TooManyElements(request_class(api.key).__name__, count, limit)
-            raise ProtocolError(f"{error} (max.request.elements)")
+            raise ProtocolError(f"{error} (minikafka.max.request.elements)")
         key = context.principal, is_from_node
         turns = self._turns.setdefault(key, _Turns())
         if turns.waiting_bytes + len(body) > services.settings.socket_request_max_bytes:

@@ -21,6 +21,7 @@ from minikafka.server.settings.keys.listeners import ListenerSettings
 from minikafka.server.settings.keys.log import LogSettings
 from minikafka.server.settings.keys.quorum import QuorumSettings
 from minikafka.server.settings.keys.replication import ReplicationSettings
+from minikafka.server.settings.keys.requests import RequestSettings
 from minikafka.server.settings.keys.sasl import SaslSettings
 from minikafka.server.settings.keys.server import ServerSettings
 from minikafka.server.settings.keys.share_coordinator import ShareCoordinatorSettings
@@ -216,6 +217,7 @@ _DYNAMIC: Final = {None: "", "per-broker": "per broker", "cluster-wide": "cluste
 _SECTIONS: Final = (
     ("Node identity, directories and topic creation", ServerSettings),
     ("Listeners and connections", ListenerSettings),
+    ("Requests", RequestSettings),
     ("TLS", SslSettings),
     ("SASL authentication and delegation tokens", SaslSettings),
     ("Authorization (ACLs)", AuthorizerSettings),

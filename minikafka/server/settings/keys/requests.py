@@ -12,13 +12,12 @@ DEFAULT_MAX_REQUEST_ELEMENTS: Final = 350_000
 class RequestSettings(Declared):
     """The limits on the contents of a request."""
 
-    max_request_elements = setting(
-        "max.request.elements",
+    minikafka_max_request_elements = setting(
+        "minikafka.max.request.elements",
         DEFAULT_MAX_REQUEST_ELEMENTS,
         kind=INT,
         at_least=20_000,
         internal=True,
         doc="The maximum number of elements, such as topics, partitions and groups, in all arrays "
-        "of one request together. The node closes the connection of a client that sends more. "
-        "Apache Kafka does not have this setting.",
+        "of one request together. The node closes the connection of a client that sends more.",
     )
