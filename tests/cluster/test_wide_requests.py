@@ -8,6 +8,7 @@ from harness.peer import Peer
 from long_runs.wide_requests.frames import targets
 from long_runs.wide_requests.run import limit_of, running
 
+from minikafka.protocol.messages.describe_transactions import DescribeTransactionsRequest
 from minikafka.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,
@@ -40,14 +41,11 @@ def test_response_to_a_split_request_lists_each_topic_once_and_in_order(tmp_path
 
 
 def test_the_setting_limits_the_elements_of_a_request(tmp_path: Path) -> None:
-    def request(count: int) -> OffsetForLeaderEpochRequest:
-        partitions = [OffsetForLeaderPartition(partition=n) for n in range(count)]
-        topic = OffsetForLeaderTopic(topic="t", partitions=partitions)
-        return OffsetForLeaderEpochRequest(topics=[topic])
+    def request(count: int) -> DescribeTransactionsRequest:
+        return DescribeTransactionsRequest(transactional_ids=[str(n) for n in range(count)])
 
-    broker = RunningBroker(tmp_path)
-    broker.configure({"minikafka.max.request.elements": "20000"})
-    with broker, Peer(broker.host, broker.port) as peer:
-        assert len(peer.call(request(19_990), 4).topics[0].partitions) == 19_990
+    settings = {"minikafka.max.request.elements": "20000"}
+    with RunningBroker(tmp_path, settings) as broker, Peer(broker.host, broker.port) as peer:
+        assert len(peer.call(request(19_990), 0).transaction_states) == 19_990
         with pytest.raises(ConnectionError):
-            peer.call(request(20_010), 4)
+            peer.call(request(20_010), 0)
