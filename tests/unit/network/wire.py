@@ -1,10 +1,25 @@
 """An in-memory transport that lets a test control exactly how the incoming bytes are split."""
 
 import asyncio
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
+from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.server.network.connection import Connection
 from minikafka.server.network.server import Server
+
+
+@contextmanager
+def _stopped_real_clock() -> Iterator[None]:
+    """Keep a stall of the machine from postponing the remaining requests of one read."""
+    clock, now_ns = WALL_TIME_NS.get(), time.time_ns()
+    before = WALL_TIME_NS.set((lambda: now_ns) if clock is time.time_ns else clock)
+    try:
+        yield
+    finally:
+        WALL_TIME_NS.reset(before)
 
 
 class Wire(asyncio.Transport):
@@ -33,7 +48,8 @@ class Wire(asyncio.Transport):
             buffer[:size] = self.inbox[:size]
             del self.inbox[:size]
             del buffer
-            self.connection.buffer_updated(size)
+            with _stopped_real_clock():
+                self.connection.buffer_updated(size)
 
     def cut(self) -> None:
         """Simulate an immediate loss of the connection."""
