@@ -15,6 +15,7 @@ ROWS_PER_PAGE: Final = 50
 INT16_MAX: Final = 2**15 - 1
 INT32_MAX: Final = 2**31 - 1
 INT64_MAX: Final = 2**63 - 1
+_SECONDS: Final = range(10**8, 10**10)
 _NUMBER: Final = re.compile(r"-?[0-9]{1,19}")
 
 
@@ -43,6 +44,16 @@ class Arguments:
         """
         return self._given.get(name) not in (None, "")
 
+    def includes(self, name: str) -> bool:
+        """Return whether the HTTP request has an argument, even an empty one."""
+        return name in self._given
+
+    def is_true(self, name: str) -> bool:
+        return self._given.get(name) is True
+
+    def is_list(self, name: str) -> bool:
+        return isinstance(self._given.get(name), list)
+
     def text(self, name: str, default: str | None = None) -> str:
         value = self._given.get(name, default)
         if not isinstance(value, str):
@@ -67,6 +78,15 @@ class Arguments:
 
     def number_or(self, name: str, default: T, least: int = 0, most: int = INT64_MAX) -> int | T:
         return self.number(name, least, most) if self.has(name) else default
+
+    def timestamp_ms(self, name: str) -> int:
+        """Return a time argument in milliseconds since the epoch.
+
+        A number with nine or ten digits is taken as seconds, as `date +%s` prints them. As
+        milliseconds, it would be a time in 1970.
+        """
+        number = self.number(name, 0, 2**62)
+        return number * 1000 if number in _SECONDS else number
 
     def choice(self, name: str, choices: Collection[str], default: str | None = None) -> str:
         value = self.text(name, default)

@@ -12,6 +12,7 @@ from minikafka.console.arguments import Arguments
 from minikafka.console.views import (
     access,
     cluster,
+    drafts,
     group_changes,
     groups,
     records,
@@ -39,6 +40,8 @@ VIEWS: Final[Mapping[str, Handler]] = {
     "records/export": records.export,
     "record": records.single,
     "record/part": records.part,
+    "record/draft": drafts.draft,
+    "record/schema": drafts.schema,
     "groups": groups.listing,
     "groups/lags": groups.lags,
     "group": groups.single,

@@ -19,6 +19,7 @@ from minikafka import __version__
 from minikafka.console import guards
 from minikafka.console.arguments import Arguments, Json, RequestError
 from minikafka.console.options import ConsoleOptions
+from minikafka.console.reading.decoding import INTERNAL_TOPICS
 from minikafka.console.routes import CHANGES, VIEWS
 from minikafka.console.views.cluster import keep_history
 from minikafka.console.watching.session import Session, SessionManager
@@ -163,6 +164,7 @@ class Console:
             "readOnly": self._options.read_only,
             "whatIf": self._scenes is not None,
             "registry": self._options.schema_registry is not None,
+            "internalTopics": list(INTERNAL_TOPICS),
         }
 
 

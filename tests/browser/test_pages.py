@@ -120,7 +120,9 @@ def test_markup_is_shown_as_text_and_offsets_are_reset_after_a_preview(page, url
         data = MARKUP.encode()
         in_other_thread(lambda: producer.send("markup", data, key=data, headers=[(MARKUP, b"<b>")]))
     page.goto(f"{url}#/record?name=markup&partition=0&offset=0")
-    expect(page.get_by_text(MARKUP, exact=True)).to_have_count(3)
+    expect(page.get_by_text(MARKUP, exact=True)).to_have_count(2)
+    expect(page.get_by_text(f'{json.dumps(MARKUP)}: "<b>"')).to_be_visible()
+    assert page.locator("main img").count() == 0
     options = {"group": MARKUP, "client_id": MARKUP, "start": "earliest"}
     with connect(Consumer, cluster.bootstrap, "markup", **options) as consumer:
         in_other_thread(lambda: (next(iter(consumer)), consumer.commit()))
@@ -150,7 +152,7 @@ def test_record_is_followed_written_resent_and_exported(page, url, cluster):
     page.get_by_label("Key as").select_option("Null")
     page.locator("[name=value]").fill('{"n":9007199254740993}')
     submit(page, "Write")
-    expect(page.locator(".whole").last).to_contain_text('"n": 9007199254740993')
+    expect(page.get_by_role("region", name="Value")).to_contain_text('"n": 9007199254740993')
     page.get_by_role("button", name="Resend").click()
     submit(page, "Send")
     expect(page).to_have_url(re.compile("partition=0&offset=1$"))
@@ -158,7 +160,7 @@ def test_record_is_followed_written_resent_and_exported(page, url, cluster):
     with follower.expect_download() as download:
         follower.get_by_role("button", name="Export this page").click()
     lines = map(json.loads, download.value.path().read_text().splitlines())
-    assert [(each["offset"], each["key"]) for each in lines] == [(1, None), (0, None)]
+    assert [(each["offset"], each["key"]) for each in lines] == [(0, None), (1, None)]
 
 
 def test_fault_19_times_are_entered_in_the_displayed_time_zone(page, url, cluster):

@@ -50,6 +50,17 @@ class ConsoleClient:
         headers, text = {"Content-Type": "application/json"}, json.dumps(body).encode()
         return json.loads(_accepted(self.request("POST", f"/api/{path}", headers, text)))
 
+    def everything(self, name: str, **query: object) -> list[Any]:
+        """Return a topic's records from all pages."""
+        found = []
+        while True:
+            page = self.get("records", name=name, **query)
+            assert page["missing"] == []
+            found += page["records"]
+            if page["next"] is None:
+                return found
+            query["cursor"] = page["next"]
+
     def until(self, is_so: Callable[[Any], object], path: str, /, **query: object) -> Any:
         """Poll a GET route until `is_so` accepts the response, and return that response.
 

@@ -5,14 +5,15 @@ accepts any schema without validation.
 """
 
 import json
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
 from typing import Any
 from uuid import UUID
 
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
+from minikafka.testing.client_loop import ClientLoop, result_of
 from minikafka_client.schema_registry import SchemaReference, SchemaRegistry
 from minikafka_client.serializers import Deserializer, SerializationContext, Serializer
 
@@ -108,6 +109,18 @@ async def standing_in(**options: Any) -> AsyncIterator[tuple[StandIn, SchemaRegi
         stand_in.url = str(server.make_url("/"))
         async with SchemaRegistry(stand_in.url, timeout_ms=60_000, **options) as client:
             yield stand_in, client
+
+
+@contextmanager
+def standing_in_thread() -> Iterator[StandIn]:
+    """Yield a fake registry that runs in another thread, for tests without an event loop."""
+    running = AsyncExitStack()
+    with closing(ClientLoop()) as loop:
+        stand_in, _ = result_of(loop.submit(lambda: running.enter_async_context(standing_in())))
+        try:
+            yield stand_in
+        finally:
+            result_of(loop.submit(running.aclose))
 
 
 def framed(version: Version, payload: bytes) -> bytes:

@@ -103,11 +103,8 @@ def message_names(file: ResolvedSchema) -> dict[Indexes, str]:
     stored, normalized = outline(file), outline(file, counts_maps=False)
     names = {indexes: normalized.full_name(indexes) for indexes in normalized.names}
     declared = set(normalized.names.values())
-    return names | {
-        indexes: stored.full_name(indexes)
-        for indexes, name in stored.names.items()
-        if name in declared
-    }
+    names |= {key: stored.full_name(key) for key, name in stored.names.items() if name in declared}
+    return names
 
 
 def is_compiled(schema: Schema) -> bool:

@@ -13,7 +13,13 @@ type Incomplete = { missing: string[] };
 type Paged<Row> = { rows: Row[]; page: number; pages: number; total: number };
 type TimelineEvent = { id: number; at: number; tone: Tone | "gap"; text: string; why: string };
 
-type About = { version: string; readOnly: boolean; whatIf: boolean; registry: boolean };
+type About = {
+  version: string;
+  readOnly: boolean;
+  whatIf: boolean;
+  registry: boolean;
+  internalTopics: string[];
+};
 type Health = {
   summary: string;
   findings: { problem: string; remedy: string }[];
@@ -83,7 +89,14 @@ type Config = {
 };
 
 /** A formatted key, value or header value. It is null if the field is null in the record. */
-type Shown = { text: string; as: string; bytes: number; isCut: boolean; note: string } | null;
+type Shown = {
+  text: string;
+  as: string;
+  isJson: boolean;
+  bytes: number;
+  isCut: boolean;
+  note: string;
+} | null;
 type LogRecord = {
   partition: number;
   offset: Long;
@@ -95,15 +108,30 @@ type LogRecord = {
   value: Shown;
   headers: [string, Shown][];
   headerCount: number;
+  /** The JSON text of each chosen field, or null if the record lacks the field. */
+  columns: (string | null)[];
 };
 type RecordPage = Incomplete & {
   records: LogRecord[];
+  columns: string[];
   next: string | null;
   ends: string;
   passed: Long;
   left: Long;
+  newer: Long;
   note: string;
 };
+type DraftPart = {
+  as: string;
+  text: string;
+  note: string;
+  schema?: string;
+  message?: string | null;
+};
+type DraftHeader = { name: string; value: string; valueAs: string };
+/** A record in the form in which it is edited. A part that is too large for that is null. */
+type Draft = { key: DraftPart | null; value: DraftPart | null; headers: DraftHeader[] | null };
+type SchemaChoice = { label: string; messages: string[]; example: string };
 
 type GroupRow = { id: string; type: string; state: string };
 type Member = {

@@ -1,101 +1,77 @@
-"""Decodes Avro, Protobuf and JSON Schema data that was written with a schema registry."""
+"""Looks up the schemas of the records that the console reads for one HTTP request."""
 
 from __future__ import annotations
 
-import json
-from typing import Any
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
 
-from minikafka.records.record import Headers
-from minikafka_client import ClientError
-from minikafka_client.schema_registry import SchemaRegistry
-from minikafka_client.schema_registry.reading import RegistryDeserializer
-from minikafka_client.schema_registry.wire_format import SchemaId, prefix_of, unframe
-from minikafka_client.serializers import SerializationContext
+from minikafka.console.reading.entries import Part
+from minikafka.operations.schema_codecs import Codec, SchemaCodecs
+from minikafka.records.record import Record
+from minikafka_client import ClientError, SchemaRegistryError
+from minikafka_client.schema_registry.lag import is_not_found
+from minikafka_client.schema_registry.wire_format import prefix_of, unframe
+
+_UNKNOWN_IDS_MAX: Final = 100
+"""Binary data can look like thousands of schema ids, each of which would cost a request."""
 
 
 class RegistryReader:
-    """Uses a schema registry to decode the records that the console returns for one HTTP request.
+    """Fetches schemas before records are decoded, so that the decoding itself does not wait.
 
-    Failed schema lookups are cached, so that the request waits only once for an unreachable
-    registry.
+    Failed lookups are remembered, so that a request waits only once for an unreachable registry.
+    `problem` describes a failure after which valid records could not be decoded.
     """
 
-    def __init__(self, registry: SchemaRegistry) -> None:
-        self._registry = registry
-        self._failures: dict[SchemaId | None, str] = {}
-        self._avro: RegistryDeserializer[Any] | None = None
+    def __init__(self, codecs: SchemaCodecs, topic: str) -> None:
+        self._codecs = codecs
+        self._topic = topic
+        self._found: dict[tuple[Part, bytes], Codec | str] = {}
+        self._unknown: Counter[Part] = Counter()
+        self._outage = ""
+        self.problem = ""
 
-    async def decode(
-        self, data: bytes, headers: Headers, context: SerializationContext
-    ) -> tuple[str, str] | None:
-        """Decode a record's key or value with its registered schema. Return a label with the
-        schema's type and id, and the decoded data as JSON text.
+    async def prepare(self, records: Sequence[Record], part: Part) -> None:
+        """Look up the schemas of the records' keys or values."""
+        for head in dict.fromkeys(split_prefix(record, part)[0] for record in records):
+            if not head or (part, head) in self._found or self._outage:
+                continue
+            if self._unknown[part] < _UNKNOWN_IDS_MAX:
+                self._found[part, head] = await self._look_up(head, part)
+            elif part == "value":
+                self.problem = "Too many values start with an unknown schema id."
 
-        Return None if the data has no schema id. Raises ValueError if decoding fails.
-        """
-        head = dict(headers).get(f"__{context.field}_schema_id") or b""
-        if not prefix_of(data := head + data):
-            return None
-        schema_id, payload = unframe(data)
-        if failure := self._failures.get(schema_id) or self._failures.get(None):
-            raise ValueError(failure)
+    def codec(self, head: bytes, part: Part) -> Codec:
+        """Return the codec for a schema id prefix. Raises ValueError if its lookup failed."""
+        found = self._found.get((part, head), self._outage or "The schema id is unknown.")
+        if isinstance(found, str):
+            raise ValueError(found)
+        return found
+
+    async def _look_up(self, head: bytes, part: Part) -> Codec | str:
         try:
-            subject = f"{context.topic}-{context.field}"
-            kind = (await self._registry.get_schema(schema_id, subject)).schema_type
-            if kind == "AVRO":
-                text = await self._avro_text(data, context)
-            else:
-                text = _protobuf_text(payload) if kind == "PROTOBUF" else _checked(payload.decode())
-        except ClientError as error:
-            failure = self._failures[None if error.retriable else schema_id] = str(error)
-            raise ValueError(failure) from error
-        # As in the SDK, a decoder may raise any exception.
-        except Exception as error:  # noqa: BLE001
-            raise ValueError(
-                f"The data could not be decoded with schema {schema_id}: {error}"
-            ) from None
-        return f"{kind.capitalize()}, schema {schema_id}", text
-
-    async def _avro_text(self, data: bytes, context: SerializationContext) -> str:
-        from minikafka_client.schema_registry.avro import AvroDeserializer
-
-        self._avro = self._avro or AvroDeserializer(self._registry)
-        await self._avro.prepare([data], context)
-        return json.dumps(self._avro.deserialize(data, context), ensure_ascii=False, default=_plain)
+            return await self._codecs.of_id(unframe(head)[0], f"{self._topic}-{part}")
+        except (ClientError, ValueError) as error:
+            self._unknown[part] += 1
+            if not (isinstance(error, SchemaRegistryError) and is_not_found(error)):
+                self.problem = str(error)
+            if isinstance(error, ClientError) and error.retriable:
+                self._outage = str(error)
+            return str(error)
 
 
-def _protobuf_text(payload: bytes) -> str:
-    """Convert a Protobuf message to JSON that is keyed by field number.
-
-    Field names are not available, because they would require compiling the schema.
-    """
-    # If protobuf is missing, this import raises an error that names the extra to install.
-    from minikafka_client.schema_registry.message_indexes import read_indexes
-
-    return json.dumps(_fields(read_indexes(payload)[1]), ensure_ascii=False, default=_plain)
+def id_header(part: Part) -> str:
+    """Return the name of the header that may hold the schema id instead of the data's prefix."""
+    return f"__{part}_schema_id"
 
 
-def _fields(message: bytes) -> dict[int, object]:
-    from google.protobuf.empty_pb2 import Empty
-    from google.protobuf.unknown_fields import UnknownFieldSet
-
-    values: dict[int, list[object]] = {}
-    fields: Any = UnknownFieldSet(Empty.FromString(message))
-    for each in fields:
-        values.setdefault(each.field_number, []).append(each.data)
-    return {number: found if len(found) > 1 else found[0] for number, found in values.items()}
-
-
-def _checked(document: str) -> str:
-    json.loads(document)
-    return document
-
-
-def _plain(value: object) -> str:
-    """Convert a value that JSON cannot represent, such as bytes, a decimal or a date, to a
-    string.
-    """
-    if not isinstance(value, bytes):
-        return str(value)
-    text = value.decode(errors="replace")
-    return text if text.isprintable() and "\ufffd" not in text else value.hex(" ")
+def split_prefix(record: Record, part: Part) -> tuple[bytes, bytes]:
+    """Return the schema id prefix and the payload of a key or value. The prefix may be empty."""
+    data = record.key if part == "key" else record.value
+    if data is None:
+        return b"", b""
+    if record.headers and (head := prefix_of(dict(record.headers).get(id_header(part)) or b"")):
+        return head, data
+    head = prefix_of(data)
+    return head, data[len(head) :]

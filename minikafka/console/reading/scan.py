@@ -9,9 +9,12 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
-from minikafka.console.reading.entries import Entry, entries_of
+from minikafka.console.arguments import Json
+from minikafka.console.reading.entries import Entry, records_of
+from minikafka.console.reading.formats import Presenter
+from minikafka.console.reading.selection import Selection
 from minikafka.operations import Survey
 from minikafka.operations.topics import partition_name
 from minikafka.runtime.tasks import yield_to_loop
@@ -22,7 +25,10 @@ _KEPT_RECORDS: Final = 400
 """The maximum number of records that are buffered for merging, across all partitions."""
 _FETCH_BYTES: Final = 256 << 10
 _PAGE_BYTES: Final = 32 << 20
-_LONGEST_S: Final = 3.0
+_SEARCH_WIDTH: Final = 1000
+"""The number of offsets that the first backward fetch of a search covers."""
+_RECORDS_PER_TURN: Final = 1000
+"""The number of records that are decoded before other requests get a turn."""
 
 
 @dataclass
@@ -48,6 +54,14 @@ class OffsetRange:
             self.start, self.end = (offset, self.end) if is_forward else (self.start, offset)
 
 
+class _Found(NamedTuple):
+    """A selected record. Only its truncated description is kept, which bounds the memory."""
+
+    offset: int
+    timestamp: int
+    description: Json
+
+
 @dataclass
 class _Reader:
     """The progress of reading one partition while the console collects a page of records.
@@ -60,12 +74,12 @@ class _Reader:
     offset_range: OffsetRange
     unread: OffsetRange
     width: int
-    found: deque[Entry] = field(default_factory=deque)
+    found: deque[_Found] = field(default_factory=deque)
 
 
 class Scan:
-    """Reads one page of records from offset ranges in several partitions, keeping only records that
-    contain the text `search`.
+    """Reads one page of records from offset ranges in several partitions, keeping only the
+    selected records.
 
     Each range shrinks to exclude the records that were returned or did not match. If a partition
     cannot be fetched, the failure is recorded in `survey.gaps`, and the partition's unread offsets
@@ -73,41 +87,50 @@ class Scan:
     """
 
     def __init__(
-        self, survey: Survey, ranges: list[OffsetRange], search: str, is_forward: bool
+        self,
+        survey: Survey,
+        ranges: list[OffsetRange],
+        selection: Selection,
+        presenter: Presenter,
+        *,
+        is_forward: bool,
     ) -> None:
         self._survey = survey
-        self._search = search.encode().lower()
+        self._selection = selection
+        self._presenter = presenter
+        self._is_search = selection.is_narrowed
         self._is_forward = is_forward
         filled = [each for each in ranges if each.length]
         self._share = min(PAGE_RECORDS, _KEPT_RECORDS // max(1, len(filled)))
+        width = _SEARCH_WIDTH if self._is_search else self._share
         self._readers = [
-            _Reader(s, OffsetRange(s.topic_partition, s.start, s.end), self._share) for s in filled
+            _Reader(s, OffsetRange(s.topic_partition, s.start, s.end), width) for s in filled
         ]
         self._read_bytes = 0
         self._now_s = asyncio.get_running_loop().time
         self._until_s = 0.0
+        self._has_result = False
 
-    async def run(self) -> list[Entry]:
+    async def run(self, longest_s: float) -> list[Json]:
         """Fetch and return one page of records, with long keys and values truncated. The page may
-        be incomplete if fetching exceeds the byte limit or the time limit for one page.
+        be incomplete if fetching exceeds the byte limit for one page or takes `longest_s`.
         """
-        page: list[Entry] = []
-        self._until_s = self._now_s() + _LONGEST_S
+        page: list[Json] = []
+        self._until_s = self._now_s() + longest_s
         while len(page) < PAGE_RECORDS:
             due = [each for each in self._readers if not each.found and each.unread.length]
             is_spent = self._is_spent()
-            if due and is_spent and page and not self._search:
+            if due and is_spent and page and not self._is_search:
                 break  # An unread record might come next in timestamp order.
-            if due and not (self._search and is_spent):
+            if due and not (self._is_search and is_spent):
                 for reader in due:
                     await self._fill(reader)
-                    if self._search and self._is_spent():
+                    if self._is_search and self._is_spent():
                         break
             elif ready := [each for each in self._readers if each.found]:
                 choose = min if self._is_forward else max
-                page.append(
-                    choose(ready, key=lambda r: r.found[0].record.timestamp).found.popleft()
-                )
+                first = choose(ready, key=lambda each: each.found[0].timestamp)
+                page.append(first.found.popleft().description)
             else:
                 break
         for reader in self._readers:
@@ -115,18 +138,23 @@ class Scan:
         return page
 
     def _is_spent(self) -> bool:
-        return self._read_bytes > _PAGE_BYTES or self._now_s() > self._until_s
+        """Return whether the page's limits are used up. The time limit does not apply while a
+        backward read is still finding its width, so that even a slow scan makes progress.
+        """
+        is_late = self._has_result and self._now_s() > self._until_s
+        return is_late or self._read_bytes > _PAGE_BYTES
 
     def _move(self, offset_range: OffsetRange, reader: _Reader) -> None:
         if reader.found:
-            reached = reader.found[0].record.offset + (0 if self._is_forward else 1)
+            reached = reader.found[0].offset + (0 if self._is_forward else 1)
         else:
             reached = reader.unread.start if self._is_forward else reader.unread.end
         offset_range.advance(reached, is_forward=self._is_forward)
 
     async def _fill(self, reader: _Reader) -> None:
-        """Send one fetch request for a partition, and buffer the records that contain the user's
-        search text. If the fetch fails, record the failure and stop reading the partition.
+        """Send one fetch request for a partition, and buffer the selected records.
+
+        If the fetch fails, record the failure and stop reading the partition.
         """
         unread = reader.unread
         first = unread.start if self._is_forward else max(unread.start, unread.end - reader.width)
@@ -138,6 +166,7 @@ class Scan:
             self._survey.record_gap(partition_name(unread.topic_partition), error)
             self._move(reader.offset_range, reader)
             self._readers.remove(reader)
+            self._has_result = True
             return
         self._read_bytes += sum(len(each.data) for each in batches)
         reached = batches[-1].header.next_offset if batches else unread.end
@@ -154,43 +183,62 @@ class Scan:
             await self._take(reader, inside[::-1], beyond)
 
     async def _take(self, reader: _Reader, batches: list[StoredBatch], beyond: int) -> None:
-        """Add the fetched records that contain the user's search text to a partition's buffer,
-        until the buffer is full or the search runs out of time.
+        """Add the selected records of the fetched batches to a partition's buffer, until the buffer
+        is full or the search runs out of time.
 
         If all batches are processed, the next fetch continues at offset `beyond`.
         """
         unread, is_forward = reader.unread, self._is_forward
+        self._has_result = True
         for batch in batches:
-            if self._fills_share(reader, batch):
+            if await self._stops_in(reader, batch):
                 return
             if (header := batch.header).codec:
                 # One fetch can return a hundred batches that each decompress to the maximum size.
                 await yield_to_loop()
-                if self._search and self._now_s() > self._until_s:
+                if self._is_overdue():
                     beyond = header.next_offset if is_forward else header.base_offset
                     break
         unread.advance(beyond, is_forward=is_forward)
 
-    def _fills_share(self, reader: _Reader, batch: StoredBatch) -> bool:
-        """Add the records of a batch that contain the user's search text to a partition's buffer,
-        and return whether the buffer is full.
+    async def _stops_in(self, reader: _Reader, batch: StoredBatch) -> bool:
+        """Add the selected records of a batch to a partition's buffer.
 
-        If the buffer is full, the next fetch continues after the last buffered record.
+        Return True if the buffer became full or the search ran out of time within the batch. The
+        next fetch then continues after the last record that was examined.
         """
         unread, is_forward = reader.unread, self._is_forward
+        if batch.kind == "marker" and self._is_search:
+            return False
         try:
-            for entry in entries_of(unread.topic_partition, batch, is_forward=is_forward):
-                offset = entry.record.offset
-                if unread.start <= offset < unread.end and self._matches(entry):
-                    reader.found.append(entry.shortened())
-                    if len(reader.found) >= self._share:
-                        unread.advance(offset + is_forward, is_forward=is_forward)
-                        return True
+            records = [
+                each for each in records_of(batch) if unread.start <= each.offset < unread.end
+            ]
         except CorruptData as error:
             # Store only the text, because the exception's traceback references the decompressed
             # batch.
             self._survey.record_gap(partition_name(unread.topic_partition), str(error))
+            return False
+        if not is_forward:
+            records.reverse()
+        step = _RECORDS_PER_TURN if self._is_search else self._share
+        for start in range(0, len(records), step):
+            if start:
+                await yield_to_loop()
+                if self._is_overdue():
+                    unread.advance(records[start - 1].offset + is_forward, is_forward=is_forward)
+                    return True
+            some = records[start : start + step]
+            if batch.kind != "marker":
+                await self._selection.decoder.prepare(some)
+            for record in filter(self._selection.includes, some):
+                entry = Entry(unread.topic_partition, record, batch.header, batch.kind)
+                description = self._presenter.describe(entry)
+                reader.found.append(_Found(record.offset, record.timestamp, description))
+                if len(reader.found) >= self._share:
+                    unread.advance(record.offset + is_forward, is_forward=is_forward)
+                    return True
         return False
 
-    def _matches(self, entry: Entry) -> bool:
-        return not self._search or entry.contains(self._search)
+    def _is_overdue(self) -> bool:
+        return self._is_search and self._now_s() > self._until_s

@@ -25,7 +25,7 @@ def _target(arguments: Arguments) -> ResetTarget:
         case "latest":
             return ToTime(LATEST)
         case "time":
-            return ToTime(arguments.number("number"))
+            return ToTime(arguments.timestamp_ms("number"))
         case "offset":
             return ToOffset(arguments.number("number"))
         case _:

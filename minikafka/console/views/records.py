@@ -6,12 +6,16 @@ from collections.abc import AsyncGenerator
 from typing import Final
 
 from minikafka.console.arguments import INT32_MAX, Arguments, Json, RequestError, long, whole_number
+from minikafka.console.reading.decoding import FORMATS, Decoder
 from minikafka.console.reading.entries import Entry, read_entry
-from minikafka.console.reading.formats import FORMATS, Presenter
+from minikafka.console.reading.fields import parse_columns
+from minikafka.console.reading.formats import Presenter
 from minikafka.console.reading.scan import OffsetRange, Scan
+from minikafka.console.reading.selection import Selection
 from minikafka.console.watching.history import some_of
 from minikafka.console.watching.logs import leader_offsets
 from minikafka.console.watching.session import Session, describe_gaps
+from minikafka.console.watching.topology import Topology
 from minikafka.operations import Survey
 from minikafka.operations.topics import first_offsets_from, partition_name
 from minikafka.records.json_records import record_json
@@ -19,60 +23,87 @@ from minikafka_client import LogMark, TopicDescription, TopicPartition
 
 _PARTITIONS_AT_ONCE: Final = 100
 _EXPORTED_AT_ONCE: Final = 500
-_BRIEF_CHARACTERS: Final = 300
-_WHOLE_CHARACTERS: Final = 50_000
+_BRIEF_CHARACTERS: Final = 500
+_BRIEF_HEADERS: Final = 8
+_SHOWN_CHARACTERS: Final = 50_000
+_COPIED_CHARACTERS: Final = 2_000_000
+_SHOWN_HEADERS: Final = 100
+_STEP_MAX_MS: Final = 3000
 
 
 async def page(session: Session, arguments: Arguments) -> Json:
-    """Return one page of a topic's records, oldest or newest first as the HTTP request specifies.
+    """Return one page of a topic's records that match the `search` and `filter` arguments, with
+    the fields that `columns` names.
 
     To get the following page, pass the `next` field of a response as the `cursor` argument. To get
-    only newer records, pass the `ends` field as the `after` argument. Both have the form
-    `partition:offset,…`. The fields `passed` and `left` are the numbers of offsets (not records)
-    that have been scanned and that remain.
+    only newer or only older records, pass the `ends` field as the argument `after` or `before`. All
+    have the form `partition:offset,…`. The fields `passed`, `left` and `newer` are the numbers of
+    offsets (not records) that have been scanned, that remain, and that `before` excludes. A search
+    returns after about `stepMs`, even if it has found nothing.
     """
+    decoder = decoder_for(session, arguments)
+    selection = Selection(decoder, arguments.text("search", ""), arguments.text("filter", ""))
+    columns = parse_columns(arguments.text("columns", ""))
+    step_ms = arguments.number_or("stepMs", _STEP_MAX_MS, 1, _STEP_MAX_MS)
+    is_forward = _is_forward(arguments)
     topology = await session.topology()
     topic_partitions, note = _chosen(topology.topic(arguments.text("name")), arguments)
-    is_forward = arguments.choice("order", ("", "oldest", "follow"), "") == "oldest"
     survey = await session.survey("records")
+    ranges = await _stored_ranges(survey, topology, topic_partitions)
+    ends = {each.partition: offset_range.end for each, offset_range in ranges.items()}
+
+    after, before, cursor = (_positions(arguments, name) for name in ("after", "before", "cursor"))
+    origins = await _origins(survey, list(ranges), arguments, is_forward)
+    newer = 0
+    for topic_partition, offset_range in ranges.items():
+        offset_range.advance(after.get(topic_partition.partition), is_forward=True)
+        offset_range.advance(origins.get(topic_partition), is_forward=is_forward)
+        length = offset_range.length
+        offset_range.advance(before.get(topic_partition.partition), is_forward=False)
+        newer += length - offset_range.length
+    total = sum(each.length for each in ranges.values())
+    for topic_partition, offset_range in ranges.items():
+        offset_range.advance(cursor.get(topic_partition.partition), is_forward=is_forward)
+
+    presenter = Presenter(decoder, _BRIEF_CHARACTERS, _BRIEF_HEADERS, columns)
+    scan = Scan(survey, list(ranges.values()), selection, presenter, is_forward=is_forward)
+    async with session.reads:
+        records = await scan.run(step_ms / 1000)
+    left = sum(each.length for each in ranges.values())
+    reached = {p.partition: s.start if is_forward else s.end for p, s in ranges.items()}
+    return {
+        "records": records,
+        "columns": [path.text for path in columns],
+        "next": _written(cursor | reached) if left else None,
+        "ends": _written(after | ends),
+        "passed": long(total - left),
+        "left": long(left),
+        "newer": long(newer),
+        "note": note,
+        "missing": describe_gaps(survey.gaps) + selection.omissions(),
+    }
+
+
+def _is_forward(arguments: Arguments) -> bool:
+    """Return whether to read the oldest records first. That is the default if the request names an
+    offset or a time to start from.
+    """
+    usual = "oldest" if arguments.has("offset") or arguments.has("time") else "newest"
+    return arguments.choice("order", ("", "newest", "oldest", "follow"), usual) == "oldest"
+
+
+async def _stored_ranges(
+    survey: Survey, topology: Topology, topic_partitions: list[TopicPartition]
+) -> dict[TopicPartition, OffsetRange]:
+    """Return the readable offsets of each partition, and record a gap for the unknown ones."""
     starts = await leader_offsets(survey, topology, topic_partitions, LogMark.LOG_START)
     ends = await leader_offsets(survey, topology, topic_partitions, LogMark.HIGH_WATERMARK)
     ranges = {
         p: OffsetRange(p, starts[p], ends[p]) for p in topic_partitions if p in starts and p in ends
     }
-    if unreachable := [
-        partition_name(topic_partition)
-        for topic_partition in topic_partitions
-        if topic_partition not in ranges
-    ]:
+    if unreachable := [partition_name(each) for each in topic_partitions if each not in ranges]:
         survey.record_gap(some_of(unreachable), "skipped because no leader responded")
-
-    after, cursor = (_positions(arguments, name) for name in ("after", "cursor"))
-    origins = await _origins(survey, list(ranges), arguments, is_forward)
-    for topic_partition, offset_range in ranges.items():
-        offset_range.advance(after.get(topic_partition.partition), is_forward=True)
-        offset_range.advance(origins.get(topic_partition), is_forward=is_forward)
-    total = sum(each.length for each in ranges.values())
-    for topic_partition, offset_range in ranges.items():
-        offset_range.advance(cursor.get(topic_partition.partition), is_forward=is_forward)
-
-    scan = Scan(survey, list(ranges.values()), arguments.text("search", ""), is_forward)
-    async with session.reads:
-        entries = await scan.run()
-    presenter = _presenter(session, arguments, _BRIEF_CHARACTERS)
-    left = sum(each.length for each in ranges.values())
-    reached = {p.partition: s.start if is_forward else s.end for p, s in ranges.items()}
-    return {
-        "records": [await presenter.describe(entry) for entry in entries],
-        "next": _written(cursor | reached) if left else None,
-        "ends": _written(
-            after | {topic_partition.partition: ends[topic_partition] for topic_partition in ranges}
-        ),
-        "passed": long(total - left),
-        "left": long(left),
-        "note": note,
-        "missing": describe_gaps(survey.gaps),
-    }
+    return ranges
 
 
 async def _origins(
@@ -89,7 +120,7 @@ async def _origins(
         return {}
     if arguments.has("time"):
         return await first_offsets_from(
-            survey, topic_partitions, arguments.number("time", 0, 2**62) + beyond
+            survey, topic_partitions, arguments.timestamp_ms("time") + beyond
         )
     if arguments.has("offset"):
         return dict.fromkeys(topic_partitions, arguments.number("offset") + beyond)
@@ -135,9 +166,10 @@ def _written(positions: dict[int, int]) -> str:
     return ",".join(f"{partition}:{offset}" for partition, offset in positions.items())
 
 
-def _presenter(session: Session, arguments: Arguments, characters: int) -> Presenter:
+def decoder_for(session: Session, arguments: Arguments) -> Decoder:
+    """Return a decoder for the topic and the display formats that the HTTP request names."""
     formats = (arguments.choice(name, FORMATS, "") for name in ("keyAs", "valueAs", "headersAs"))
-    return Presenter(session.registry, characters, *formats)
+    return Decoder(arguments.text("name"), session.codecs, *formats)
 
 
 async def named_entry(session: Session, arguments: Arguments) -> Entry:
@@ -158,10 +190,13 @@ async def _entry(session: Session, topic_partition: TopicPartition, offset: int)
 
 async def single(session: Session, arguments: Arguments) -> Json:
     """Return one record, truncating only keys and values that are too large for a browser to
-    show.
+    show. The argument `whole` raises that limit, for text that is copied instead of shown.
     """
-    presenter = _presenter(session, arguments, _WHOLE_CHARACTERS)
-    return await presenter.describe(await named_entry(session, arguments))
+    decoder, entry = decoder_for(session, arguments), await named_entry(session, arguments)
+    if entry.kind != "marker":
+        await decoder.prepare([entry.record])
+    characters = _COPIED_CHARACTERS if arguments.has("whole") else _SHOWN_CHARACTERS
+    return Presenter(decoder, characters, _SHOWN_HEADERS).describe(entry)
 
 
 async def part(session: Session, arguments: Arguments) -> AsyncGenerator[bytes, None]:
@@ -179,17 +214,16 @@ async def export(session: Session, arguments: Arguments) -> AsyncGenerator[bytes
     """Return a file download with the records that the HTTP request's `places` argument lists as
     `partition:offset` pairs, up to a maximum of 500.
 
-    The format is that of `minikafka consume --json`, which omits transaction markers.
+    The format is that of `minikafka consume --json`, and each partition's records are in offset
+    order. Markers and records of aborted or open transactions are left out, because replaying the
+    file would turn them into ordinary records.
     """
-    topic, topic_partitions = (
-        arguments.text("name"),
-        _pairs(arguments, "places")[:_EXPORTED_AT_ONCE],
-    )
+    topic, places = arguments.text("name"), _pairs(arguments, "places")[:_EXPORTED_AT_ONCE]
 
     async def lines() -> AsyncGenerator[bytes, None]:
-        for partition, offset in topic_partitions:
+        for partition, offset in sorted(set(places)):
             entry = await _entry(session, TopicPartition(topic, partition), offset)
-            if entry.kind != "marker":
+            if entry.kind == "record":
                 yield record_json(topic, partition, *entry.record).encode() + b"\n"
 
     return lines()

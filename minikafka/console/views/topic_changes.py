@@ -5,7 +5,10 @@ The broker's defaults apply to any value that the request omits.
 
 from __future__ import annotations
 
+from http import HTTPStatus
+
 from minikafka.console.arguments import INT16_MAX, INT32_MAX, Arguments, RequestError
+from minikafka.console.reading.decoding import INTERNAL_TOPICS
 from minikafka.console.watching.session import Session
 from minikafka_client import NewTopic, ResourceType
 
@@ -23,7 +26,7 @@ async def create(session: Session, arguments: Arguments) -> None:
 
 async def grow(session: Session, arguments: Arguments) -> None:
     """Increase a topic's total number of partitions to the `partitions` argument."""
-    name, count = arguments.text("name"), arguments.number("partitions", 1, INT32_MAX)
+    name, count = ordinary_topic(arguments, "expand"), arguments.number("partitions", 1, INT32_MAX)
     await (await session.admin()).create_partitions(name, count)
 
 
@@ -35,7 +38,22 @@ async def configure(session: Session, arguments: Arguments) -> None:
 
 async def delete(session: Session, arguments: Arguments) -> None:
     """Delete a topic, provided that the `confirm` argument repeats the topic's name."""
-    name = arguments.text("name")
+    name = ordinary_topic(arguments, "delete")
     if arguments.text("confirm", "") != name:
         raise RequestError("The name that you typed does not match the topic's name.")
     await (await session.admin()).delete_topic(name)
+
+
+def ordinary_topic(arguments: Arguments, action: str) -> str:
+    """Return the `name` argument. Raises RequestError if it names one of the coordinators' topics.
+
+    Brokers allow these topics to be deleted or expanded, but the groups or transactions that are
+    stored in them are then lost.
+    """
+    if (name := arguments.text("name")) in INTERNAL_TOPICS:
+        raise RequestError(
+            f"The console does not {action} {name}, because the brokers store the state of groups "
+            "or transactions in it.",
+            HTTPStatus.FORBIDDEN,
+        )
+    return name

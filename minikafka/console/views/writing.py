@@ -1,61 +1,190 @@
-"""Request handlers that produce a new record or resend an existing one."""
+"""Request handlers that produce a new record, or resend an existing one with or without changes."""
 
 from __future__ import annotations
 
+import struct
+from http import HTTPStatus
 from typing import Final
+from uuid import UUID
 
-from minikafka.console.arguments import INT32_MAX, Arguments, Json, RequestError, long
+from minikafka.console.arguments import (
+    INT32_MAX,
+    Arguments,
+    Json,
+    RequestError,
+    long,
+    whole_number,
+)
+from minikafka.console.reading.decoding import NUMBERS
+from minikafka.console.reading.entries import PARTS, Part
+from minikafka.console.reading.registry import id_header, split_prefix
 from minikafka.console.views.records import named_entry
 from minikafka.console.watching.session import Session
-from minikafka.records.record import Record
-from minikafka_client import Producer
+from minikafka.operations.schema_codecs import Codec
+from minikafka.records.json_text import check_json, compact
+from minikafka.records.record import Headers, Record
+from minikafka_client import Producer, SchemaRegistryError
+from minikafka_client.schema_registry.lag import is_not_found
 
-_WIDTHS: Final = {"int32": 4, "int64": 8}
+_ENCODINGS: Final = ("text", "json", "hex", "null", *NUMBERS)
 _DELIVERY_TIMEOUT_MS: Final = 15_000
+_UUID_CHARACTERS: Final = 36
 
 
 async def write(session: Session, arguments: Arguments) -> Json:
     """Produce a record that the user entered in the console, and return its partition and offset.
 
     The arguments `keyAs` and `valueAs` specify how to encode the key and the value. Headers are
-    `name=value` lines.
+    `name=value` lines, or a list of objects with `name`, `value` and `valueAs`.
     """
-    headers = tuple((name, value.encode()) for name, value in arguments.pairs("headers"))
-    record = Record(-1, -1, _bytes(arguments, "key"), _bytes(arguments, "value"), headers)
+    topic, record = arguments.text("name"), Record(-1, -1, None, None, _headers(arguments))
+    for part in PARTS:
+        record = await _with_part(session, arguments, topic, record, part)
+    warning = await _check_schemas(session, arguments, topic, record, PARTS)
     partition = arguments.number_or("partition", None, most=INT32_MAX)
-    return await _send(session, arguments.text("name"), partition, record)
+    return await _send(session, topic, partition, record) | warning
 
 
 async def resend(session: Session, arguments: Arguments) -> Json:
-    """Produce a copy of an existing record's key, value and headers to the topic named by the `to`
-    argument.
+    """Produce a copy of an existing record to the topic named by the `to` argument.
 
-    A copy to the same topic goes to the same partition. Raises RequestError for a transaction
-    marker.
+    The key, the value and the headers are copied byte for byte, unless the request replaces them
+    with the arguments of `write`. A copy with the same key in the same topic goes to the same
+    partition, unless `toPartition` is given. Raises RequestError for a transaction marker.
     """
     entry, topic = await named_entry(session, arguments), arguments.text("to")
     if entry.kind == "marker":
         raise RequestError(
             "A transaction marker cannot be resent, because only the coordinator writes markers."
         )
-    partition = entry.topic_partition.partition if topic == entry.topic_partition.topic else None
-    return await _send(session, topic, partition, entry.record)
+    record, is_same_topic = entry.record, topic == entry.topic_partition.topic
+    if arguments.includes("headers"):
+        record = record._replace(headers=_headers(arguments))
+    edited = tuple(part for part in PARTS if arguments.includes(part) or arguments.has(f"{part}As"))
+    for part in edited:
+        record = await _with_part(session, arguments, topic, record, part)
+    checked = edited if is_same_topic else PARTS
+    warning = await _check_schemas(session, arguments, topic, record, checked)
+    stays = is_same_topic and record.key == entry.record.key
+    usual = entry.topic_partition.partition if stays else None
+    partition = arguments.number_or("toPartition", usual, most=INT32_MAX)
+    return await _send(session, topic, partition, record) | warning
 
 
-def _bytes(arguments: Arguments, name: str) -> bytes | None:
-    kind = arguments.choice(f"{name}As", ("text", "hex", "null", *_WIDTHS), "text")
+async def chosen_codec(session: Session, arguments: Arguments, topic: str, part: Part) -> Codec:
+    """Return the codec that the argument `keySchema` or `valueSchema` names.
+
+    The argument is a schema's id or GUID, or a subject whose latest version is used. The default is
+    the topic's own subject. Raises RequestError if there is no such schema.
+    """
+    if session.codecs is None:
+        raise RequestError("Start the console with --schema-registry to write with a schema.")
+    own = f"{topic}-{part}"
+    name = arguments.text(f"{part}Schema", "").strip() or own
+    try:
+        if (schema_id := _schema_id(name)) is None:
+            return await session.codecs.of_subject(name)
+        return await session.codecs.of_id(schema_id, own)
+    except SchemaRegistryError as error:
+        if is_not_found(error):
+            text = f"The registry has no schema {name}. Enter a subject or a schema id."
+            raise RequestError(text, HTTPStatus.NOT_FOUND) from None
+        raise
+    except ValueError as error:
+        raise RequestError(f"The schema {name} cannot be used: {error}.") from None
+
+
+def _schema_id(name: str) -> int | UUID | None:
+    if name.isdecimal():
+        return whole_number("schema id", name, most=INT32_MAX)
+    try:
+        return UUID(name) if len(name) == _UUID_CHARACTERS else None
+    except ValueError:
+        return None
+
+
+async def _with_part(
+    session: Session, arguments: Arguments, topic: str, record: Record, part: Part
+) -> Record:
+    """Return `record` with the key or the value that the request specifies."""
+    if arguments.text(f"{part}As", "") != "registry":
+        data = _bytes(arguments, part, part)
+    else:
+        codec = await chosen_codec(session, arguments, topic, part)
+        message = arguments.text(f"{part}Message", "") or None
+        try:
+            data = codec.from_json(arguments.text(part), message)
+        except ValueError as error:
+            text = f"The {part} does not match schema {codec.schema_id}: {str(error).rstrip('.')}."
+            raise RequestError(text) from None
+        if (header := id_header(part)) in dict(record.headers):
+            # Consumers take the id from this header, and then expect data without a prefix.
+            headers = ((name, codec.prefix if name == header else v) for name, v in record.headers)
+            record = record._replace(headers=tuple(headers))
+        else:
+            data = codec.prefix + data
+    return record._replace(key=data) if part == "key" else record._replace(value=data)
+
+
+def _headers(arguments: Arguments) -> Headers:
+    if not arguments.is_list("headers"):
+        return tuple((name, value.encode()) for name, value in arguments.pairs("headers"))
+    return tuple(
+        (name := each.text("name"), _bytes(each, "value", f"header {name}"))
+        for each in arguments.objects("headers")
+    )
+
+
+def _bytes(arguments: Arguments, name: str, label: str) -> bytes | None:
+    kind = arguments.choice(f"{name}As", _ENCODINGS, "text")
     if kind == "null":
         return None
-    if width := _WIDTHS.get(kind):
+    if kind in ("int32", "int64"):
+        width = struct.calcsize(NUMBERS[kind])
         limit = 1 << 8 * width - 1
         return arguments.number(name, -limit, limit - 1).to_bytes(width, signed=True)
     text = arguments.text(name)
     try:
+        if kind == "json":
+            check_json(text)
+            return compact(text).encode()
+        if kind == "double":
+            return struct.pack(NUMBERS[kind], float(text))
         return bytes.fromhex(text) if kind == "hex" else text.encode()
-    except ValueError:
+    except ValueError as error:
+        reason = {
+            "hex": "is not valid hex. Enter pairs of hex digits, such as 00 ff",
+            "double": "is not a number",
+        }.get(kind, f"cannot be sent as JSON, because {error}")
+        raise RequestError(f"The {label} {reason}.") from None
+
+
+async def _check_schemas(
+    session: Session, arguments: Arguments, topic: str, record: Record, parts: tuple[Part, ...]
+) -> Json:
+    """Reject data without a schema id if the topic has a schema, unless `withoutSchema` is set.
+
+    Such a record would stop the topic's consumers. If the registry cannot be queried, return a
+    warning for the response instead.
+    """
+    if session.registry is None or arguments.is_true("withoutSchema"):
+        return {}
+    for part in parts:
+        if (record.key if part == "key" else record.value) is None or split_prefix(record, part)[0]:
+            continue
+        try:
+            found = await session.registry.get_version(f"{topic}-{part}")
+        except SchemaRegistryError as error:
+            if error.status == HTTPStatus.NOT_FOUND:
+                continue
+            return {"warning": f"The record was not checked against the topic's schema: {error}"}
         raise RequestError(
-            f"The {name} is not valid hex. Enter pairs of hex digits, such as 00 ff."
-        ) from None
+            f"The {part}s of {topic} have a schema ({found.schema.schema_type}, subject "
+            f"{found.subject}), so consumers probably cannot read this {part}. Send it as “Schema "
+            "registry”, or choose “Allow data without a schema”.",
+            HTTPStatus.CONFLICT,
+        )
+    return {}
 
 
 async def _send(session: Session, topic: str, partition: int | None, record: Record) -> Json:

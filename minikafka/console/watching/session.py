@@ -21,6 +21,7 @@ from minikafka.console.watching.query_cache import Query, QueryCache
 from minikafka.console.watching.rebalances import GroupHistory
 from minikafka.console.watching.topology import Topology, read_topology
 from minikafka.operations import Gap, Survey
+from minikafka.operations.schema_codecs import SchemaCodecs
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
 from minikafka_client import Admin, TopicPartition
@@ -72,6 +73,7 @@ class Session:
         self.cleanup = AsyncExitStack()
         url = options.schema_registry
         self.registry = None if url is None else SchemaRegistry(url, timeout_ms=3000, max_lag_ms=0)
+        self.codecs = None if self.registry is None else SchemaCodecs(self.registry)
         self._admins: dict[Purpose, tuple[Admin, asyncio.Lock]] = {}
         self._poll_lock = asyncio.Lock()
         self._last: Topology | None = None

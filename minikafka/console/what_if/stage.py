@@ -11,7 +11,7 @@ from itertools import count
 from typing import Final
 
 from minikafka.console.arguments import Json, RequestError, long
-from minikafka.console.reading.entries import entries_of
+from minikafka.console.reading.entries import records_of
 from minikafka.console.views.cluster import describe_brokers
 from minikafka.console.watching.history import TimelineEvent
 from minikafka.console.watching.logs import describe_partitions, replica_offsets
@@ -136,9 +136,7 @@ class Stage:
         """
         topic_partition, admin = TopicPartition(self.topic, 0), await self._session.admin("records")
         batches = await admin.read_batches(topic_partition, 0)
-        stored = {
-            each.record.value for batch in batches for each in entries_of(topic_partition, batch)
-        }
+        stored = {record.value for batch in batches for record in records_of(batch)}
         tracked_records = self.clients.tracked_records.values()
         lost = [
             s

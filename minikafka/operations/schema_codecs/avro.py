@@ -112,7 +112,7 @@ class AvroFormat:
         return typed
 
     def _typed_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
-        """Return the name of the branch that loses the least of a value, and the converted value."""
+        """Return the name of the branch that fits a value best, and the converted value."""
         if value is None and any(each.kind == "null" for each in union.members):
             return "null", None
         branches = _branches(union)

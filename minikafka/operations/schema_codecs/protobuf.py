@@ -10,6 +10,7 @@ import inspect
 import json
 import re
 from base64 import b64decode
+from collections.abc import Sequence
 from contextlib import suppress
 from importlib import import_module
 from typing import Any, Final
@@ -51,7 +52,7 @@ class ProtobufFormat:
     def __init__(self, stored: ResolvedSchema, compiled: ResolvedSchema) -> None:
         self._names = message_names(stored)
         self._indexes = {name: indexes for indexes, name in self._names.items()}
-        self.messages = list(self._indexes)
+        self.messages: Sequence[str] = list(self._indexes)
         self._pool: Any = DescriptorPool()
         self._problem = ""
         try:

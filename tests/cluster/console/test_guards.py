@@ -95,8 +95,18 @@ def test_malformed_requests_are_rejected_without_a_server_error(console, topic):
         "partition",
         "order",
         "keyAs",
+        "search",
+        "filter",
+        "columns",
+        "before",
+        "stepMs",
     )
-    for path in ("topic", "records", "record", "record/part", "records/export", "groups", "access"):
+    for path in (
+        "topic",
+        "groups",
+        "access",
+        *(each for each in VIEWS if each.startswith("record")),
+    ):
         for value in ("-1", "x", "9" * 30, "1:", "%00", "%ff", "%C2%B2"):
             for field in (*fields, "places", "name"):
                 query = f"{field}={value}&name={name}&partition=0&offset=0"

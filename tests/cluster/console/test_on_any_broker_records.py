@@ -14,18 +14,6 @@ from minikafka.testing.awaitable import in_thread
 from minikafka_client import Producer, TopicPartition
 
 
-def everything(console: ConsoleClient, name: str, **query: object) -> list[dict]:
-    """Return the records of all pages."""
-    found = []
-    while True:
-        page = console.get("records", name=name, **query)
-        assert page["missing"] == []
-        found += page["records"]
-        if page["next"] is None:
-            return found
-        query["cursor"] = page["next"]
-
-
 def texts(records: list[dict], part: str = "value") -> list[str | None]:
     return [each[part] and each[part]["text"] for each in records]
 
@@ -38,17 +26,17 @@ def test_fault_17_no_record_is_missed_over_several_partitions(console, topic, pr
         producer.post(name, b"%d" % number, partition=partition, timestamp_ms=1000 + number)
     producer.flush()
     expected = [str(number) for number in range(170)]
-    assert texts(everything(console, name, order=order)) == expected[:: 1 if order else -1]
-    from_time = texts(everything(console, name, order=order, time=1100))
+    assert texts(console.everything(name, order=order)) == expected[:: 1 if order else -1]
+    from_time = texts(console.everything(name, order=order, time=1100))
     assert from_time == (expected[100:] if order else expected[100::-1])
-    from_offset = everything(console, name, order=order, partitions="1", offset=5)
+    from_offset = console.everything(name, order=order, partitions="1", offset=5)
     assert (from_offset[0]["partition"], from_offset[0]["offset"]) == (1, "5")
 
 
 def test_fault_4_long_numbers_keep_their_digits(console, topic, producer):
     name = topic()
     producer.send(name, b'{"id":9007199254740993,"price":1.10,"id":[]}')
-    (record,) = everything(console, name)
+    (record,) = console.everything(name)
     assert (
         record["value"]["text"] == '{\n  "id": 9007199254740993,\n  "price": 1.10,\n  "id": []\n}'
     )
@@ -61,7 +49,7 @@ def test_fault_5_large_record_is_truncated_but_downloads_completely(console, top
     for each in (b"first", value, b"last"):
         producer.send(name, each)
     assert len(console.download("records", name=name)) < 5000
-    large = everything(console, name)[1]["value"]
+    large = console.everything(name)[1]["value"]
     assert (large["bytes"], large["isCut"], large["as"]) == (5_000_000, True, "text")
     position = {"name": name, "partition": 0, "offset": 1}
     assert len(console.get("record", **position)["value"]["text"]) == 50_000
@@ -102,7 +90,7 @@ def test_fault_6_search_is_bounded_and_can_be_continued(console, topic, shared_b
     assert [each["offset"] for each in first["records"]] == ["72"]
     assert int(first["left"]) > 0
     assert int(first["passed"]) + int(first["left"]) == 73
-    rest = everything(console, name, search="needle", cursor=first["next"])
+    rest = console.everything(name, search="needle", cursor=first["next"])
     assert [each["offset"] for each in rest] == ["1", "0"]
 
 
@@ -110,7 +98,7 @@ def test_fault_8_null_empty_and_the_text_null_are_distinct(console, topic):
     name = topic()
     for kind, text in (("null", ""), ("text", ""), ("text", "null")):
         console.post("record/write", name=name, key=text, keyAs=kind, value=text, valueAs=kind)
-    records = everything(console, name, order="oldest")
+    records = console.everything(name, order="oldest")
     assert texts(records) == texts(records, "key") == [None, "", "null"]
 
 
@@ -136,7 +124,7 @@ async def test_fault_10_undecodable_record_does_not_affect_other_records(
         options = ConsoleOptions(shared_broker.bootstrap, schema_registry=url)
         with ConsoleThread(options) as running:
             found = await in_thread(
-                lambda: everything(ConsoleClient(running.url), name, order="oldest")
+                lambda: ConsoleClient(running.url).everything(name, order="oldest")
             )
     assert "her-secret" not in json.dumps(found)
     good, broken, unknown, protobuf, plain = (each["value"] for each in found)
@@ -160,7 +148,7 @@ def test_fault_11_markers_aborted_and_open_records_are_shown_as_such(console, to
         console.until(
             lambda page: [r["kind"] for r in page["records"]] == kinds[::-1], "records", name=name
         )
-        assert [each["kind"] for each in everything(console, name, order="oldest")] == kinds
+        assert [each["kind"] for each in console.everything(name, order="oldest")] == kinds
 
         def marks(view: dict) -> list[tuple[str, str]]:
             return [(each["lastStable"], each["highWatermark"]) for each in view["rows"]]
@@ -218,7 +206,7 @@ def test_deleted_records_are_skipped_and_links_to_them_fail(console, topic, prod
     name = topic()
     producer.send_many(name, [b"%d" % number for number in range(9)])
     admin.delete_records({TopicPartition(name, 0): 7})
-    assert texts(everything(console, name, order="oldest", offset=2)) == ["7", "8"]
-    assert texts(everything(console, name)) == ["8", "7"]
+    assert texts(console.everything(name, order="oldest", offset=2)) == ["7", "8"]
+    assert texts(console.everything(name)) == ["8", "7"]
     with pytest.raises(Refused, match="no record at offset 3"):
         console.get("record", name=name, partition=0, offset=3)

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import fastavro
 import pytest
-from harness.protobuf_schemas import add_protobuf
+from harness.protobuf_schemas import add_shop_schema
 from harness.registry_stand_in import standing_in
 
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
@@ -99,20 +99,9 @@ def test_avro_rejects_text_that_it_cannot_store_exactly(kind, text, reason):
         avro(kind).from_json(text)
 
 
-async def test_protobuf_uses_names_imports_and_the_chosen_message(tmp_path):
-    files = {
-        "money.proto": 'syntax = "proto3"; message Money { int64 cents = 1; }',
-        "t-value": """syntax = "proto3"; package shop;
-            import "money.proto"; import "google/protobuf/timestamp.proto";
-            message Ping {}
-            message Order {
-              map<string, int32> tags = 1;
-              enum State { NEW = 0; PAID = 1; }
-              message Line { Money unit_price = 1; State state = 2; google.protobuf.Timestamp at = 3; }
-            }""",
-    }
+async def test_protobuf_uses_names_imports_and_the_chosen_message():
     async with standing_in() as (registry, client):
-        add_protobuf(registry, tmp_path, files)
+        add_shop_schema(registry, "t-value")
         codec = await SchemaCodecs(client).of_subject("t-value")
     assert codec.messages == ["shop.Ping", "shop.Order", "shop.Order.Line"]
     text = '{"unit_price": {"cents": 9007199254740993}, "at": "1970-01-01T00:00:01Z"}'

@@ -86,6 +86,7 @@ function update(node, tree) {
     if (node.nodeValue !== tree) node.nodeValue = tree;
     return;
   }
+  if (described.get(node) === tree) return;
   const element = /** @type {HTMLElement} */ (node);
   const before = described.get(node)?.props ?? {};
   described.set(node, tree);

@@ -64,11 +64,12 @@ export function moment(timestamp) {
 }
 
 /**
- * Convert a timestamp to the value of a `datetime-local` field in the local time zone.
+ * Convert a timestamp to the value of a `datetime-local` field in the local time zone. Like the
+ * server, it takes a number with nine or ten digits as seconds.
  * @param {string | undefined} timestamp
  */
 export function toField(timestamp) {
-  const date = new Date(Number(timestamp));
+  const date = new Date(Number(timestamp) * (/^\d{9,10}$/.test(timestamp ?? "") ? 1000 : 1));
   if (Number.isNaN(date.getTime())) return "";
   return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 }

@@ -10,6 +10,7 @@ import { get, messageOf } from "./server.js";
  * @template T @typedef {{ value: T | null, error: string | null }} Live
  */
 /** @typedef {Live<unknown> & { subject: string, stop: AbortController, wake: () => void }} Feed */
+/** @template T @typedef {number | ((value: T | null) => number)} Interval in milliseconds */
 
 const RETRY_MS = 2000;
 /**
@@ -69,8 +70,8 @@ export function live(path, query = {}, everyMs = 1000) {
 
 /**
  * Call `ask` repeatedly and return its latest result. If the interval is Infinity, only `refresh`
- * repeats the call.
- * @template T @param {string} key @param {string} subject @param {number} everyMs
+ * repeats the call. The interval may depend on the latest result.
+ * @template T @param {string} key @param {string} subject @param {Interval<T>} everyMs
  * @param {(signal: AbortSignal) => Promise<T>} ask @returns {Live<T>}
  */
 export function repeated(key, subject, everyMs, ask) {
@@ -80,12 +81,15 @@ export function repeated(key, subject, everyMs, ask) {
     const value = [...feeds.values()].find((each) => each.subject === subject)?.value ?? null;
     feed = { value, error: null, subject, stop: new AbortController(), wake: () => {} };
     feeds.set(key, feed);
-    void run(feed, everyMs, ask);
+    void run(feed, /** @type {Interval<unknown>} */ (everyMs), ask);
   }
   return /** @type {Live<T>} */ (feed);
 }
 
-/** @param {Feed} feed @param {number} everyMs @param {(signal: AbortSignal) => Promise<unknown>} ask */
+/**
+ * @param {Feed} feed @param {Interval<unknown>} everyMs
+ * @param {(signal: AbortSignal) => Promise<unknown>} ask
+ */
 async function run(feed, everyMs, ask) {
   while (!feed.stop.signal.aborted) {
     const woken = new Promise((resolve) => {
@@ -98,7 +102,8 @@ async function run(feed, everyMs, ask) {
       feed.error = messageOf(error);
     }
     redraw();
-    const waitMs = feed.error ? RETRY_MS : everyMs;
+    const usualMs = typeof everyMs === "number" ? everyMs : everyMs(feed.value);
+    const waitMs = feed.error ? RETRY_MS : usualMs;
     const timer = Number.isFinite(waitMs) ? setTimeout(feed.wake, waitMs) : undefined;
     await woken;
     clearTimeout(timer);
@@ -123,4 +128,9 @@ export function about() {
 /** Return whether to show controls that change the cluster. The server enforces read-only mode. */
 export function mayChange() {
   return about()?.readOnly === false;
+}
+
+/** Return whether to show controls that write to a topic, expand it or delete it. @param {string} name */
+export function mayChangeTopic(name) {
+  return mayChange() && !about()?.internalTopics.includes(name);
 }

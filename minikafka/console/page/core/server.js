@@ -30,6 +30,11 @@ export async function get(path, query, signal) {
   return (await request(path + encode(query), { signal: signal ?? null })).json();
 }
 
+/** @param {string} path @param {Changes} query */
+export async function getText(path, query) {
+  return (await request(path + encode(query))).text();
+}
+
 /** @param {string} path @param {object} body */
 export async function post(path, body) {
   return (await request(path, { method: "POST", body: JSON.stringify(body) })).json();

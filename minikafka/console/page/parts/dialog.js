@@ -9,14 +9,16 @@ import { notice } from "./panels.js";
 /**
  * @typedef {object} Form
  * @property {string} title
- * @property {(values: Query) => import("../core/dom.js").Child} body redrawn on each input
+ * @property {(values: Query, redraw: () => void) => import("../core/dom.js").Child} body redrawn on
+ *   each input
  * @property {string} action the label of the button that submits
  * @property {(values: Query) => Promise<unknown>} submit may throw an error to show
  * @property {boolean} [destroys]
+ * @property {boolean} [isWide]
  */
 
-/** @param {Form} form */
-export function openForm({ title, body, action, submit, destroys }) {
+/** Open a form, and return a function that redraws it. @param {Form} form */
+export function openForm({ title, body, action, submit, destroys, isWide }) {
   const dialog = document.body.appendChild(document.createElement("dialog"));
   let failure = "";
   let isBusy = false;
@@ -41,19 +43,22 @@ export function openForm({ title, body, action, submit, destroys }) {
     }
     isBusy = false;
     draw();
+    dialog.querySelector("[role=alert]")?.scrollIntoView({ block: "center" });
   }
 
   function draw() {
     const kind = { class: destroys ? "danger" : "primary", "aria-busy": String(isBusy) };
     const buttons = [button("Cancel", () => dialog.close()), h("button", kind, action)];
-    const parts = [h("h2", null, title), body(values()), failure && notice("bad", failure)];
+    const parts = [h("h2", null, title), body(values(), draw), failure && notice("bad", failure)];
     patch(dialog, [h("form", { onsubmit, oninput: draw }, parts, h("footer.row", null, buttons))]);
   }
 
+  dialog.classList.toggle("wide", Boolean(isWide));
   dialog.ariaLabel = title;
   dialog.onclose = () => dialog.remove();
   draw();
   dialog.showModal();
+  return draw;
 }
 
 /**

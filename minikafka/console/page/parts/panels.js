@@ -78,7 +78,7 @@ export function loaded({ value, error }, show) {
 
 /** @param {string} name @param {Child} [text] */
 export function topicLink(name, text = name) {
-  return h("a", { href: address("topic", { name }) }, text);
+  return h("a", { href: address("records", { name }) }, text);
 }
 
 /** @param {string} id */

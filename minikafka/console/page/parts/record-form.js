@@ -1,67 +1,110 @@
-// The forms for writing a new record and for resending an existing one.
+// The forms for writing a new record, and for resending an existing one with or without changes.
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
-import { post } from "../core/server.js";
-import { field, select } from "./controls.js";
+import { about } from "../core/live.js";
+import { get, post } from "../core/server.js";
+import { field } from "./controls.js";
 import { openForm } from "./dialog.js";
+import { notice } from "./panels.js";
+import { HeadersEditor, PartEditor } from "./record-editors.js";
 
-const KINDS = { text: "Text", hex: "Hex", int32: "int32", int64: "int64", null: "Null" };
+/** @typedef {import("../core/dom.js").Child} Child */
 
-/**
- * Return the fields for a key or a value. Null is a separate choice, because it differs from both
- * an empty string and the text "null".
- * @param {"key" | "value"} part @param {string} label @param {Query} values @param {string} hint
- */
-function content(part, label, values, hint) {
-  const isNull = values[`${part}As`] === "null";
-  const input = h(part === "key" ? "input" : "textarea", { name: part, disabled: isNull });
-  const kind = field(`${label} as`, select(KINDS, { name: `${part}As` }));
-  const below = isNull
-    ? hint
-    : !values[part] && "An empty field is sent as zero bytes, not as null.";
-  return h("div.pair", { key: part }, field(label, input, below), kind);
-}
-
-/** @param {string} name @param {{ partition: number, offset: Long }} position */
-function show(name, position) {
-  location.hash = address("record", { name, ...position });
-}
+const PARTS = /** @type {const} */ (["key", "value"]);
 
 /** @param {string} name */
 export function writeRecord(name) {
   const partition = { name: "partition", type: "number", min: 0, placeholder: "chosen by key" };
-  openForm({
+  openRecordForm({
     title: `Write a record to ${name}`,
-    body: (values) => [
-      content("key", "Key", values, "Without a key, the producer chooses the partition."),
-      content(
-        "value",
-        "Value",
-        values,
-        "A null value is a tombstone, so compaction removes the key.",
-      ),
-      field("Headers", h("textarea", { name: "headers", rows: 2 }), "One name=value per line"),
-      field("Partition", h("input", partition)),
-    ],
     action: "Write",
-    submit: async (values) => show(name, await post("record/write", { name, ...values })),
+    editors: [...PARTS.map((part) => new PartEditor(name, part)), new HeadersEditor()],
+    below: field("Partition", h("input", partition)),
+    send: async (content, { partition }) =>
+      show(name, await post("record/write", { name, partition, ...content })),
   });
 }
 
-/** @param {string} name @param {LogRecord} record */
-export function resendRecord(name, { partition, offset }) {
-  openForm({
-    title: "Resend this record",
-    body: () =>
-      field(
-        "Target topic",
-        h("input", { name: "to", value: name, required: true }),
-        "The key, value and headers are copied unchanged, with a new timestamp. " +
-          "A copy in the same topic goes to the same partition.",
-      ),
+/**
+ * @param {Changes & { name: string }} record identifies the record and its display formats
+ * @param {LogRecord["kind"]} kind
+ */
+export async function editRecord(record, kind) {
+  const { name, partition, offset } = record;
+  /** @type {Draft} */
+  const draft = await get("record/draft", record);
+  const parts = PARTS.flatMap((part) =>
+    draft[part] ? new PartEditor(name, part, draft[part]) : [],
+  );
+  const tooLarge = [...PARTS, /** @type {const} */ ("headers")].filter((part) => !draft[part]);
+  const target = { name: "toPartition", type: "number", min: 0, placeholder: "automatic" };
+  const hint = "The same topic and key keep the partition.";
+  openRecordForm({
+    title: `Edit and resend partition ${partition}, offset ${offset}`,
     action: "Send",
-    submit: async ({ to = name }) =>
-      show(to, await post("record/resend", { name, partition, offset, to })),
+    editors: draft.headers ? [...parts, new HeadersEditor(draft.headers)] : parts,
+    below: [
+      h(
+        "div.pair.even",
+        { key: "target" },
+        field("Target topic", h("input", { name: "to", value: name, required: true })),
+        field("Partition", h("input", target), hint),
+      ),
+      tooLarge.length > 0 && notice("info", `Too large to edit here: ${tooLarge.join(", ")}.`),
+      kind !== "record" &&
+        notice("warn", "This record's transaction is not committed, but consumers see the copy."),
+      h("p.muted", null, "This appends a new record. What you leave unchanged is copied exactly."),
+    ],
+    send: async (content, { to = name, toPartition }) => {
+      const request = { name, partition, offset, to, toPartition, ...content };
+      show(to, await post("record/resend", request));
+    },
   });
+}
+
+/**
+ * @param {object} form
+ * @param {string} form.title
+ * @param {string} form.action
+ * @param {(PartEditor | HeadersEditor)[]} form.editors
+ * @param {Child} form.below
+ * @param {(content: object, values: Query) => Promise<void>} form.send
+ */
+function openRecordForm({ title, action, editors, below, send }) {
+  const parts = editors.filter((each) => each instanceof PartEditor);
+  let wasRefused = false;
+  const redraw = openForm({
+    title,
+    action,
+    isWide: true,
+    body: (_, draw) => {
+      const lacking = parts.filter((each) => each.lacksSchema).map((each) => each.part);
+      const warning = `The topic has a schema for its ${lacking.join(" and ")}, which this record does not use.`;
+      const allow = h("input", { type: "checkbox", name: "withoutSchema" });
+      return [
+        editors.map((each) => each.draw(draw)),
+        below,
+        lacking.length > 0 && notice("warn", warning),
+        (lacking.length > 0 || wasRefused) &&
+          h("label.check", { key: "allow" }, allow, "Allow data without a schema"),
+      ];
+    },
+    submit: async (values) => {
+      const content = Object.assign({}, ...editors.map((each) => each.arguments()));
+      try {
+        await send({ ...content, withoutSchema: "withoutSchema" in values }, values);
+      } catch (error) {
+        // Only the server knows whether another target topic has a schema.
+        wasRefused = Boolean(about()?.registry) && String(error).includes("without a schema");
+        throw error;
+      }
+    },
+  });
+  for (const each of parts) void each.start().then(redraw);
+}
+
+/** @param {string} name @param {{ partition: number, offset: Long }} position */
+function show(name, { partition, offset }) {
+  location.hash = address("record", { name, partition, offset });
 }

@@ -2,7 +2,7 @@
 
 import { address, here } from "../core/address.js";
 import { h } from "../core/dom.js";
-import { mayChange } from "../core/live.js";
+import { mayChangeTopic } from "../core/live.js";
 import { post } from "../core/server.js";
 import { button, field, tabs } from "./controls.js";
 import { openForm } from "./dialog.js";
@@ -12,7 +12,7 @@ import { writeRecord } from "./record-form.js";
 /** @param {string} name */
 export function topicFrame(name) {
   const { view } = here();
-  const actions = mayChange() && [
+  const actions = mayChangeTopic(name) && [
     button("Write a record", () => writeRecord(name)),
     button("Add partitions", () => grow(name)),
     button("Delete", () => remove(name), { class: "risky" }),
@@ -20,8 +20,8 @@ export function topicFrame(name) {
   return [
     heading(name, null, actions),
     tabs(
-      ["Partitions", address("topic", { name }), view === "topic"],
       ["Records", address("records", { name }), view.startsWith("record")],
+      ["Partitions", address("topic", { name }), view === "topic"],
       ["Configs", address("configs", { name }), view === "configs"],
     ),
   ];

@@ -1,131 +1,117 @@
 // The record browser, which reads a topic from either end, an offset or a time. It can also search
-// the records and follow new ones.
+// and filter the records, and follow new ones.
 
-import { address, changed, encode } from "../core/address.js";
+import { changed } from "../core/address.js";
 import { h } from "../core/dom.js";
-import { count, fromField, moment, plural, toField, ZONE } from "../core/format.js";
-import { repeated } from "../core/live.js";
-import { download, get } from "../core/server.js";
-import { button, entered, field, select } from "../parts/controls.js";
-import { attempt } from "../parts/dialog.js";
-import { card, loaded, notice, table } from "../parts/panels.js";
-import { content, formatFields, kindBadge } from "../parts/record-content.js";
+import { count, plural } from "../core/format.js";
+import { finishLoading, place, remember, turnTo } from "../core/position.js";
+import { download } from "../core/server.js";
+import { button } from "../parts/controls.js";
+import { attempt, openForm } from "../parts/dialog.js";
+import { icon } from "../parts/icons.js";
+import { empty, loaded, notice } from "../parts/panels.js";
+import { PAGE_RECORDS, readRecords } from "../parts/record-reading.js";
+import { recordTable } from "../parts/record-table.js";
+import { recordToolbar } from "../parts/record-toolbar.js";
 import { topicFrame } from "../parts/topic-frame.js";
 
-const ORDERS = { "": "Newest first", oldest: "Oldest first", follow: "Follow new records" };
-const MAX_FOLLOWED = 200;
-const SEARCH_REQUESTS = 10;
+/** @typedef {import("../parts/record-reading.js").Records} Records */
 
-/** @typedef {RecordPage & { skipped?: bigint }} Records */
+const MAX_TRAIL = 100;
 
 /** @param {Query} query */
 export function recordsView(query) {
-  const key = `records${encode(query)}`;
-  const records =
-    query.order === "follow"
-      ? repeated(key, key, 700, follower(query))
-      : repeated(key, key, Infinity, (signal) => read(query, signal));
-  return [topicFrame(query.name ?? ""), toolbar(query), loaded(records, (all) => list(all, query))];
-}
-
-/**
- * Fetch one page. If a search finds nothing, continue it automatically for a few requests.
- * @param {Query} query @param {AbortSignal} signal @returns {Promise<Records>}
- */
-async function read(query, signal) {
-  /** @type {RecordPage} */
-  let page = await get("records", query, signal);
-  for (let sent = 1; sent < SEARCH_REQUESTS && page.next; sent++) {
-    if (page.records.length || page.missing.length) break;
-    page = await get("records", { ...query, cursor: page.next }, signal);
-  }
-  return page;
-}
-
-/**
- * Return a function that adds newly arrived records on each call. If more than one page has
- * arrived, the excess is only counted.
- * @param {Query} query @returns {(signal: AbortSignal) => Promise<Records>}
- */
-function follower(query) {
-  /** @type {Records | undefined} */
-  let last;
-  return async (signal) => {
-    /** @type {RecordPage} */
-    const page = await get("records", { ...query, after: last?.ends }, signal);
-    const records = [...page.records, ...(last?.records ?? [])].slice(0, MAX_FOLLOWED);
-    const skipped = last ? (last.skipped ?? 0n) + BigInt(page.left) : 0n;
-    last = { ...page, records, skipped, next: null };
-    return last;
-  };
-}
-
-/** @param {Query} query */
-function toolbar(query) {
-  /** @param {string} name @param {(value: string) => string | null} [convert] */
-  const bound = (name, convert = (value) => value || null) => ({
-    value: query[name] ?? "",
-    onchange: (/** @type {Event} */ event) => {
-      location.hash = changed({ [name]: convert(entered(event)), cursor: null });
-    },
-  });
-  const search = { type: "search", placeholder: "in keys, values and headers", ...bound("search") };
-  const when = { type: "datetime-local", step: 1, ...bound("time", fromField) };
-  return h(
-    "div.toolbar",
-    { key: "toolbar" },
-    field("Search", h("input", search)),
-    field("Order", select(ORDERS, bound("order"))),
-    field("Partitions", h("input.narrow", { placeholder: "all, 3, 0-9", ...bound("partitions") })),
-    query.order !== "follow" && [
-      field("From offset", h("input.narrow", { inputmode: "numeric", ...bound("offset") })),
-      field(`From time (${ZONE})`, h("input", { ...when, value: toField(query.time) })),
-    ],
-    formatFields(query, ["keyAs", "Key as"], ["valueAs", "Value as"]),
-  );
+  const records = loaded(readRecords(query), (page) => list(page, query));
+  return [topicFrame(query.name ?? ""), recordToolbar(query), records];
 }
 
 /** @param {Records} page @param {Query} query */
 function list(page, query) {
-  const { name, keyAs, valueAs } = query;
-  const rows = table(
-    ["#Partition", "#Offset", "Time", "Key", "Value"],
-    page.records.map((record) => {
-      const { partition, offset } = record;
-      const href = address("record", { name, partition, offset, keyAs, valueAs });
-      const headers = record.headerCount > 0 && plural(record.headerCount, "header");
-      const value = [kindBadge(record), content(record.value), h("small.muted", null, headers)];
-      return [
-        `${partition} ${offset}`,
-        partition,
-        h("a", { href }, count(offset)),
-        h("time.muted", null, moment(record.timestamp)),
-        record.kind !== "marker" && h("div.brief.short", null, content(record.key)),
-        h("div.brief", { class: record.kind }, value),
-      ];
-    }),
-    query.search ? "No matches found so far." : "There are no records in this range.",
-  );
-  const places = page.records.map(({ partition, offset }) => `${partition}:${offset}`).join();
-  const save = () => attempt(download("records/export", { name, places }, `${name}.jsonl`));
   const skipped = `${count(page.skipped)} offsets were skipped, because records arrived too fast.`;
+  const isFollowing = query.order === "follow";
+  const hasRecords = page.records.length > 0;
+  if (!hasRecords && !page.isBusy) finishLoading();
+  const save = () => exportPage(page, query.name ?? "");
+  const refresh = () => remember({ ends: undefined, refreshes: (place().refreshes ?? 0) + 1 });
+  const newer = page.newer !== "0" && plural(page.newer, "newer offset");
+  const actions = [
+    newer && h("span.muted", null, newer),
+    !isFollowing && button([icon("refresh"), "Refresh"], refresh, { class: "quiet small" }),
+    hasRecords && button([icon("download"), "Export this page"], save, { class: "quiet small" }),
+  ];
+  const status = isFollowing ? "Waiting for new records" : progress(page, query);
+  const top = h("header", null, h("div.row.status", null, status), h("div.row", null, actions));
+  const rows = hasRecords ? recordTable(page, query) : empty(whyEmpty(page, query));
   return [
     page.note && notice("info", page.note),
     Boolean(page.skipped) && notice("warn", skipped),
-    card("Records", places && button("Export this page", save, { class: "quiet" }), rows),
-    query.order !== "follow" && progress(page, query),
+    h("section.card", { key: "records", "aria-label": "Records" }, top, rows),
+    !isFollowing && pager(page, query),
   ];
 }
 
 /** @param {Records} page @param {Query} query */
-function progress({ next, passed, left }, { search, cursor }) {
+function progress({ records, passed, left, next, isBusy, toggle }, { search, filter }) {
   const total = BigInt(passed) + BigInt(left);
-  const words = `${search ? "Searched" : "Read"} ${count(passed)} of ${count(total)} offsets`;
+  const isSearch = Boolean(search || filter);
+  const found = isSearch && records.length === 1 ? "1 match" : `${count(records.length)} matches`;
+  const words = `${isSearch ? "Searched" : "Read"} ${count(passed)} of ${count(total)} offsets`;
+  const isUnfinished = next !== null && records.length < PAGE_RECORDS;
+  const bar = { max: String(total), value: passed, "aria-label": "Progress of the search" };
+  return [
+    h("b", null, isSearch ? found : plural(records.length, "record")),
+    h("span.muted", null, words),
+    isUnfinished && h("progress", bar),
+    isUnfinished && toggle && button(isBusy ? "Stop" : "Continue", toggle, { class: "small" }),
+  ];
+}
+
+/** @param {Records} page @param {Query} query */
+function whyEmpty({ isBusy, next, missing }, { search, filter }) {
+  if (isBusy) return "Searching…";
+  if (!search && !filter) {
+    return missing.length ? "No records could be read." : "There are no records in this range.";
+  }
+  if (next !== null || missing.length) return "No matches in the records that were searched.";
+  const asFilter = changed({ filter: search, search: null, cursor: null });
+  const isCondition = /^\S+\s*(=|!=|<|>)|\scontains\s/.test(search ?? "");
+  return ["No record matches. ", isCondition && h("a", { href: asFilter }, "Use it as a filter")];
+}
+
+/** @param {Records} page @param {string} name */
+function exportPage({ records }, name) {
+  const places = records.map(({ partition, offset }) => `${partition}:${offset}`).join();
+  const save = () => download("records/export", { name, places }, `${name}.jsonl`);
+  const omitted = records.filter(({ kind }) => kind === "aborted" || kind === "undecided").length;
+  if (!omitted) return attempt(save());
+  const text =
+    `The file leaves out ${plural(omitted, "record")} of aborted or open transactions, because ` +
+    "replaying it would turn them into ordinary records.";
+  const body = () => h("p", null, text);
+  return openForm({ title: "Export this page", body, action: "Export", submit: save });
+}
+
+/** @param {Records} page @param {Query} query */
+function pager({ next, isBusy }, query) {
+  const cursor = query.cursor ?? null;
+  const { ends, trail = [] } = place();
+  /** @param {string} text @param {string | null | undefined} to @param {(string | null)[]} earlier */
+  function link(text, to, earlier) {
+    if (to === undefined) return h("a.button", null, text);
+    /** @param {MouseEvent} event */
+    function onclick(event) {
+      if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+      event.preventDefault();
+      turnTo({ cursor: to }, { ends, trail: earlier.slice(-MAX_TRAIL) });
+    }
+    return h("a.button", { href: changed({ cursor: to }), onclick }, text);
+  }
+  if (cursor === null && next === null) return null;
   return h(
     "nav.pager",
     { "aria-label": "Pages" },
-    h("a.button", { href: cursor !== undefined && changed({ cursor: null }) }, "First page"),
-    h("span.muted", null, words),
-    h("a.button", { href: next !== null && changed({ cursor: next }) }, "Next page"),
+    h("a.button", { href: cursor !== null && changed({ cursor: null }) }, "First page"),
+    link("Previous page", trail.at(-1), trail.slice(0, -1)),
+    link("Next page", (!isBusy && next) || undefined, [...trail, cursor]),
   );
 }

@@ -1,0 +1,158 @@
+"""Decodes keys, values and headers to text. Display, search, filters and editing all use this text.
+
+Data that does not match the requested format falls back to text or hex, with a note that explains
+why.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import struct
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from minikafka.console.reading.entries import PARTS, Part
+from minikafka.console.reading.registry import RegistryReader, split_prefix
+from minikafka.operations.schema_codecs import Codec, SchemaCodecs
+from minikafka.protocol.coordinator_records import GROUP, SHARE, TRANSACTION, Schemas
+from minikafka.protocol.errors import ProtocolError
+from minikafka.protocol.json_form import to_json
+from minikafka.records.coordinator_json import value_json
+from minikafka.records.record import Record
+
+NUMBERS: Final = {"int32": ">i", "int64": ">q", "double": ">d"}
+FORMATS: Final = ("", "text", "json", "hex", "registry", *NUMBERS)
+"""The display formats. The empty string selects automatic detection."""
+
+INTERNAL_TOPICS: Final = {
+    "__consumer_offsets": GROUP,
+    "__transaction_state": TRANSACTION,
+    "__share_group_state": SHARE,
+}
+
+PARSED_MAX_BYTES: Final = 8 << 20
+"""The size of the largest key or value that is parsed. Parsed data needs up to 30 times as much
+memory.
+"""
+HEX_MAX_BYTES: Final = 1 << 20
+_CONTROL_BYTES: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f\x7f]")
+_OBJECT_OR_ARRAY: Final = re.compile(r"[ \t\r\n]*+[{\[]")
+
+
+class Decoded(NamedTuple):
+    """The text of a key, value or header, and the name of the format that produced it.
+
+    Text that looks like JSON has the format "JSON" without being validated, which keeps a search
+    fast. Hex text covers only the first `HEX_MAX_BYTES`. `codec` is set if a schema was used.
+    """
+
+    text: str
+    format: str
+    is_json: bool = False
+    note: str = ""
+    codec: Codec | None = None
+
+
+class Decoder:
+    """Decodes the records of one topic for one HTTP request. Call `prepare` before `part`."""
+
+    def __init__(
+        self,
+        topic: str,
+        codecs: SchemaCodecs | None = None,
+        key_format: str = "",
+        value_format: str = "",
+        headers_format: str = "",
+    ) -> None:
+        self.formats = {"key": key_format, "value": value_format, "headers": headers_format}
+        self._internal = INTERNAL_TOPICS.get(topic)
+        self._registry = None if codecs is None or self._internal else RegistryReader(codecs, topic)
+
+    @property
+    def problem(self) -> str:
+        """The reason why some records could not be decoded with their schemas, if there is one."""
+        return self._registry.problem if self._registry else ""
+
+    async def prepare(self, records: Sequence[Record]) -> None:
+        """Fetch the schemas that the records need."""
+        for part in PARTS:
+            if self._registry and self.formats[part] in ("", "registry"):
+                await self._registry.prepare(records, part)
+
+    def part(self, record: Record, part: Part) -> Decoded | None:
+        """Decode a record's key or value. Return None if it is null."""
+        data, wanted = record.key if part == "key" else record.value, self.formats[part]
+        if data is None:
+            return None
+        note = ""
+        try:
+            if self._internal and not wanted:
+                return _coordinator_part(self._internal, record, part)
+            if self._registry and wanted in ("", "registry"):
+                if decoded := _registry_part(self._registry, record, part):
+                    return decoded
+                note = "The data has no schema id." if wanted else ""
+        except ValueError as error:
+            note = str(error)
+        decoded = decode(data, wanted)
+        if part == "key" and not wanted and decoded.format == "hex" and len(data) in (4, 8):
+            # These are the keys of Java's serializers. Small ones start like a schema id.
+            number = decode(data, f"int{8 * len(data)}")
+            return number._replace(note=note) if self.problem else number
+        return decoded._replace(note=note) if note else decoded
+
+    def header(self, data: bytes | None) -> Decoded | None:
+        return None if data is None else decode(data, self.formats["headers"])
+
+
+def decode(data: bytes, wanted: str) -> Decoded:
+    """Decode data that has no schema in the display format `wanted`."""
+    note = ""
+    if wanted in NUMBERS:
+        if len(data) == struct.calcsize(layout := NUMBERS[wanted]):
+            return Decoded(str(struct.unpack(layout, data)[0]), wanted)
+        note = f"The data is not a valid {wanted}, because it has {len(data)} bytes."
+    elif wanted != "hex":
+        try:
+            text = data.decode()
+        except UnicodeDecodeError:
+            note = "The data is not valid UTF-8." if wanted else ""
+        else:
+            if wanted == "json" or (not wanted and _OBJECT_OR_ARRAY.match(text)):
+                return Decoded(text, "JSON", True)
+            if wanted or not _CONTROL_BYTES.search(data):
+                return Decoded(text, "text")
+    return Decoded(data[:HEX_MAX_BYTES].hex(" "), "hex", note=note)
+
+
+def as_text_or_hex(data: bytes) -> Decoded:
+    """Decode data that looked like JSON but is not."""
+    return decode(data, "hex" if _CONTROL_BYTES.search(data) else "text")
+
+
+def _registry_part(registry: RegistryReader, record: Record, part: Part) -> Decoded | None:
+    head, payload = split_prefix(record, part)
+    if not head:
+        return None
+    codec = registry.codec(head, part)
+    if len(payload) > PARSED_MAX_BYTES:
+        raise ValueError("The data is too large to be decoded with its schema.")
+    try:
+        return Decoded(codec.to_json(payload), codec.label, True, codec=codec)
+    except ValueError as error:
+        text = f"The data could not be decoded with schema {codec.schema_id}: {error}"
+        raise ValueError(text) from None
+
+
+def _coordinator_part(schemas: Schemas, record: Record, part: Part) -> Decoded:
+    try:
+        key = schemas.decode_key(record.key or b"")
+        kind = type(key).__name__.removesuffix("Key")
+        if part == "key":
+            document = {"type": kind, **to_json(key, 0)}
+        else:
+            document = value_json(*schemas.decode_value(key.api_key, record.value or b""))
+    except ProtocolError as error:
+        raise ValueError(f"The coordinator's record could not be decoded: {error}") from None
+    return Decoded(json.dumps(document, ensure_ascii=False), kind, True)

@@ -1,0 +1,164 @@
+"""Parses paths such as `customer.id`, and finds their values in a record.
+
+Filters and columns use these paths.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from itertools import islice
+from typing import Any, Final, Literal, NamedTuple
+
+from minikafka.console.arguments import RequestError
+from minikafka.console.reading.decoding import PARSED_MAX_BYTES, Decoded, Decoder
+from minikafka.console.reading.entries import Part
+from minikafka.records.record import Record
+
+QUOTED: Final = r"""(?:"(?:[^"\\]|\\.)*+"|'[^']*+')"""
+_NAME: Final = r"""[^\s.\[\]"'=!<>~,()&|]++"""
+_STEP: Final = re.compile(rf"\.?({_NAME})|\.?({QUOTED})|\[({QUOTED})\]|\[([0-9]{{1,9}})\]")
+_COLUMNS_MAX: Final = 12
+_ITEMS_SHOWN: Final = 10
+_CHARACTERS_SHOWN: Final = 1000
+
+
+class Number(str):
+    """A JSON number, kept as text so that it is never rounded."""
+
+    __slots__ = ()
+
+
+_JSON: Final = json.JSONDecoder(parse_int=Number, parse_float=Number, parse_constant=Number)
+
+
+class Path(NamedTuple):
+    """A place in a record. For a header, the only step is the header's name."""
+
+    text: str
+    root: Part | Literal["header"]
+    steps: tuple[str | int, ...]
+
+
+def read_path(text: str, start: int) -> tuple[Path, int]:
+    """Parse the path at `text[start:]`, and return it with the position after it.
+
+    A path that does not start with `key`, `value` or `header.` refers to the value. Raises
+    RequestError if there is no path.
+    """
+    steps: list[str | int] = []
+    end = start
+    while found := _STEP.match(text, end):
+        name, quoted, bracketed, index = found.groups()
+        steps.append(int(index) if index else name or unquote(quoted or bracketed))
+        end = found.end()
+    if not steps:
+        raise RequestError(f"Expected a field such as customer.id {position_in(text, start)}.")
+    written, (first, *rest) = text[start:end], steps
+    if written[0] not in "\"'[":
+        if first in ("key", "value"):
+            return Path(written, "key" if first == "key" else "value", tuple(rest)), end
+        if first in ("header", "headers") and rest:
+            return Path(written, "header", (".".join(map(str, rest)),)), end
+    return Path(written, "value", tuple(steps)), end
+
+
+def parse_columns(text: str) -> list[Path]:
+    """Parse paths that are separated by commas or spaces. Raises RequestError if one is invalid."""
+    paths: list[Path] = []
+    while text := text.lstrip(", \t"):
+        path, end = read_path(text, 0)
+        paths.append(path)
+        text = text[end:]
+        if len(paths) > _COLUMNS_MAX:
+            raise RequestError(f"At most {_COLUMNS_MAX} fields can be shown as columns.")
+    return paths
+
+
+def unquote(text: str) -> str:
+    """Return the content of a JSON string, or of a string in single quotes."""
+    try:
+        return text[1:-1] if text[0] == "'" else str(json.loads(text))
+    except ValueError:
+        raise RequestError(f"The string {text} has an invalid escape.") from None
+
+
+def position_in(text: str, start: int) -> str:
+    """Describe where a syntax error is, as the end of a sentence."""
+    return f"at “{text[start:][:30]}”" if text[start:].strip() else f"after “{text.strip()[-30:]}”"
+
+
+class Fields:
+    """Finds the values of paths in one record. The key and the value are parsed at most once.
+
+    `is_too_large` becomes true if a path leads into data that is too large to parse.
+    """
+
+    __slots__ = ("_decoder", "_documents", "_record", "is_too_large")
+
+    def __init__(self, decoder: Decoder, record: Record) -> None:
+        self._decoder = decoder
+        self._record = record
+        self._documents: dict[Part, Any] = {}
+        self.is_too_large = False
+
+    def at(self, path: Path) -> list[Any]:
+        """Return all values at a path. There are several if a header is repeated, or if the path
+        leads through an array without an index.
+        """
+        if path.root == "header":
+            found = (data for name, data in self._record.headers if name == path.steps[0])
+            return [decoded and decoded.text for decoded in map(self._decoder.header, found)]
+        if path.root not in self._documents:
+            self._documents[path.root] = self._parsed(self._decoder.part(self._record, path.root))
+        values = [self._documents[path.root]]
+        for step in path.steps:
+            if isinstance(step, int):
+                values = [each[step] for each in values if type(each) is list and step < len(each)]
+            else:
+                values = [
+                    each[step] for each in items(values) if type(each) is dict and step in each
+                ]
+        return values
+
+    def whole(self, part: Part) -> str | None:
+        """Return the text of the whole key or value, or None if it is null."""
+        decoded = self._decoder.part(self._record, part)
+        return None if decoded is None else decoded.text
+
+    def _parsed(self, decoded: Decoded | None) -> Any:
+        if decoded is None:
+            return None
+        if not decoded.is_json:
+            return decoded.text
+        if len(decoded.text) > PARSED_MAX_BYTES:
+            self.is_too_large = True
+            return decoded.text
+        try:
+            return _JSON.decode(decoded.text)
+        except (ValueError, RecursionError):
+            return decoded.text
+
+
+def items(values: list[Any]) -> list[Any]:
+    """Replace each array among `values` with its items."""
+    if list not in map(type, values):
+        return values
+    return [item for each in values for item in (each if type(each) is list else (each,))]
+
+
+def summary(value: Any, depth: int = 2) -> str:
+    """Write a parsed value as JSON on one line, leaving out deep levels and all but a few items."""
+    if not isinstance(value, dict | list):
+        if isinstance(value, Number):
+            return value[:_CHARACTERS_SHOWN]
+        return json.dumps(
+            value[:_CHARACTERS_SHOWN] if isinstance(value, str) else value, ensure_ascii=False
+        )
+    count = _ITEMS_SHOWN if depth else 0
+    more = ["…"] if len(value) > count else []
+    if isinstance(value, list):
+        return f"[{', '.join([summary(each, depth - 1) for each in value[:count]] + more)}]"
+    pairs = islice(value.items(), count)
+    shown = [f"{summary(name)}: {summary(each, depth - 1)}" for name, each in pairs]
+    return f"{{{', '.join(shown + more)}}}"

@@ -1,0 +1,140 @@
+"""Parses and applies record filters such as `customer.id = 5 and header.source != web`.
+
+A filter is a list of comparisons. It has no functions and no regular expressions, and is never
+evaluated as code, so its cost is proportional to the size of a record.
+"""
+
+from __future__ import annotations
+
+import operator
+import re
+from collections.abc import Callable, Mapping
+from decimal import Decimal
+from typing import Any, Final
+
+from minikafka.console.arguments import RequestError
+from minikafka.console.reading.fields import (
+    QUOTED,
+    Fields,
+    Path,
+    items,
+    position_in,
+    read_path,
+    unquote,
+)
+from minikafka.console.reading.search import TextSearch
+
+_ORDERINGS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+}
+_CONSTANTS: Final = {None: "null", True: "true", False: "false"}
+_OPERATOR: Final = re.compile(
+    r"\s*+(==|!=|<=|>=|[=<>]|(?:contains|exists|missing)\b)\s*+", re.IGNORECASE
+)
+_OPERAND: Final = re.compile(rf"""({QUOTED})|[^\s"'=<>&|()][^\s&|()]*+""")
+_CONNECTIVE: Final = re.compile(r"\s*+(?:(and\b|&&)|or\b|\|\|)\s*+", re.IGNORECASE)
+_NUMBER: Final = re.compile(r"-?(?:0|[1-9][0-9]*+)(?:\.[0-9]++)?(?:[eE][-+]?[0-9]{1,9})?")
+_CONDITIONS_MAX: Final = 20
+
+
+class Condition:
+    """One comparison of a field with a constant. It holds if it holds for any value of the field.
+
+    An operand without quotes is compared as a number if both sides are numbers. That includes
+    numbers in strings, which is how headers, decimals and Protobuf's 64-bit integers appear.
+    """
+
+    def __init__(
+        self, path: Path, comparison: str, operand: str = "", *, is_quoted: bool = False
+    ) -> None:
+        self._path = path
+        self._comparison = comparison
+        self._operand = operand
+        self._is_quoted = is_quoted
+        self._number = None if is_quoted else _number(operand)
+        self._search = TextSearch(operand)
+
+    def holds(self, fields: Fields) -> bool:
+        path, comparison = self._path, self._comparison
+        if comparison == "contains" and path.root != "header" and not path.steps:
+            return self._search.is_in(fields.whole(path.root) or "", is_json=True)
+        values = fields.at(path)
+        if comparison in ("=", "!="):
+            return bool(values) and any(map(self._equals, items(values))) == (comparison == "=")
+        if comparison in ("exists", "missing"):
+            # A null key or value does not exist, unlike a field or a header that is null.
+            exists = bool(values) and (bool(path.steps) or values != [None])
+            return exists == (comparison == "exists")
+        texts = (each for each in items(values) if isinstance(each, str))
+        return any(map(self._search.is_in if comparison == "contains" else self._is_ordered, texts))
+
+    def _equals(self, value: Any) -> bool:
+        if isinstance(value, str):
+            if value == self._operand:
+                return True
+            return self._number is not None and _number(value) == self._number
+        is_constant = value is None or isinstance(value, bool)
+        return is_constant and not self._is_quoted and _CONSTANTS[value] == self._operand
+
+    def _is_ordered(self, value: str) -> bool:
+        compare = _ORDERINGS[self._comparison]
+        if self._number is None:
+            return compare(value, self._operand)
+        return (number := _number(value)) is not None and compare(number, self._number)
+
+
+class Filter:
+    """A parsed filter, in which `and` binds more tightly than `or`.
+
+    The constructor raises RequestError for a syntax error.
+    """
+
+    def __init__(self, text: str) -> None:
+        self._alternatives: list[list[Condition]] = [[]]
+        text, position = text.strip(), 0
+        for _ in range(_CONDITIONS_MAX):
+            condition, position = _read_condition(text, position)
+            self._alternatives[-1].append(condition)
+            if position == len(text):
+                return
+            if not (found := _CONNECTIVE.match(text, position)):
+                raise RequestError(
+                    f"Expected “and” or “or” {position_in(text, position)}. Put quotes around "
+                    "text that contains spaces."
+                )
+            if not found[1]:
+                self._alternatives.append([])
+            position = found.end()
+        raise RequestError(f"A filter can have at most {_CONDITIONS_MAX} conditions.")
+
+    def accepts(self, fields: Fields) -> bool:
+        for conditions in self._alternatives:
+            for condition in conditions:
+                if not condition.holds(fields):
+                    break
+            else:
+                return True
+        return False
+
+
+def _read_condition(text: str, start: int) -> tuple[Condition, int]:
+    path, position = read_path(text, start)
+    if not (found := _OPERATOR.match(text, position)):
+        raise RequestError(
+            "Expected =, !=, <, <=, >, >=, contains, exists or missing "
+            f"{position_in(text, position)}. A filter looks like customer.id = 5."
+        )
+    comparison = found[1].lower().replace("==", "=")
+    if comparison in ("exists", "missing"):
+        return Condition(path, comparison), found.end()
+    if not (operand := _OPERAND.match(text, found.end())):
+        raise RequestError(f"Expected a value {position_in(text, found.end())}.")
+    content = unquote(operand[1]) if operand[1] else operand[0]
+    return Condition(path, comparison, content, is_quoted=bool(operand[1])), operand.end()
+
+
+def _number(text: str) -> Decimal | None:
+    return Decimal(text) if _NUMBER.fullmatch(text) else None

@@ -1,0 +1,41 @@
+"""Combines a search and a filter into the test that a scan applies to each record."""
+
+from __future__ import annotations
+
+from minikafka.console.reading.decoding import Decoder
+from minikafka.console.reading.fields import Fields
+from minikafka.console.reading.filters import Filter
+from minikafka.console.reading.search import TextSearch
+from minikafka.records.record import Record
+
+
+class Selection:
+    """The records that the user wants to see. Both `search` and `condition` may be empty.
+
+    The constructor raises RequestError if the filter is invalid.
+    """
+
+    def __init__(self, decoder: Decoder, search: str, condition: str) -> None:
+        self.decoder = decoder
+        self._search = TextSearch(search) if search.strip() else None
+        self._filter = Filter(condition) if condition.strip() else None
+        self._too_large_count = 0
+        self.is_narrowed = self._search is not None or self._filter is not None
+
+    def includes(self, record: Record) -> bool:
+        if self._search and not self._search.is_in_record(self.decoder, record):
+            return False
+        if self._filter is None:
+            return True
+        is_accepted = self._filter.accepts(fields := Fields(self.decoder, record))
+        self._too_large_count += fields.is_too_large
+        return is_accepted
+
+    def omissions(self) -> list[str]:
+        """Return sentences that explain why matching records may have been missed."""
+        found = []
+        if self.is_narrowed and (problem := self.decoder.problem):
+            found.append(f"Some records were searched without their schema: {problem.rstrip('.')}.")
+        if self._too_large_count:
+            found.append("Some records are too large for their fields to be filtered.")
+        return found

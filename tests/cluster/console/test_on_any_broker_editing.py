@@ -1,0 +1,206 @@
+"""Tests finding, correcting and exporting records through the console, with and without schemas."""
+
+import json
+import socket
+import subprocess
+import sys
+from collections.abc import Iterator
+from functools import partial
+
+import pytest
+from harness.console import ConsoleClient, Refused
+from harness.protobuf_schemas import add_shop_schema
+from harness.registry_stand_in import StandIn, framed, standing_in_thread
+
+from minikafka.console import ConsoleOptions, ConsoleThread
+from minikafka.testing import connect
+from minikafka_client import Producer, TopicPartition
+
+STATUS = {"type": "enum", "name": "Status", "symbols": ["PENDING", "SETTLED"]}
+PAYMENT = {
+    "type": "record",
+    "name": "Payment",
+    "fields": [{"name": "id", "type": "long"}, {"name": "status", "type": STATUS}],
+}
+
+
+@pytest.fixture(scope="module")
+def registry() -> Iterator[StandIn]:
+    with standing_in_thread() as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def console(shared_broker, registry) -> Iterator[ConsoleClient]:
+    options = ConsoleOptions(shared_broker.bootstrap, schema_registry=registry.url)
+    with ConsoleThread(options) as running:
+        yield ConsoleClient(running.url)
+
+
+def offsets(console: ConsoleClient, name: str, **query: object) -> list[int]:
+    return [int(each["offset"]) for each in console.everything(name, **query)]
+
+
+def stored(console: ConsoleClient, name: str, position: dict, part: str = "value") -> bytes:
+    return console.download("record/part", name=name, part=part, **position)
+
+
+@pytest.mark.parametrize("order", ["newest", "oldest"])
+def test_filter_finds_every_match_however_short_its_steps_are(console, topic, producer, order):
+    name = topic()
+    producer.send_many(name, [b'{"customer":{"id":%d}}' % (n % 70) for n in range(7000)])
+    query = {"filter": "customer.id = 5", "columns": "customer.id, other", "order": order}
+    found = console.everything(name, stepMs=1, **query)
+    expected = list(range(5, 7000, 70))[:: 1 if order == "oldest" else -1]
+    assert [int(each["offset"]) for each in found] == expected
+    assert found[0]["columns"] == ["5", None]
+
+
+def test_start_position_reads_forwards_and_may_be_in_seconds(console, topic, producer, admin):
+    name, start_s = topic(configs="retention.ms=-1"), 1_767_225_600
+    for hour in range(4):
+        producer.send(name, b"v", timestamp_ms=(start_s + 3600 * hour) * 1000)
+    assert offsets(console, name, offset=2) == [2, 3]
+    assert offsets(console, name, offset=2, order="newest") == [2, 1, 0]
+    assert offsets(console, name, time=start_s + 5400) == [2, 3]
+    plan = console.post("group/plan", id=name, topic=name, to="time", number=start_s + 5400)
+    assert '"new": "2"' in json.dumps(plan)
+    pinned = console.get("records", name=name, before="0:3")
+    assert (pinned["records"][0]["offset"], pinned["newer"]) == ("2", "1")
+
+
+def test_export_is_in_offset_order_without_aborted_records_and_replays(
+    console, topic, shared_broker
+):
+    name, headers = topic(), [("h", None), ("h", b"\xfe")]
+    with connect(Producer, shared_broker.bootstrap, transactional_id=name) as producer:
+        for value, commits in ((b"\xff", True), (b"aborted", False), (None, True)):
+            producer.begin_transaction()
+            producer.send(name, value, key=b"k", headers=headers)
+            (producer.commit_transaction if commits else producer.abort_transaction)()
+    console.until(lambda page: len(page["records"]) == 6, "records", name=name)
+    export = partial(console.download, "records/export", name=name)
+    lines = export(places="0:5,0:4,0:3,0:2,0:1,0:0")
+    assert [json.loads(line)["offset"] for line in lines.splitlines()] == [0, 4]
+    replay = [sys.executable, "-m", "minikafka", "produce", "--json", "-b", shared_broker.bootstrap]
+    subprocess.run(replay, input=lines, check=True)
+    again = export(places="0:6,0:7")
+    assert again.replace(b'"offset": 6', b'"offset": 0').replace(b't": 7', b't": 4') == lines
+
+
+def test_consumer_offsets_are_decoded_but_not_deleted_or_expanded(console, topic, admin):
+    name, internal = topic(), "__consumer_offsets"
+    admin.alter_group_offsets(name, {TopicPartition(name, 0): 4711})
+    query = {"name": internal, "filter": f"key.group = {name} and offset = 4711"}
+    console.until(bool, "topic", name=internal)
+    (record,) = console.everything(**query)
+    key = {"type": "OffsetCommit", "group": name, "topic": name, "partition": 0}
+    assert json.loads(record["key"]["text"]) == key
+    for path in ("topic/delete", "topic/grow"):
+        with pytest.raises(Refused, match="the brokers store the state of groups"):
+            console.post(path, name=internal, confirm=internal, partitions=999)
+
+
+def test_resend_copies_what_was_not_edited(console, topic, producer):
+    name, headers = topic(4), [("h", None), ("h", b"\xfe"), ("lines", b"a\nb")]
+    producer.send(name, b'{"n":9007199254740993,"a":1}', key=b"k\r\n", headers=headers, partition=3)
+    source = {"name": name, "partition": 3, "offset": 0}
+    draft = console.get("record/draft", **source)
+    text = draft["value"]["text"].replace('"a": 1', '"a": 1.50')
+    copy = console.post(
+        "record/resend", **source, to=name, value=text, valueAs="json", headers=draft["headers"]
+    )
+    assert copy == {"partition": 3, "offset": "1"}
+    first, second = map(
+        json.loads, console.download("records/export", name=name, places="3:0,3:1").splitlines()
+    )
+    assert (second["key"], second["headers"]) == ("k\r\n", first["headers"])
+    assert second["value"] == '{"n":9007199254740993,"a":1.50}'
+    rekeyed = console.post("record/resend", **source, to=name, key="b", valueAs="null")
+    assert rekeyed["partition"] == producer.send(name, b"", key=b"b").partition != 3
+    assert console.get("record", name=name, **rekeyed)["value"] is None
+    with pytest.raises(Refused, match="not valid JSON at line 1, column 2"):
+        console.post("record/resend", **source, to=name, value="{", valueAs="json")
+
+
+def test_avro_is_searched_filtered_and_corrected_with_its_own_schema(
+    console, topic, producer, registry
+):
+    name = topic()
+    old = registry.add(f"{name}-value", PAYMENT)
+    registry.add(f"{name}-value", {**PAYMENT, "fields": []})
+    producer.send(name, framed(old, b"\xce\x49\x02"), key=(7).to_bytes(8))
+    producer.send(name, framed(old, b"\x02\x00"), key=(2**40).to_bytes(8))
+    for query in ({"search": "settled"}, {"search": '"id": 4711'}, {"filter": "key = 7"}):
+        assert offsets(console, name, **query) == [0]
+    keys = [each["key"] for each in console.everything(name)]
+    assert [(key["text"], key["note"]) for key in keys] == [(str(2**40), ""), ("7", "")]
+    source = {"name": name, "partition": 0, "offset": 0}
+    draft = console.get("record/draft", **source)["value"]
+    edit = {"valueAs": draft["as"], "valueSchema": draft["schema"], "to": name, **source}
+    copy = console.post("record/resend", **edit, value=draft["text"].replace("SETTLED", "PENDING"))
+    assert stored(console, name, copy) == framed(old, b"\xce\x49\x00")
+    with pytest.raises(Refused, match="'LOST' is not a symbol of Status"):
+        console.post("record/resend", **edit, value=draft["text"].replace("SETTLED", "LOST"))
+
+
+def test_schema_id_in_a_header_stays_there_when_the_value_is_edited(
+    console, topic, producer, registry
+):
+    name = topic()
+    version = registry.add("payments", PAYMENT)
+    guid = b"\1" + bytes.fromhex(version["guid"].replace("-", ""))
+    producer.send(name, b"\x02\x00", headers=[("__value_schema_id", guid)])
+    source = {"name": name, "partition": 0, "offset": 0}
+    draft = console.get("record/draft", **source)["value"]
+    edit = {"value": '{"id": 2, "status": "PENDING"}', "valueSchema": draft["schema"]}
+    copy = console.post("record/resend", **source, to=name, valueAs="registry", **edit)
+    assert stored(console, name, copy) == b"\x04\x00"
+    assert offsets(console, name, filter="id = 2") == [1]
+
+
+def test_protobuf_and_json_schema_are_written_through_the_registry(console, topic, registry):
+    name = topic()
+    shop = add_shop_schema(registry, f"{name}-value")
+    keys = registry.add(f"{name}-key", {"type": "object", "required": ["id"]}, "JSON")
+    form = {"name": name, "keyAs": "registry", "valueAs": "registry", "value": '{"state": "PAID"}'}
+    position = console.post("record/write", **form, key='{"id": 1}', valueMessage="shop.Order.Line")
+    assert stored(console, name, position) == framed(shop, b"\x04\x02\x00\x10\x01")
+    assert stored(console, name, position, "key") == framed(keys, b'{"id":1}')
+    assert offsets(console, name, filter="key.id = 1 and state = PAID") == [0]
+    with pytest.raises(Refused, match="'id' is a required property"):
+        console.post("record/write", **form, key="{}")
+    unknown_field = framed(shop, b"\x00\x08\x01").hex()
+    position = console.post(
+        "record/write", name=name, keyAs="null", value=unknown_field, valueAs="hex"
+    )
+    assert "Editing drops" in console.get("record/draft", name=name, **position)["value"]["note"]
+
+
+def test_data_without_a_schema_needs_confirmation_if_the_topic_has_one(console, topic, registry):
+    name = topic()
+    registry.add(f"{name}-value", PAYMENT)
+    write = partial(console.post, "record/write", name=name, key="k", value='{"id": 1}')
+    with pytest.raises(Refused, match=r"have a schema \(AVRO"):
+        write()
+    assert write(valueAs="null")["offset"] == "0"
+    assert write(withoutSchema=True)["offset"] == "1"
+
+
+def test_large_avro_value_is_decoded_in_the_list(console, topic, producer, registry):
+    name = topic()
+    text = registry.add(f"{name}-value", '"bytes"')
+    producer.send(name, framed(text, b"x" * 200_000 + b"needle"))
+    (record,) = console.everything(name, search="NEEDLE")
+    assert (record["value"]["text"][:3], record["value"]["isCut"]) == ('"xx', True)
+
+
+def test_search_says_when_the_registry_is_down(shared_broker, topic, producer):
+    name = topic()
+    producer.send(name, framed({"id": 1}, b"\x02\x00"))
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{closed.getsockname()[1]}"
+        with ConsoleThread(ConsoleOptions(shared_broker.bootstrap, schema_registry=url)) as running:
+            page = ConsoleClient(running.url).get("records", name=name, search="PENDING")
+    assert page["missing"][0].startswith("Some records were searched without their schema")

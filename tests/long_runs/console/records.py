@@ -1,0 +1,115 @@
+"""Measures the record browser on 300,000 orders, and takes screenshots of it.
+
+Run it with `python -m long_runs.console.records`. It prints the speed of searches and filters, and
+the number of clicks that it takes to find, copy, correct and resend one order.
+"""
+
+import json
+import time
+
+from harness.console import ConsoleClient
+from playwright.sync_api import Browser, Locator, expect
+
+from long_runs.console.chromium import DESKTOP, PHONE, chromium, window
+from long_runs.console.pictures import GALLERY
+from long_runs.console.shop import ITEMS
+from minikafka.console import open_console
+from minikafka.testing import Cluster, connect
+from minikafka_client import Producer
+
+ORDERS = 300_000
+TARGET_PER_S = 50_000
+NAMES = ("Ann Lee", "Jürgen Müller", "Priya Nair", "Tomás Ortega", "Mei Tanaka", "Sam Okafor")
+QUERIES = ({"search": '"id": 104711'}, {"search": "Zoë"}, {"filter": "customer.id = 104711"})
+
+
+def _fill(cluster: Cluster) -> None:
+    cluster.create_topic("orders", 6)
+    with connect(Producer, cluster.bootstrap) as producer:
+        for number in range(ORDERS):
+            order = {
+                "order": 9007199254740993 + number,
+                "status": ("paid", "shipped", "new")[number % 3],
+                "customer": {"id": 100_000 + number, "name": NAMES[number % 6]},
+                "items": [{"name": ITEMS[number % 5], "count": 1 + number % 3, "price": 3.5}],
+                "gift": number % 7 == 0,
+                "coupon": None,
+            }
+            key, headers = b"order-%d" % number, [("source", b"web")]
+            producer.post("orders", json.dumps(order).encode(), key=key, headers=headers)
+            if number % 20_000 == 0:
+                producer.flush()
+
+
+def _speed(console: ConsoleClient, query: dict[str, str]) -> float:
+    """Print how fast a query scans all orders, and return the records per second of CPU time."""
+    started_s, started_cpu_s = time.monotonic(), time.process_time()
+    found = console.everything("orders", stepMs=400, **query)
+    wall, cpu = (
+        ORDERS / (time.monotonic() - started_s),
+        ORDERS / (time.process_time() - started_cpu_s),
+    )
+    print(f"{query}: {len(found)} found, {wall:,.0f} records/s, {cpu:,.0f} per CPU second")  # noqa: T201 -- a program's output
+    return cpu
+
+
+def _journey(browser: Browser, url: str) -> int:
+    """Find, copy, correct and resend an order, and return the number of clicks."""
+    clicked: list[Locator] = []
+
+    def click(target: Locator) -> None:
+        target.click()
+        clicked.append(target)
+
+    with window(browser, permissions=["clipboard-read", "clipboard-write"]) as page:
+        page.goto(url)
+        click(page.get_by_role("link", name="Topics"))
+        click(page.get_by_role("link", name="orders"))
+        click(page.get_by_label("Filter"))
+        page.keyboard.type("customer.id = 104711\n")
+        expect(page.get_by_role("progressbar")).to_be_visible()
+        page.screenshot(path=GALLERY / "records-searching.png")
+        click(page.locator("td.of-value", has_text="104711"))
+        click(page.get_by_role("button", name="Copy value"))
+        click(page.get_by_role("button", name="Edit and resend"))
+        click(editor := page.locator("[name=value]"))
+        editor.fill(editor.input_value().replace('"shipped"', '"refunded"'))
+        click(page.get_by_role("button", name="Send", exact=True))
+        expect(page.get_by_role("heading", name="Partition")).to_be_visible()
+        expect(page.get_by_role("region", name="Value")).to_contain_text("refunded")
+        page.screenshot(path=GALLERY / "records-resent.png")
+    return len(clicked)
+
+
+def _pictures(browser: Browser, url: str) -> None:
+    for device, options in (("desktop", DESKTOP), ("phone", PHONE)):
+        with window(browser, **options) as page:
+
+            def take(name: str, device: str = device) -> None:
+                for theme in ("light", "dark"):
+                    page.emulate_media(color_scheme=theme)
+                    page.screenshot(path=GALLERY / f"records-{name}-{device}-{theme}.png")
+
+            page.goto(f"{url}#/records?name=orders&columns=customer.name")
+            expect(page.locator("td.of-value").first).to_be_visible()
+            take("list")
+            page.locator("td.of-value").nth(1).click()
+            page.locator(".line", has_text='"price"').hover()
+            take("expanded")
+            page.get_by_role("button", name="Edit and resend").click()
+            expect(page.get_by_role("dialog")).to_be_visible()
+            take("form")
+
+
+def main() -> None:
+    with Cluster(1) as cluster, open_console(cluster) as console:
+        _fill(cluster)
+        slowest = min([_speed(ConsoleClient(console.url), query) for query in QUERIES])
+        with chromium() as browser:
+            _pictures(browser, console.url)
+            print(f"The order was resent after {_journey(browser, console.url)} clicks.")  # noqa: T201 -- a program's output
+    assert slowest >= TARGET_PER_S, f"a search reads only {slowest:,.0f} records per second"
+
+
+if __name__ == "__main__":
+    main()

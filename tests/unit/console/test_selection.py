@@ -1,0 +1,148 @@
+"""Tests the search, the filters and the columns of the record browser."""
+
+import json
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from minikafka.console.arguments import RequestError
+from minikafka.console.reading.decoding import PARSED_MAX_BYTES, Decoder
+from minikafka.console.reading.fields import Fields, parse_columns, summary
+from minikafka.console.reading.selection import Selection
+from minikafka.records.json_text import indented
+from minikafka.records.record import Record
+
+VALUE = rb"""{"id":9007199254740993,"price":1.10,"customer":{"id":5,"name":"Ann M\u00fcller"},
+    "zip":"01234","cents":"250","paid":false,"note":null,"key":"inner","a.b":1,"url":"a\/b",
+    "items":[{"sku":"tea"},{"sku":"bun"}],"tags":["new","gift"],"day":"2026-03-01"}"""
+HEADERS = (("source", b"web"), ("source", b"app"), ("trace.id", b"\xfe\x01"), ("gone", None))
+ORDER = Record(0, 0, (42).to_bytes(8), VALUE, HEADERS)
+
+
+def selects(record: Record, search: str = "", condition: str = "") -> bool:
+    return Selection(Decoder("t"), search, condition).includes(record)
+
+
+@pytest.mark.parametrize(
+    ("search", "is_found"),
+    [
+        ('"id": 5', True),
+        ('"id":5', True),
+        ('"customer": {\n    "id": 5,', True),
+        ("ANN MÜLLER", True),
+        (r"M\u00fcller", True),
+        ("a/b", True),
+        ("42", True),
+        ("fe 01", True),
+        ('"source": "app"', True),
+        ("trace.id", True),
+        ('"id": 6', False),
+        ("AnnMüller", False),
+        ("t e a", False),
+        (".*", False),
+    ],
+)
+def test_search_matches_the_displayed_and_the_stored_text(search, is_found):
+    assert selects(ORDER, search) == is_found
+
+
+@given(st.dictionaries(st.text(), st.text() | st.lists(st.integers())), st.booleans(), st.data())
+def test_any_part_of_the_displayed_json_is_found(document, is_ascii, data):
+    stored = json.dumps(document, ensure_ascii=is_ascii, separators=(",", ":"))
+    shown = indented(stored, 10**6)
+    record = Record(0, 0, None, stored.encode())
+    assert selects(record, shown[data.draw(st.slices(len(shown)).map(_without_step))])
+
+
+def _without_step(part: slice) -> slice:
+    return slice(part.start, part.stop)
+
+
+@pytest.mark.parametrize(
+    ("condition", "holds"),
+    [
+        ("customer.id = 5", True),
+        ("value.customer.id==5.0", True),
+        ("customer.id = 50", False),
+        ("id = 5", False),
+        ("id = 9007199254740993", True),
+        ("id = 9007199254740992", False),
+        ("id > 9007199254740992", True),
+        ("price = 1.1", True),
+        ("cents >= 99", True),
+        ("zip = 01234", True),
+        ("zip = 1234", False),
+        ("day < 2026-10", True),
+        ("customer.name = 'Ann Müller'", True),
+        ('customer.name = "ann müller"', False),
+        ("customer.name CONTAINS müll", True),
+        ("value contains müll", True),
+        ("paid = false and note = null", True),
+        ('paid = "false"', False),
+        ("paid = 0", False),
+        ("items.sku = bun", True),
+        ("items[0].sku = bun", False),
+        ("items[7] exists", False),
+        ("tags = gift", True),
+        ("tags != gift", False),
+        ("tags != old", True),
+        ("nothing != 1", False),
+        ("nothing missing and note exists", True),
+        ('"a.b" = 1 && value["a.b"] = 1', True),
+        ("key = 42 and value.key = inner", True),
+        ("header.source = app", True),
+        ("headers.trace.id = 'fe 01'", True),
+        ("header.gone = null and header.other missing", True),
+        ("id = 1 and id = 2 or price = 1.1", True),
+        ("id = 1 or id = 2 and price = 1.1", False),
+        ("id = 1e999999999999999999999", False),
+    ],
+)
+def test_filter(condition, holds):
+    assert selects(ORDER, condition=condition) == holds
+
+
+@pytest.mark.parametrize("value", [None, b"", b"\xff", b"{oops", b"[" * 100_000], ids=range(5))
+def test_records_without_fields_do_not_match_a_field(value):
+    record = Record(0, 0, None, value)
+    assert not selects(record, condition="id = 5 or id != 5 or id < 5 or id contains 5")
+    assert selects(record, condition="value = null") == (value is None)
+
+
+@pytest.mark.parametrize(
+    ("condition", "reason"),
+    [
+        ("customer.id", "Expected =, !="),
+        ("id =", "Expected a value after"),
+        ("id === 5", "Expected a value at"),
+        ("= 5", "Expected a field"),
+        ("name = Ann Lee", "Put quotes around"),
+        ("id = 5 and", "Expected a field"),
+        ("len(value) > 0", "Expected =, !="),
+        (r'id = "\x"', "invalid escape"),
+        (" or ".join(["a = 1"] * 21), "at most 20 conditions"),
+    ],
+)
+def test_invalid_filter_is_explained(condition, reason):
+    with pytest.raises(RequestError, match=reason):
+        selects(ORDER, condition=condition)
+
+
+def test_record_that_is_too_large_to_filter_is_reported():
+    selection = Selection(Decoder("t"), "", "id = 5")
+    assert not selection.includes(Record(0, 0, None, b'{"id":5}' + b" " * PARSED_MAX_BYTES))
+    assert selection.omissions() == ["Some records are too large for their fields to be filtered."]
+
+
+def test_columns_keep_digits_and_collect_the_fields_of_arrays():
+    fields = Fields(Decoder("t"), ORDER)
+    paths = parse_columns("id, price customer,items.sku header.source nothing")
+    assert [summary(fields.at(each)) for each in paths] == [
+        "[9007199254740993]",
+        "[1.10]",
+        '[{"id": 5, "name": "Ann Müller"}]',
+        '["tea", "bun"]',
+        '["web", "app"]',
+        "[]",
+    ]
