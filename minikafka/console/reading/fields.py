@@ -94,11 +94,12 @@ class Fields:
     `is_too_large` becomes true if a path leads into data that is too large to parse.
     """
 
-    __slots__ = ("_decoder", "_documents", "_record", "is_too_large")
+    __slots__ = ("_decoded", "_decoder", "_documents", "_record", "is_too_large")
 
     def __init__(self, decoder: Decoder, record: Record) -> None:
         self._decoder = decoder
         self._record = record
+        self._decoded: dict[Part, Decoded | None] = {}
         self._documents: dict[Part, Any] = {}
         self.is_too_large = False
 
@@ -110,7 +111,7 @@ class Fields:
             found = (data for name, data in self._record.headers if name == path.steps[0])
             return [decoded and decoded.text for decoded in map(self._decoder.header, found)]
         if path.root not in self._documents:
-            self._documents[path.root] = self._parsed(self._decoder.part(self._record, path.root))
+            self._documents[path.root] = self._parsed(self._part(path.root))
         values = [self._documents[path.root]]
         for step in path.steps:
             if isinstance(step, int):
@@ -123,8 +124,13 @@ class Fields:
 
     def whole(self, part: Part) -> str | None:
         """Return the text of the whole key or value, or None if it is null."""
-        decoded = self._decoder.part(self._record, part)
+        decoded = self._part(part)
         return None if decoded is None else decoded.text
+
+    def _part(self, part: Part) -> Decoded | None:
+        if part not in self._decoded:
+            self._decoded[part] = self._decoder.part(self._record, part)
+        return self._decoded[part]
 
     def _parsed(self, decoded: Decoded | None) -> Any:
         if decoded is None:

@@ -23,6 +23,7 @@ from minikafka.console.reading.fields import (
     unquote,
 )
 from minikafka.console.reading.search import TextSearch
+from minikafka.records.json_text import unescaped
 
 _ORDERINGS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
     "<": operator.lt,
@@ -56,11 +57,19 @@ class Condition:
         self._is_quoted = is_quoted
         self._number = None if is_quoted else _number(operand)
         self._search = TextSearch(operand)
+        # However a number is written, it has the same significant digits.
+        digits = "" if self._number is None else "".join(map(str, self._number.as_tuple().digits))
+        self._clue = operand.replace(".", "") if self._number is None else digits.strip("0")
 
     def holds(self, fields: Fields) -> bool:
         path, comparison = self._path, self._comparison
         if comparison == "contains" and path.root != "header" and not path.steps:
             return self._search.is_in(fields.whole(path.root) or "", is_json=True)
+        if comparison == "=" and path.root != "header" and path.steps:
+            # Parsing is the main cost of a filter, and most records cannot contain the operand.
+            text = fields.whole(path.root) or ""
+            if self._clue not in text.replace(".", "") and not _may_hide(text, self._clue):
+                return False
         values = fields.at(path)
         if comparison in ("=", "!="):
             return bool(values) and any(map(self._equals, items(values))) == (comparison == "=")
@@ -134,6 +143,13 @@ def _read_condition(text: str, start: int) -> tuple[Condition, int]:
         raise RequestError(f"Expected a value {position_in(text, found.end())}.")
     content = unquote(operand[1]) if operand[1] else operand[0]
     return Condition(path, comparison, content, is_quoted=bool(operand[1])), operand.end()
+
+
+def _may_hide(document: str, text: str) -> bool:
+    """Return whether escapes in a JSON document may be hiding `text`."""
+    if "\\" not in document:
+        return False
+    return not text.isalnum() or text in unescaped(document).replace(".", "")
 
 
 def _number(text: str) -> Decimal | None:

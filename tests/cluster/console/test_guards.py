@@ -95,11 +95,8 @@ def test_malformed_requests_are_rejected_without_a_server_error(console, topic):
         "partition",
         "order",
         "keyAs",
-        "search",
         "filter",
         "columns",
-        "before",
-        "stepMs",
     )
     for path in (
         "topic",

@@ -23,22 +23,25 @@ NAMES = ("Ann Lee", "Jürgen Müller", "Priya Nair", "Tomás Ortega", "Mei Tanak
 QUERIES = ({"search": '"id": 104711'}, {"search": "Zoë"}, {"filter": "customer.id = 104711"})
 
 
+def _order(number: int) -> bytes:
+    order = {
+        "order": 9007199254740993 + number,
+        "status": ("paid", "shipped", "new")[number % 3],
+        "customer": {"id": 100_000 + number, "name": NAMES[number % 6]},
+        "items": [{"name": ITEMS[number % 5], "count": 1 + number % 3, "price": 3.5}],
+        "gift": number % 7 == 0,
+        "coupon": None,
+    }
+    return json.dumps(order).encode()
+
+
 def _fill(cluster: Cluster) -> None:
     cluster.create_topic("orders", 6)
     with connect(Producer, cluster.bootstrap) as producer:
-        for number in range(ORDERS):
-            order = {
-                "order": 9007199254740993 + number,
-                "status": ("paid", "shipped", "new")[number % 3],
-                "customer": {"id": 100_000 + number, "name": NAMES[number % 6]},
-                "items": [{"name": ITEMS[number % 5], "count": 1 + number % 3, "price": 3.5}],
-                "gift": number % 7 == 0,
-                "coupon": None,
-            }
-            key, headers = b"order-%d" % number, [("source", b"web")]
-            producer.post("orders", json.dumps(order).encode(), key=key, headers=headers)
-            if number % 20_000 == 0:
-                producer.flush()
+        for start in range(0, ORDERS, 10_000):
+            numbers = range(start, start + 10_000)
+            values, keys = list(map(_order, numbers)), [b"order-%d" % each for each in numbers]
+            producer.send_many("orders", values, keys=keys, headers=[("source", b"web")])
 
 
 def _speed(console: ConsoleClient, query: dict[str, str]) -> float:

@@ -88,7 +88,13 @@ function valueCell(record) {
   const { kind, value, headerCount } = record;
   const extra = [value === null && "tombstone", headerCount > 0 && plural(headerCount, "header")];
   const aside = extra.filter(Boolean).map((text) => h("small.muted", null, text));
-  return h("div.brief", { class: kind }, kindBadge(record), content(value), aside);
+  return h(
+    "div.brief",
+    { class: kind !== "record" && kind },
+    kindBadge(record),
+    content(value),
+    aside,
+  );
 }
 
 /** @param {string} id @param {LogRecord} record @param {Column[]} columns @param {boolean} isOpen */
