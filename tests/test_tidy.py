@@ -58,6 +58,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/options/constructor.py", rules.imports, "translate", _OPTIONAL),
     ("clients/minikafka_client/security/settings.py", rules.imports, "Authenticator", _OPTIONAL),
     ("clients/*/security/tokens.py", rules.supervised, "to_thread", "a provider may block"),
+    ("clients/*/avro_limits.py", rules.supervised, "ThreadPoolExecutor", "it needs a large stack"),
     ("minikafka/sim/loop.py", rules.sizes, "SimLoop", _ASYNCIO),
     ("minikafka/runtime/*", rules.repeatable, "", "where time and randomness enter the program"),
     ("minikafka/runtime/*", rules.supervised, "", "the scopes and executors themselves"),

@@ -12,7 +12,7 @@ from minikafka.records.varint import read_varlong, varint
 from minikafka_client.checks import is_enabled
 from minikafka_client.errors import ConfigError
 from minikafka_client.extras import requires_extra
-from minikafka_client.schema_registry.avro_limits import with_checked_unions
+from minikafka_client.schema_registry.avro_limits import with_checked_unions, with_depth_limit
 from minikafka_client.schema_registry.avro_reading import Resolution
 from minikafka_client.schema_registry.avro_types import AvroType, full_name, parse
 from minikafka_client.schema_registry.avro_writing import Checks, declaration
@@ -125,7 +125,8 @@ def value_encoder(root: AvroType, *, validate: bool) -> Callable[[Any], bytes]:
         root: The type of the values.
         validate: As for `AvroSerializer`.
     """
-    parsed = _as_record(declaration(root, set(), is_bare=validate))
+    schema = declaration(root, set(), is_bare=validate)
+    parsed = _as_record(schema)
     check = Checks().of(root) if validate else None
 
     def encode(data: Any) -> bytes:
@@ -134,7 +135,7 @@ def value_encoder(root: AvroType, *, validate: bool) -> Callable[[Any], bytes]:
         encoded = buffer.getvalue()
         return encoded[read_varlong(encoded, 0)[1] :] if root.kind == "bytes" else encoded
 
-    return encode
+    return with_depth_limit(encode, schema)
 
 
 def value_decoder(
@@ -148,13 +149,14 @@ def value_decoder(
         resolution: An unused `Resolution`, which determines how union branches are returned.
         validate: As for `AvroDeserializer`.
     """
-    parsed = with_checked_unions(_as_record(resolution.of(writer, reader)))
+    schema = resolution.of(writer, reader)
+    resolution.limits.adapt_to(schema)
+    parsed = with_checked_unions(_as_record(schema))
 
     def decode(payload: bytes) -> Any:
         if writer.kind == "bytes":
             payload = varint(len(payload)) + payload
         buffer = BytesIO(payload)
-        resolution.limits.reset()
         record: Any = schemaless_reader(buffer, parsed, None)
         if validate and (left := len(payload) - buffer.tell()):
             raise ValueError(
@@ -162,7 +164,7 @@ def value_decoder(
             )
         return record["value"]
 
-    return decode
+    return partial(resolution.limits.apply, decode)
 
 
 def parse_with_references(schema: Schema, references: Mapping[str, Schema]) -> Any:

@@ -4,18 +4,32 @@ The checks are inserted into the schema that is used for reading, and only where
 could do harm.
 """
 
-from typing import Any, Final
+import threading
+from collections.abc import Callable, Collection, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, Final, TypeVar
 
-from minikafka_client.schema_registry.avro_types import AvroType
+from minikafka_client.schema_registry.avro_types import PRIMITIVES, AvroType
 
 EMPTY_ITEMS_MAX: Final = 100_000
 """The maximum number of array items in one payload that are encoded in zero bytes, such as nulls.
 The number of all other items is limited by the size of the payload.
 """
 DEPTH_MAX: Final = 1_000
-"""The nesting limit of a recursive type. fastavro recurses in C, where a stack overflow would crash
-the process.
-"""
+"""The nesting limit of a recursive type."""
+
+# fastavro recurses in C, where a stack overflow ends the process. The following limits count every
+# record, union, array and map that encloses a value. Each of these levels takes about 1 KiB.
+_LEVELS_ON_ANY_STACK: Final = 200
+_LEVELS_MAX: Final = 20_000
+_LARGE_STACK_BYTES: Final = 64 << 20
+_STACK_SIZE_LOCK: Final = threading.Lock()
+
+T = TypeVar("T")
+
+
+class _NeedsLargeStackError(Exception):
+    """A payload is nested too deeply for the caller's stack, whose size is unknown."""
 
 
 class Limits:
@@ -27,10 +41,34 @@ class Limits:
     """
 
     def __init__(self) -> None:
-        self.reset()
-
-    def reset(self) -> None:
         self._empty_items = self._depth = 0
+        self._safe_depth = self._depth_max = self._allowed_depth = 0
+
+    def adapt_to(self, schema: Any) -> None:
+        """Derive the limits on recursion from the height of the fastavro schema that will be read.
+
+        Raise ValueError if the schema is too high for any payload to be read.
+        """
+        height = _height(schema, {}) + 1
+        if height > _LEVELS_MAX:
+            raise ValueError(f"the schema's types are nested more than {_LEVELS_MAX} deep")
+        self._safe_depth = _LEVELS_ON_ANY_STACK // height - 1
+        self._depth_max = min(DEPTH_MAX, _LEVELS_MAX // height - 1)
+
+    def apply(self, read: Callable[[bytes], T], payload: bytes) -> T:
+        """Return `read(payload)`, or raise ValueError if the payload exceeds a limit.
+
+        A deeply nested payload is read in a thread with a large stack. The result therefore does
+        not depend on the stack of the caller, which is small on Windows and in some threads.
+        """
+        if self._safe_depth >= 0:
+            self._empty_items, self._depth, self._allowed_depth = 0, 0, self._safe_depth
+            try:
+                return read(payload)
+            except _NeedsLargeStackError:
+                pass
+        self._empty_items, self._depth, self._allowed_depth = 0, 0, self._depth_max
+        return _on_large_stack(read, payload)
 
     def count_empty_item(self, _: None) -> None:
         """Count an Avro array item that is encoded in zero bytes. Raise ValueError if the payload
@@ -45,11 +83,13 @@ class Limits:
 
     def descend(self, _: None) -> None:
         """Increase the nesting depth before a recursive Avro record is read. Raise ValueError if
-        the depth exceeds `DEPTH_MAX`.
+        the depth exceeds the limit.
         """
         self._depth += 1
-        if self._depth > DEPTH_MAX:
-            raise ValueError(f"records are nested more than {DEPTH_MAX} deep")
+        if self._depth > self._depth_max:
+            raise ValueError(f"records are nested more than {self._depth_max} deep")
+        if self._depth > self._allowed_depth:
+            raise _NeedsLargeStackError
 
     def ascend(self, wrapper: dict[str, Any]) -> Any:
         """Decrease the nesting depth after a recursive Avro record has been read, and return that
@@ -59,6 +99,68 @@ class Limits:
         """
         self._depth -= 1
         return wrapper["value"]
+
+
+def with_depth_limit(write: Callable[[Any], T], schema: Any) -> Callable[[Any], T]:
+    """Return a version of `write` that no value of the fastavro schema `schema` can crash.
+
+    Most schemas are neither recursive nor deep, and then `write` itself is returned.
+    """
+    if _height(schema, dict.fromkeys(PRIMITIVES, 0), _LEVELS_MAX) <= _LEVELS_ON_ANY_STACK:
+        return write
+
+    def checked(value: Any) -> T:
+        # A union adds a level for fastavro, but not for the value.
+        levels = 2 * _depth(value, _LEVELS_MAX // 4)
+        return write(value) if levels <= _LEVELS_ON_ANY_STACK else _on_large_stack(write, value)
+
+    return checked
+
+
+def _depth(value: Any, limit: int) -> int:
+    """Return the number of nested containers in a value. Raise ValueError above `limit`."""
+    waiting, deepest = [(value, 1)], 0
+    while waiting:
+        each, depth = waiting.pop()
+        if isinstance(each, Collection) and not isinstance(each, str | bytes | bytearray):
+            if depth > limit:
+                raise ValueError(f"the value is nested more than {limit} deep, or contains itself")
+            deepest = max(deepest, depth)
+            inner = each.values() if isinstance(each, Mapping) else each
+            waiting += [(item, depth + 1) for item in inner]
+    return deepest
+
+
+def _on_large_stack(work: Callable[[Any], T], argument: Any) -> T:
+    with ThreadPoolExecutor(1, thread_name_prefix="minikafka-avro") as executor:
+        with _STACK_SIZE_LOCK:  # The size applies to every new thread of the process.
+            usual_bytes = threading.stack_size(_LARGE_STACK_BYTES)
+            try:
+                result = executor.submit(work, argument)
+            finally:
+                threading.stack_size(usual_bytes)
+        return result.result()
+
+
+def _height(node: Any, of_names: dict[str, int], of_recursion: int = 0) -> int:
+    """Return the greatest number of nested levels in a fastavro schema.
+
+    `of_names` collects the heights of the named types, because later types may refer to them. A
+    recursive reference counts as `of_recursion` levels.
+    """
+    if isinstance(node, str):
+        return of_names.get(node, of_recursion)
+    if isinstance(node, list):
+        inner = node
+    else:
+        inner = [node[key] for key in ("items", "values") if key in node]
+        inner += [field["type"] for field in node.get("fields", ())]
+    height = 0
+    for each in inner:
+        height = max(height, _height(each, of_names, of_recursion) + 1)
+    if isinstance(node, dict) and "name" in node:
+        of_names[node["name"]] = height
+    return height
 
 
 def takes_no_bytes(of: AvroType) -> bool:

@@ -1,13 +1,18 @@
 """The Avro deserializer checks a payload's union indexes, item counts and nesting depth."""
 
 import json
+import subprocess
+import sys
+from pathlib import Path
 from typing import Any
 
 import pytest
 from harness.registry_stand_in import StandIn, framed, read
 
 from minikafka_client.schema_registry import SchemaRegistry
-from minikafka_client.schema_registry.avro import AvroDeserializer
+from minikafka_client.schema_registry.avro import AvroDeserializer, value_encoder
+from minikafka_client.schema_registry.avro_types import parse
+from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema
 
 
 def record(name: str, **fields: Any) -> dict[str, Any]:
@@ -65,3 +70,63 @@ async def test_depth_limit_resets_for_each_payload_and_sibling(
     while link := link["next"]:
         depth += 1
     assert (depth, value["c"]) == (1000, [None, None])
+
+
+def nested(levels: int, innermost: Any) -> Any:
+    for _ in range(levels):
+        innermost = array(innermost)
+    return innermost
+
+
+def chain_of_names(length: int) -> dict[str, Any]:
+    """Return a flat schema in which each of `length` records contains the previous one."""
+    records = [record("R0", x="null")] + [record(f"R{n + 1}", x=f"R{n}") for n in range(length)]
+    return record("Top", **{f"f{n}": ["null", each] for n, each in enumerate(records)})
+
+
+READ_ON_A_SMALL_STACK = """
+import json, sys, threading
+from minikafka_client.schema_registry.avro import value_decoder
+from minikafka_client.schema_registry.avro_reading import Resolution
+from minikafka_client.schema_registry.avro_types import parse
+from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema
+
+def read(decode, payload):
+    try:
+        decode(payload)
+        print("read")
+    except ValueError as error:
+        print(error)
+
+for schema, payload in json.load(open(sys.argv[1])):
+    root = parse(ResolvedSchema(Schema(json.dumps(schema), "AVRO"), {}))
+    decode = value_decoder(root, root, Resolution(lambda *_: False), validate=True)
+    threading.stack_size(512 << 10)
+    thread = threading.Thread(target=read, args=(decode, payload.encode()))
+    thread.start()
+    thread.join()
+"""
+
+
+def test_deep_payloads_do_not_overflow_a_small_stack(tmp_path: Path) -> None:
+    cases = [
+        (CHAIN, "\2" * 1000 + "\0"),
+        (record("Wide", inner=nested(100, "Wide")), "\2" * 200_000),
+        (chain_of_names(2_000), "\0" * 2_000 + "\2"),
+    ]
+    (tmp_path / "cases").write_text(json.dumps(cases))
+    command = [sys.executable, "-c", READ_ON_A_SMALL_STACK, str(tmp_path / "cases")]
+    output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    assert output.splitlines() == ["read", "records are nested more than 193 deep", "read"]
+
+
+@pytest.mark.parametrize("validate", [True, False])
+def test_value_that_contains_itself_is_not_written(validate: bool) -> None:
+    root = parse(ResolvedSchema(Schema(json.dumps(CHAIN), "AVRO"), {}))
+    encode, link = value_encoder(root, validate=validate), {"next": None}
+    for _ in range(150):
+        link = {"next": link}
+    assert encode(link) == b"\2" * 150 + b"\0"
+    link["next"] = link
+    with pytest.raises(ValueError, match="contains itself"):
+        encode(link)
