@@ -8,9 +8,12 @@ between two directories.
 
 import errno
 import os
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterator
 
 from minikafka.sim.inode import DirectoryNode, FileNode, Loss, Node
+
+_DEVICE_NAME = re.compile(r"(?i)(con|prn|aux|nul|com[1-9]|lpt[1-9])(\.|$)")
 
 Edit = tuple[DirectoryNode, str, Node | None]
 """A change of one directory entry, as (directory, name, node). The node is None if the entry is
@@ -26,12 +29,15 @@ def os_error(number: int, path: str) -> OSError:
 class Names:
     """The directory tree of a simulated disk. Paths are separated by `/`, and the root always
     exists.
+
+    If `follows_windows_rules` is true, lookups ignore case, and the names of devices are refused.
     """
 
-    __slots__ = ("_changes", "_journal", "root")
+    __slots__ = ("_changes", "_journal", "follows_windows_rules", "root")
 
     def __init__(self, root: DirectoryNode) -> None:
         self.root = root
+        self.follows_windows_rules = False
         self._journal: dict[int, tuple[Edit, ...]] = {}
         self._changes = 0
 
@@ -43,8 +49,22 @@ class Names:
         for part in _parts(path):
             if not isinstance(node, DirectoryNode):
                 return None
-            node = node.names.get(part)
+            node = node.names.get(self._stored_name(node, part))
         return node
+
+    def _stored_name(self, directory: DirectoryNode, name: str) -> str:
+        if not self.follows_windows_rules or name in directory.names:
+            return name
+        return next((found for found in directory.names if found.lower() == name.lower()), name)
+
+    def numbers_below(self, path: str) -> Iterator[int]:
+        """Yield the number of the node at `path`, and the numbers of all nodes inside it."""
+        waiting = [self.find(path)]
+        while waiting:
+            if (node := waiting.pop()) is not None:
+                yield node.number
+                if isinstance(node, DirectoryNode):
+                    waiting += node.names.values()
 
     def file(self, path: str) -> FileNode:
         """Return the file at `path`, or raise the same errors as open(2)."""
@@ -67,7 +87,10 @@ class Names:
     def parent(self, path: str) -> tuple[DirectoryNode, str]:
         """Return the parent directory of `path` and the last component of the path."""
         above, _, name = path.rstrip("/").rpartition("/")
-        return self.directory(above), name
+        if self.follows_windows_rules and _DEVICE_NAME.match(name):
+            raise os_error(errno.EINVAL, path)
+        directory = self.directory(above)
+        return directory, self._stored_name(directory, name)
 
     # -- changing ---------------------------------------------------------------------------------
 

@@ -17,11 +17,9 @@ from minikafka.runtime.disk import Disk, Lock
 from minikafka.server.log.checkpoints import (
     CLEAN_SHUTDOWN,
     META_PROPERTIES,
-    PARTITION_METADATA,
     MetaProperties,
     decode_clean_shutdown,
     encode_clean_shutdown,
-    encode_partition_metadata,
 )
 from minikafka.server.log.compaction.cleaner_offsets import CleanerOffsets
 from minikafka.server.log.directory_checkpoints import DirectoryCheckpoints
@@ -31,6 +29,8 @@ from minikafka.server.log.partition_directories import (
     FUTURE_SUFFIX,
     STRAY_SUFFIX,
     FoundPartition,
+    create_partition_directory,
+    remove_partition_directory,
     renamed_directory_name,
     renamed_partition,
     scan_partitions,
@@ -223,15 +223,15 @@ class LogDirectory:
         producer_expiration_ms: int,
         random: Random | None = None,
     ) -> PartitionLog:
-        """Create a new, empty log. Raises `FileExistsError` if its directory already exists.
+        """Create a new, empty log.
 
-        After any other `OSError`, the partially created log is removed.
+        Raises `UnusableNameError` if the file system cannot hold the log's name. After an
+        `OSError`, the partially created log is removed.
         """
         path = self.log_path(topic, partition)
-        self.disk.mkdir(path)
         self.checkpoints.forget(topic, partition, durably=True)
+        create_partition_directory(self.disk, path, topic_id)
         try:
-            self.disk.replace(f"{path}/{PARTITION_METADATA}", encode_partition_metadata(topic_id))
             return self.open_log(
                 topic,
                 partition,
@@ -241,9 +241,7 @@ class LogDirectory:
                 random=random,
             )
         except OSError:
-            for name in self.disk.listdir(path):
-                self.disk.unlink(f"{path}/{name}")
-            self.disk.rmdir(path)
+            remove_partition_directory(self.disk, path)
             raise
 
     async def truncate_log(

@@ -34,6 +34,20 @@ class LogDirectoryError(Exception):
         self.reason = reason
 
 
+class UnusableNameError(KafkaError):
+    """The file system cannot hold the name of a partition's directory, although it is healthy.
+
+    Only that partition is unavailable, and requests for it get `KAFKA_STORAGE_ERROR`.
+    """
+
+    def __init__(self, name: str, cause: OSError) -> None:
+        super().__init__(
+            ErrorCode.KAFKA_STORAGE_ERROR,
+            f"The broker's file system cannot hold the directory {name} ({cause.strerror}). The "
+            "name is taken, reserved or too long, or differs only in case from another topic's.",
+        )
+
+
 class LogChangedError(Exception):
     """A compaction pass was abandoned because its log was truncated, deleted or closed."""
 

@@ -1,4 +1,4 @@
-"""Names and scans the partition subdirectories of a log directory.
+"""Names, creates and scans the partition subdirectories of a log directory.
 
 <topic>-<partition>                   the log of a partition
 <topic>-<partition>.<32 hex>-delete   deleted, and removed after file.delete.delay.ms
@@ -7,12 +7,17 @@
 """
 
 import logging
+from errno import EIO
 from typing import NamedTuple
 from uuid import UUID
 
 from minikafka.runtime.disk import Disk
-from minikafka.server.log.checkpoints import PARTITION_METADATA, decode_partition_metadata
-from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.log.checkpoints import (
+    PARTITION_METADATA,
+    decode_partition_metadata,
+    encode_partition_metadata,
+)
+from minikafka.server.log.errors import LogDirectoryError, UnusableNameError, is_shortage
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -54,6 +59,49 @@ def renamed_partition(path: str) -> tuple[str, int]:
     """
     topic, _, partition = path.rpartition("/")[2].rpartition(".")[0].rpartition("-")
     return topic, int(partition) if partition.isdigit() else -1
+
+
+def create_partition_directory(disk: Disk, path: str, topic_id: UUID) -> None:
+    """Create a partition's directory and its `partition.metadata` file.
+
+    Raises `UnusableNameError` if the file system cannot hold the directory's name, and `OSError` if
+    the disk fails. In both cases, nothing is left behind.
+    """
+    log_directory, _, name = path.rpartition("/")
+    try:
+        disk.mkdir(path)
+        try:
+            disk.replace(f"{path}/{PARTITION_METADATA}", encode_partition_metadata(topic_id))
+        except OSError:
+            remove_partition_directory(disk, path)
+            raise
+    except OSError as error:
+        # File systems refuse a name with many different errors, so try a harmless name instead.
+        if (
+            error.errno == EIO
+            or is_shortage(error)
+            or not _accepts_directories(disk, log_directory)
+        ):
+            raise
+        raise UnusableNameError(name, error) from error
+
+
+def _accepts_directories(disk: Disk, log_directory: str) -> bool:
+    # After a crash, the suffix makes the next startup remove this directory.
+    path = f"{log_directory}/probe.0{DELETE_SUFFIX}"
+    try:
+        disk.mkdir(path)
+        disk.rmdir(path)
+    except OSError:
+        return False
+    return True
+
+
+def remove_partition_directory(disk: Disk, path: str) -> None:
+    """Remove a partition's directory at once. Use this only for a log that could not be created."""
+    for name in disk.listdir(path):
+        disk.unlink(f"{path}/{name}")
+    disk.rmdir(path)
 
 
 def scan_partitions(

@@ -19,7 +19,7 @@ from uuid import UUID
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.clock import WallClock
 from minikafka.server.log.directory import LogDirectory
-from minikafka.server.log.errors import is_shortage
+from minikafka.server.log.errors import UnusableNameError, is_shortage
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import MetadataImage, PartitionImage, TopicImage
@@ -31,7 +31,7 @@ from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
 from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
-from minikafka.server.replication.storage.creation_queue import LogCreationQueue
+from minikafka.server.replication.storage.creation_queue import LogCreationQueue, UnusableNames
 from minikafka.server.replication.storage.deletion_queue import LogDeletionQueue
 from minikafka.server.replication.storage.full_directories import FullDirectories
 from minikafka.server.replication.storage.log_manager import LogManager
@@ -73,16 +73,20 @@ class ReplicaManager:
         self._by_name: dict[tuple[str, int], Partition] = {}
         self._by_id: dict[tuple[int, int], Partition] = {}  # An int hashes faster than a UUID.
         # These replicas are assigned to this broker but not served. Their logs have not been
-        # created yet, did not fit on the disk, or are in an offline directory.
+        # created yet, did not fit on the disk, are in an offline directory, or have a name that the
+        # file system cannot hold.
         self._new = LogCreationQueue(wall_clock, self._start_replica)
         self._waiting_for_space: dict[tuple[str, int], None] = {}
         self._offline: dict[tuple[str, int], None] = {}
+        self._unusable_names = UnusableNames(self._new)
         self.on_started: list[Callable[[Partition], None]] = []
         self.on_misplaced: Callable[[str, int], None] = lambda topic, index: None
         self.log_manager = LogManager(
             settings=settings, directories=directories, wall_clock=wall_clock, random=random
         )
-        self._deleted = LogDeletionQueue(self.log_manager, self.directory_failed)
+        self._deleted = LogDeletionQueue(
+            self.log_manager, self.directory_failed, self._unusable_names.retry
+        )
         self._full_directories = FullDirectories(self._retry_after_shortage, self.directory_failed)
         # These components handle the partitions that this broker leads.
         self.isr_manager = IsrManager(settings=settings, image=image, purgatory=purgatory)
@@ -147,6 +151,8 @@ class ReplicaManager:
             return KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         if (topic, index) in self._offline or (topic, index) in self._waiting_for_space:
             return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
+        if reason := self._unusable_names.reasons.get((topic, index)):
+            return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, reason)
         return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def in_directory(self, directory: LogDirectory) -> Iterator[Partition]:
@@ -232,6 +238,9 @@ class ReplicaManager:
             return
         try:
             log = logs.open_log(directory, topic, index, self._configs.of(topic.name))
+        except UnusableNameError as error:
+            self._unusable_names.add(key, error)
+            return
         except OSError as error:
             (self._waiting_for_space if is_shortage(error) else self._offline)[key] = None
             self.directory_failed(directory, error)
@@ -242,6 +251,7 @@ class ReplicaManager:
         self._by_name[key] = partition
         self._by_id[topic.topic_id.int, index] = partition
         self._offline.pop(key, None)
+        self._unusable_names.forget(key)
         self._apply_role(partition, image)
         for started in self.on_started:
             started(partition)
@@ -277,6 +287,7 @@ class ReplicaManager:
         self.alter_log_dirs.cancel(topic, index)
         for not_served in (self._new.waiting, self._waiting_for_space, self._offline):
             not_served.pop(key, None)
+        self._unusable_names.forget(key)
         self._deleted.waiting.setdefault(key, self._configs.of(topic))
 
     def _retire(self, partition: Partition) -> None:
@@ -357,6 +368,7 @@ class ReplicaManager:
         marker.
         """
         self._new.waiting.clear()
+        self._unusable_names.reasons.clear()
         self._deleted.finish_all()
         self._full_directories.close()
         self.alter_log_dirs.close()

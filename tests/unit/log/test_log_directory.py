@@ -10,7 +10,7 @@ from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, settings
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.checkpoints import MetaProperties, decode_offsets
 from minikafka.server.log.directory import LogDirectory
-from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.log.errors import LogDirectoryError, UnusableNameError
 from minikafka.server.log.partition_log import PartitionLog
 
 CLUSTER = "Nj5GKOPgT4q9kBth5aocGg"
@@ -280,7 +280,7 @@ async def test_creating_an_existing_log_fails(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)
     create(directory, "t")
-    with pytest.raises(FileExistsError):
+    with pytest.raises(UnusableNameError):
         create(directory, "t")
     await directory.close(clean=False)
 

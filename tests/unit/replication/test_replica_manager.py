@@ -245,13 +245,11 @@ async def test_topic_in_a_failed_directory_can_be_recreated(
     await first.close(clean=False)
 
 
-async def test_failed_log_creation_takes_the_directory_offline(broker: Any) -> None:
-    (directory,) = broker.replicas.log_manager.online_directories
+async def test_file_in_the_way_takes_only_its_partition_offline(broker: Any) -> None:
     (broker.paths[0] / "orders-0").write_text("in the way")
     broker.create("orders")
-    assert broker.offline == ["data-0"]
+    assert broker.offline == []
     assert code_of(broker, "orders") == ErrorCode.KAFKA_STORAGE_ERROR
-    await directory.close(clean=False)
 
 
 async def test_replicas_use_partition_logs(broker: Any) -> None:

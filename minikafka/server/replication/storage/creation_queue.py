@@ -6,11 +6,15 @@ metadata.
 """
 
 import asyncio
+import logging
 from collections import OrderedDict
 from collections.abc import Callable
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.clock import WallClock
+from minikafka.server.log.errors import UnusableNameError
+
+logger = logging.getLogger("minikafka.replicas")
 
 IMMEDIATE_LOG_COUNT = 8
 """The number of logs that a small metadata change creates immediately, even on a slow disk."""
@@ -61,3 +65,33 @@ class LogCreationQueue:
                 return
             key, _ = self.waiting.popitem(last=False)
             self._create(*key)
+
+
+class UnusableNames:
+    """The replicas whose logs were not created because the file system cannot hold their names.
+
+    `reasons` maps each of them to the message for its clients.
+    """
+
+    def __init__(self, queue: LogCreationQueue) -> None:
+        self.reasons: dict[TopicPartition, str] = {}
+        self._queue = queue
+        self._last_logged_topic = ""
+
+    def add(self, key: TopicPartition, error: UnusableNameError) -> None:
+        """Record a refusal, and log it once for all partitions of the topic."""
+        if key not in self.reasons and key[0] != self._last_logged_topic:
+            self._last_logged_topic = key[0]
+            advice = "Delete the topic and choose another name."
+            logger.error("topic %s is offline on this broker. %s %s", key[0], error.message, advice)
+        self.reasons[key] = error.message
+
+    def forget(self, key: TopicPartition) -> None:
+        if self.reasons.pop(key, None) is not None:
+            self._last_logged_topic = ""
+
+    def retry(self) -> None:
+        """Queue the logs for creation again, because deleted logs may have freed their names."""
+        if self.reasons:
+            self._queue.waiting.update(dict.fromkeys(self.reasons))
+            self._queue.run()

@@ -21,23 +21,32 @@ class LogDeletionQueue:
     """Deletes the logs of removed replicas a few at a time, so that the event loop is not blocked.
 
     The caller adds each partition to `waiting`, together with the last known settings of its topic.
+    `on_drained` is called when `run` has deleted all of them.
     """
 
     def __init__(
-        self, logs: LogManager, on_failure: Callable[[LogDirectory, OSError], None]
+        self,
+        logs: LogManager,
+        on_failure: Callable[[LogDirectory, OSError], None],
+        on_drained: Callable[[], None],
     ) -> None:
         self.waiting: dict[TopicPartition, TopicSettings] = {}
         self._logs = logs
         self._on_failure = on_failure
+        self._on_drained = on_drained
         self._is_running = False
 
     def run(self) -> None:
         """Delete up to 64 of the partition logs that are queued for deletion now, and the rest in
         the background.
         """
+        if not self.waiting:
+            return
         for key in list(islice(reversed(self.waiting), IMMEDIATE_LOG_COUNT)):
             self.finish(key)
-        if self.waiting and not self._is_running:
+        if not self.waiting:
+            self._on_drained()
+        elif not self._is_running:
             self._is_running = True
             run_in_slices(self._delete_all())
 
@@ -61,6 +70,7 @@ class LogDeletionQueue:
             self._delete(*self.waiting.popitem())
             yield
         self._is_running = False
+        self._on_drained()
 
     def _delete(self, key: TopicPartition, settings: TopicSettings) -> None:
         directory = self._logs.directory_of(*key)

@@ -202,7 +202,8 @@ class LogManager:
     ) -> PartitionLog:
         """Open a partition's log, or create the log if it does not exist.
 
-        Raises `CorruptLogError` if the log is corrupt, and `OSError` if the disk fails.
+        Raises `CorruptLogError` if the log is corrupt, `UnusableNameError` if the file system
+        cannot hold the name of a new log, and `OSError` if the disk fails.
         """
         key = (topic.name, index)
         create = partial(directory.create_log, topic_id=topic.topic_id)

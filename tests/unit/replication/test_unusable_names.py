@@ -1,0 +1,65 @@
+"""A topic whose name the file system cannot hold is offline, and nothing else is affected."""
+
+import asyncio
+import errno
+
+import pytest
+from unit.replication.conftest import BrokerReplicas
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.sim.disk import SimDisk
+
+
+@pytest.fixture
+def sim_disk() -> SimDisk:
+    disk = SimDisk()
+    disk.follow_windows_rules()
+    return disk
+
+
+def served(broker: BrokerReplicas) -> set[str]:
+    return {partition.topic for partition in broker.replicas}
+
+
+@pytest.mark.parametrize("name", ["Case", "con.x", "NUL.events.v1"])
+@pytest.mark.parametrize("clean", [True, False])
+async def test_only_that_topic_is_offline(
+    simulated: BrokerReplicas, name: str, clean: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    simulated.create("case", 2)
+    simulated.create(name, 2)
+    simulated.create("con")
+    assert [name in record.getMessage() for record in caplog.records] == [True]
+    await simulated.restart(clean=clean)
+    assert (served(simulated), simulated.offline) == ({"case", "con"}, [])
+    error = simulated.replicas.absence(name, 1)
+    assert error.code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert f"cannot hold the directory {name}-1" in error.message
+
+    simulated.commit(simulated.delete_records(name))
+    await simulated.restart(clean=clean)
+    directories = [each.name for each in simulated.disk.scan("/sim/data-0") if each.is_directory]
+    assert directories == ["case-0", "case-1", "con-0"]
+
+
+@pytest.mark.parametrize("partitions", [1, 200])
+async def test_topic_comes_online_when_its_twin_is_deleted(
+    simulated: BrokerReplicas, partitions: int
+) -> None:
+    simulated.create("case", partitions)
+    for _ in range(1_000):
+        await asyncio.sleep(0)
+    simulated.create("Case")
+    assert served(simulated) == {"case"}
+    simulated.commit(simulated.delete_records("case"))
+    for _ in range(1_000):
+        await asyncio.sleep(0)
+    assert served(simulated) == {"Case"}
+
+
+async def test_directory_that_refuses_every_name_goes_offline(
+    simulated: BrokerReplicas, sim_disk: SimDisk
+) -> None:
+    sim_disk.fail("mkdir", error=errno.EROFS, times=None)
+    simulated.create("orders")
+    assert simulated.offline == ["data-0"]
