@@ -6,10 +6,10 @@ whereas a handoff to a thread would take fifty. Only flushing to the storage dev
 latencies, torn writes and crashes.
 
 A `FileRegion` is a byte range of a file that can be sent to a socket without being read into
-memory. A region pins its file: the descriptor stays open until the last region is released, even if
-the file is closed, renamed or unlinked. A region's data is lost if the file is truncated below the
-region's end, or if the file is closed after its descriptor was evicted. `intact` is then false, and
-the sender must abort.
+memory. A region pins its file: it stays readable until it is released, even if the file is closed
+or renamed. A region's data is lost if the file is truncated below the region's end, or if the file
+is removed while its descriptor is not open (see `held_files`). `intact` is then false, and the
+sender must abort.
 """
 
 from collections.abc import Sequence
@@ -69,7 +69,7 @@ class FileRegion:
         """Whether this byte range of the file is still readable.
 
         It becomes unreadable if the file is truncated before the end of the range, or if the file
-        is closed after its descriptor was evicted from the cache.
+        is removed while its descriptor is not open.
         """
         return self.file.is_intact(self._mark, self.position + self.size)
 
@@ -206,7 +206,7 @@ class Disk(Protocol):
         ...
 
     def unlink(self, path: str) -> None:
-        """Remove a file. Byte ranges of the file that are waiting to be sent remain readable."""
+        """Remove a file. On POSIX systems, its byte ranges that are being sent remain readable."""
         ...
 
     def replace(self, path: str, data: bytes) -> None:

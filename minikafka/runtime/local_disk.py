@@ -23,6 +23,7 @@ from time import sleep
 from minikafka.runtime.descriptors import descriptor_shares, lacks_descriptors
 from minikafka.runtime.disk import FileStatus
 from minikafka.runtime.fsync import sync, sync_if_exists, sync_path
+from minikafka.runtime.held_files import HeldFiles
 from minikafka.runtime.local_file import InThread, LocalFile, OpenFiles
 from minikafka.runtime.tasks import yield_to_loop
 
@@ -122,7 +123,8 @@ class LocalDisk:
         self._flusher = _Thread(f"minikafka-{name}", free_descriptor)
         self._remover = _Thread(f"minikafka-{name}-removal", free_descriptor)
         self._sync_in_thread: InThread = self.in_thread if durable else lambda *_: yield_to_loop()
-        self._open_files = OpenFiles(open_files_max, self._sync_in_thread)
+        self._held: HeldFiles[LocalFile] = HeldFiles(self._flusher.close)
+        self._open_files = OpenFiles(open_files_max, self._sync_in_thread, self._held)
         self._new_file: Callable[[str, int], LocalFile] = partial(LocalFile, self._open_files)
         self._open_files.lender = (lender or self)._open_files
         self._with_descriptor = self._open_files.with_descriptor
@@ -147,7 +149,8 @@ class LocalDisk:
         Do not use this for files that are also written by `replace_atomically`, because it does not
         synchronize with the worker thread.
         """
-        self._with_descriptor(partial(_replace_file, path, data, durable=False))
+        replace = partial(_replace_file, path, data, durable=False)
+        self._held.remove(path, partial(self._with_descriptor, replace))
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
         """Replace a file's contents atomically, and flush the file to disk unless fsync is
@@ -155,7 +158,7 @@ class LocalDisk:
 
         This call blocks, so use it only at startup and shutdown.
         """
-        self._with_descriptor(self._replace_durably, path, data)
+        self._held.remove(path, partial(self._with_descriptor, self._replace_durably, path, data))
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
         """Replace a file's contents atomically in a worker thread, and flush the file to disk
@@ -192,10 +195,10 @@ class LocalDisk:
         os.rmdir(path)
 
     def rename(self, source: str, target: str) -> None:
-        os.replace(source, target)
+        self._held.rename(source, target, partial(os.replace, source, target))
 
     def unlink(self, path: str) -> None:
-        os.unlink(path)
+        self._held.remove(path, partial(os.unlink, path))
 
     def free_space(self, path: str) -> int:
         status = os.statvfs(path)
@@ -237,7 +240,8 @@ class LocalDisk:
         the removal.
         """
         await self._flusher.run(lambda: None)
-        await self._remover.run(remove_paths, tuple(paths))
+        remove = partial(self._remover.run, remove_paths, tuple(paths))
+        await self._held.remove_in_background(paths, remove)
 
     async def in_thread(self, work: Callable[..., None], *arguments: object) -> None:
         """Run the blocking function `work` in the worker thread that performs fsync calls. Calls

@@ -3,7 +3,7 @@
 A file opens its descriptor on first use. When the cache is full, the least recently used files
 close their descriptors and reopen them on demand, which takes about 2.5 µs. A file is "pinned"
 while it is being flushed or a byte range of it (a `FileRegion`) is waiting to be sent. Pinned files
-are evicted last. If a pinned file is evicted and then closed, those byte ranges become unreadable
+are evicted last. An evicted file can be reopened for those byte ranges until it is removed
 (ADR 42).
 """
 
@@ -17,6 +17,7 @@ from minikafka.protocol.types import Buffer
 from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.fsync import sync_data, sync_if_exists
+from minikafka.runtime.held_files import HeldFiles
 from minikafka.runtime.preallocation import FROM_BYTES, preallocate
 
 _CLOSED = -1
@@ -36,10 +37,11 @@ class OpenFiles:
     tries to close a descriptor of `lender`, and then one of its own.
     """
 
-    __slots__ = ("_files", "_limit", "in_thread", "lender")
+    __slots__ = ("_files", "_limit", "held", "in_thread", "lender")
 
-    def __init__(self, limit: int, in_thread: InThread) -> None:
-        self._files: dict[LocalFile, None] = {}
+    def __init__(self, limit: int, in_thread: InThread, held: "HeldFiles[LocalFile]") -> None:
+        self.held = held
+        self._files = held.open
         self._limit = limit
         self.in_thread = in_thread
         self.lender = self
@@ -115,6 +117,7 @@ class LocalFile:
         "_reserve_at",
         "_reserved",
         "flush_count",
+        "is_removed",
         "path",
         "size",
         "touched",
@@ -123,7 +126,7 @@ class LocalFile:
     def __init__(self, open_files: "OpenFiles", path: str, size: int) -> None:
         self.path = path
         self.size = size
-        self.touched = False
+        self.touched = self.is_removed = False
         self._open_files = open_files
         self._fd = _CLOSED
         self._pins = self.flush_count = 0
@@ -246,7 +249,7 @@ class LocalFile:
 
         `mark` is the number of truncations that had been recorded when that range was created.
         """
-        if self._ended and self._fd < 0:
+        if self._fd < 0 and self._is_gone:
             return False  # The path may refer to a different file by now.
         cuts = self._cuts
         return len(cuts) == mark or min(cuts[mark:]) >= end
@@ -261,27 +264,34 @@ class LocalFile:
         if self._pins == 0:
             self._cuts.clear()
             if self._ended:
-                self.close_descriptor()
+                self.close()
 
     def close(self) -> None:
         """Close the file. Its descriptor stays open until running flushes and readers of byte
         ranges have finished.
         """
         self._ended = True
-        if self._pins == 0:
+        if self._pins:
+            self._open_files.held.lingering[self] = None
+        else:
+            self._open_files.held.lingering.pop(self, None)
             self.close_descriptor()
 
     def close_descriptor(self) -> None:
         """Close the file's descriptor to free it for other files. The file is reopened on its next
-        use, unless `close` has been called.
+        use.
         """
         if self._fd >= 0:
             fd, self._fd = self._fd, _CLOSED
             self._open_files.forget(self)
             os.close(fd)
 
+    @property
+    def _is_gone(self) -> bool:
+        return self.is_removed or (self._ended and not self._pins)
+
     def _open(self) -> int:
-        if self._ended:
+        if self._is_gone:
             raise OSError(errno.EBADF, "the file is closed", self.path)
         self._fd = self._open_files.open(self.path)
         self._open_files.remember(self)

@@ -20,6 +20,7 @@ from minikafka.sim.cluster.parameters import FAULTS as CLUSTER_FAULTS
 from minikafka.sim.cluster.scenario import run_cluster
 from minikafka.sim.cluster.schedule import shrink
 from minikafka.sim.cluster.topologies import TOPOLOGIES
+from minikafka.sim.files import scenario as files
 from minikafka.sim.queues import parameters as queues
 from minikafka.sim.queues.scenario import run_queues
 from minikafka.sim.rights import scenario as rights
@@ -28,15 +29,21 @@ from minikafka.sim.transactions.scenario import run_transactions
 
 ONE_NODE = single_broker.TOPOLOGY
 RECORDS, TRANSACTIONS, RIGHTS, DISKS = "records", "transactions", "rights", "disks"
-QUEUES = "queues"
+QUEUES, FILES = "queues", "files"
 _BRANCHES = {
     RECORDS: BRANCHES,
     TRANSACTIONS: transactions.BRANCHES,
     QUEUES: queues.BRANCHES,
     RIGHTS: rights.BRANCHES,
     DISKS: lost_disks.BRANCHES,
+    FILES: files.BRANCHES,
 }
-_FAULTS = {TRANSACTIONS: transactions.FAULTS, QUEUES: queues.FAULTS, DISKS: lost_disks.DISK_FAULTS}
+_FAULTS = {
+    TRANSACTIONS: transactions.FAULTS,
+    QUEUES: queues.FAULTS,
+    DISKS: lost_disks.DISK_FAULTS,
+    FILES: files.FAULTS,
+}
 
 
 def main() -> int:
@@ -97,6 +104,7 @@ def run(seed: int, options: argparse.Namespace) -> ClusterOutcome:
         QUEUES: run_queues,
         RIGHTS: rights.run_rights,
         DISKS: lost_disks.run_lost_disks,
+        FILES: files.run_files,
     }
     return workloads[options.workload](
         seed,
@@ -144,11 +152,12 @@ def _options() -> argparse.Namespace:
     )
     parser.add_argument(
         "--workload",
-        choices=(RECORDS, TRANSACTIONS, QUEUES, RIGHTS, DISKS),
+        choices=(RECORDS, TRANSACTIONS, QUEUES, RIGHTS, DISKS, FILES),
         default=RECORDS,
         help="what to simulate: producers and consumers (records, the default), transactions and "
         "KIP-848 groups (transactions), share and streams groups (queues), changing ACLs "
-        "(rights), or voters that lose their disks (disks)",
+        "(rights), voters that lose their disks (disks), or logs that are deleted and moved "
+        "during reads, under Windows' file rules (files)",
     )
     parser.add_argument(
         "--durability",
@@ -192,7 +201,8 @@ def _add_fault_options(parser: argparse.ArgumentParser) -> None:
         f"For clusters: {', '.join(CLUSTER_FAULTS)}. "
         f"For the transactions workload: {', '.join(transactions.FAULTS)}. "
         f"For the queues workload: {', '.join(queues.FAULTS)}. "
-        f"For the disks workload: {', '.join(lost_disks.DISK_FAULTS)}.",
+        f"For the disks workload: {', '.join(lost_disks.DISK_FAULTS)}. "
+        f"For the files workload: {', '.join(files.FAULTS)}.",
     )
     parser.add_argument(
         "--keep",

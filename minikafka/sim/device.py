@@ -5,6 +5,7 @@ The device outlives the machine's processes, which access it through `SimDisk.mo
 
 import errno
 import math
+from collections import Counter
 from collections.abc import Callable
 from random import Random
 from typing import Final, Literal
@@ -71,6 +72,7 @@ class SimDevice:
         loss: What a power loss does to unsynced writes.
         on_crash: Called when a scheduled crash is due, with True for a power loss and False for a
             kill. It must call `crash`.
+        refusals: The number of changes that were refused because of `follow_windows_rules`.
         note: Called with every modification, for the simulation's trace.
         has_failed_fsync: True from a failed fsync until the next power loss. During that time,
             reads may return data that is not durable and that no later fsync will make durable.
@@ -91,6 +93,8 @@ class SimDevice:
         self.faults: list[Fault] = []
         self.has_failed_fsync = False
         self.locks: set[int] = set()
+        self.refusals = 0
+        self._handles: Counter[int] = Counter()
         self.stall: Callable[[float], None] = _no_time
         self.note: Callable[..., None] = _no_note
         self.on_crash: Callable[[bool], None] = self.crash
@@ -121,6 +125,7 @@ class SimDevice:
         self.generation += 1
         self._crash_point = None
         self.locks.clear()
+        self._handles.clear()
         nodes = self.names.walk()
         keep_share = self.random.random()
         for node in nodes:
@@ -180,6 +185,35 @@ class SimDevice:
     def flip(self, path: str, position: int, mask: int = 1) -> None:
         """Simulate bit rot by flipping bits of one byte, both in the page cache and on the disk."""
         self.names.file(path).flip(position, mask)
+
+    # -- Windows ----------------------------------------------------------------------------------
+
+    def follow_windows_rules(self) -> None:
+        """Make the disk behave as it would under Windows.
+
+        An open file can then not be removed, replaced or renamed, and neither can a directory that
+        holds one. Names that differ only in case are the same, and device names are reserved.
+        """
+        self.names.follows_windows_rules = True
+
+    def add_handle(self, generation: int, node: FileNode) -> None:
+        """Record that a process has opened a file."""
+        if generation == self.generation:
+            self._handles[node.number] += 1
+
+    def drop_handle(self, generation: int, node: FileNode) -> None:
+        """Record that a process has closed a file. A crash closes all files."""
+        if generation == self.generation:
+            self._handles[node.number] -= 1
+
+    def require_closed(self, *paths: str) -> None:
+        """Under Windows' rules, raise `PermissionError` if a file at or below `paths` is open."""
+        if not self.names.follows_windows_rules:
+            return
+        for path in paths:
+            if any(self._handles[n] or n in self.locks for n in self.names.numbers_below(path)):
+                self.refusals += 1
+                raise os_error(errno.EACCES, path)
 
     # -- for mounts -------------------------------------------------------------------------------
 

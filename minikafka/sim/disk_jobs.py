@@ -14,7 +14,7 @@ class DiskJobs:
     """The operations on a simulated disk that consist of several steps, such as the atomic
     replacement of a file.
 
-    Each operation is a generator that yields the duration of its next step in seconds.
+    Each such operation is a generator that yields the duration of its next step in seconds.
     """
 
     __slots__ = ("_disk", "_generation", "_mount")
@@ -24,6 +24,24 @@ class DiskJobs:
         self._generation = disk.generation
         self._mount = mount
 
+    def rename(self, source: str, target: str) -> None:
+        """Rename a file or a directory with a single system call."""
+        self._disk.begin(self._generation, "rename", source)
+        self._disk.require_closed(source, target)
+        replaced = self._disk.names.rename(source, target)
+        if isinstance(replaced, FileNode):
+            self._disk.used -= len(replaced.data)
+        self._disk.end()
+
+    def unlink(self, path: str) -> None:
+        """Remove a file with a single system call."""
+        self._disk.begin(self._generation, "unlink", path)
+        self._disk.require_closed(path)
+        names = self._disk.names
+        self._disk.used -= len(names.file(path).data)
+        names.change((*names.parent(path), None))
+        self._disk.end()
+
     def replace_file(self, path: str, data: bytes, *, durable: bool) -> Iterator[float]:
         """Write `data` to a temporary file and rename it to `path`, yielding the duration of each
         step.
@@ -31,15 +49,18 @@ class DiskJobs:
         If `durable` is true, the file and its directory are also flushed to disk.
         """
         temporary = self._mount.open(f"{path}.tmp")
-        temporary.truncate(0)
-        temporary.append((data,))
+        try:
+            temporary.truncate(0)
+            temporary.append((data,))
+        finally:
+            temporary.close()
         yield 0.0
         if durable:
             node = self._disk.names.file(temporary.path)
             yield from fsync_steps(
                 self._disk, self._generation, temporary.path, node, node.begin_flush()
             )
-        self._mount.rename(temporary.path, path)
+        self.rename(temporary.path, path)
         if durable:
             yield from self.flush_names(posixpath.dirname(path), self._disk.names.changes)
 
@@ -82,5 +103,5 @@ class DiskJobs:
                     )
                     self._mount.rmdir(path)
                 else:
-                    self._mount.unlink(path)
+                    self.unlink(path)
             yield self._disk.write_s

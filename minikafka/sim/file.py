@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
+from minikafka.runtime.held_files import HeldFiles
 from minikafka.sim.device import SimDevice
 from minikafka.sim.disk_thread import DiskThread
 from minikafka.sim.inode import FileNode, Flush
@@ -14,7 +15,8 @@ class SimFile:
     """An open file on a simulated disk, which implements the broker's `DataFile` interface.
 
     As with a real file, a byte range that `region` has returned stays readable after the file is
-    closed, until that range is released.
+    closed, until that range is released. The file's descriptor is simulated too: it counts as an
+    open handle of the node, and after `close_descriptor` the file is found by its path again.
     """
 
     __slots__ = (
@@ -22,15 +24,26 @@ class SimFile:
         "_disk",
         "_ended",
         "_generation",
+        "_held",
         "_node",
         "_pins",
         "_thread",
+        "is_removed",
         "path",
         "size",
     )
 
-    def __init__(self, disk: SimDevice, thread: DiskThread, path: str, node: FileNode) -> None:
+    def __init__(
+        self,
+        disk: SimDevice,
+        thread: DiskThread,
+        held: "HeldFiles[SimFile]",
+        path: str,
+        node: FileNode,
+    ) -> None:
         self.path = path
+        self.is_removed = False
+        self._held = held
         self.size = len(node.data)
         self._disk = disk
         self._thread = thread
@@ -39,6 +52,7 @@ class SimFile:
         self._pins = 0
         self._ended = False
         self._cuts: list[int] = []
+        self._open_descriptor()
 
     def append(self, buffers: Sequence[Buffer]) -> int:
         """Append all buffers to the file, and return the position of the first byte written."""
@@ -97,7 +111,7 @@ class SimFile:
 
     async def fsync(self) -> None:
         """Make all data that was written before this call durable."""
-        self._alive()
+        self._require_descriptor()
         flush = self._node.begin_flush()
         self._pins += 1
         try:
@@ -113,7 +127,7 @@ class SimFile:
 
         Until the reference is released, the bytes stay readable even if the file is closed.
         """
-        self._alive()
+        self._require_descriptor()
         self._pins += 1
         return FileRegion(self, position, size, len(self._cuts))
 
@@ -128,6 +142,8 @@ class SimFile:
         `mark` identifies that moment. It is the number of truncations that had been recorded when
         the caller obtained its reference to a byte range of the file.
         """
+        if self.is_removed and self not in self._held.open:
+            return False
         return all(cut >= end for cut in self._cuts[mark:])
 
     def unpin(self) -> None:
@@ -136,19 +152,39 @@ class SimFile:
         self._pins -= 1
         if self._pins == 0:
             self._cuts.clear()
+            if self._ended:
+                self.close()
 
     def close(self) -> None:
         """Close the file. Byte ranges that `region` has returned stay readable until they are
         released.
         """
         self._ended = True
+        if self._pins:
+            self._held.lingering[self] = None
+        else:
+            self._held.lingering.pop(self, None)
+            self.close_descriptor()
 
-    def _alive(self) -> None:
-        if self._ended and not self._pins:
-            raise OSError(errno.EBADF, "the file is closed", self.path)
+    def close_descriptor(self) -> None:
+        """Stop holding the file open until its next use."""
+        if self in self._held.open:
+            del self._held.open[self]
+            self._disk.drop_handle(self._generation, self._node)
+
+    def _open_descriptor(self) -> None:
+        self._held.open[self] = None
+        self._disk.add_handle(self._generation, self._node)
+
+    def _require_descriptor(self) -> None:
+        if self not in self._held.open:
+            if self.is_removed or (self._ended and not self._pins):
+                raise OSError(errno.EBADF, "the file is closed", self.path)
+            self._node = self._disk.names.file(self.path)
+            self._open_descriptor()
 
     def _begin(self, operation: str) -> None:
-        self._alive()
+        self._require_descriptor()
         self._disk.begin(self._generation, operation, self.path)
 
 
@@ -175,7 +211,9 @@ def fsync_steps(
 
     If the fsync fails, the pages that it should have written never become durable.
     """
+    disk.add_handle(generation, node)
     yield disk.flush_latency()
+    disk.drop_handle(generation, node)
     try:
         disk.begin(generation, "fsync", path)
     except OSError:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from minikafka.runtime.disk import FileStatus
+from minikafka.runtime.held_files import HeldFiles
 from minikafka.sim.device import SimDevice
 from minikafka.sim.disk_jobs import DiskJobs
 from minikafka.sim.disk_thread import DiskThread
@@ -24,7 +25,16 @@ class Mount:
     The object becomes unusable when the process is killed or its machine loses power.
     """
 
-    __slots__ = ("_begin", "_disk", "_generation", "_jobs", "_remover", "_require_alive", "_thread")
+    __slots__ = (
+        "_begin",
+        "_disk",
+        "_generation",
+        "_held",
+        "_jobs",
+        "_remover",
+        "_require_alive",
+        "_thread",
+    )
 
     def __init__(self, disk: SimDevice) -> None:
         self._disk = disk
@@ -34,6 +44,7 @@ class Mount:
         self._thread = DiskThread(self._require_alive)
         self._remover = DiskThread(self._require_alive)
         self._jobs = DiskJobs(disk, self)
+        self._held: HeldFiles[SimFile] = HeldFiles(lambda: self._thread.finish(disk.stall))
 
     # -- files ------------------------------------------------------------------------------------
 
@@ -44,7 +55,7 @@ class Mount:
         else:
             self._begin("open", path)
             node = self._disk.names.file(path)
-        return SimFile(self._disk, self._thread, path, node)
+        return SimFile(self._disk, self._thread, self._held, path, node)
 
     def read_bytes(self, path: str) -> bytes:
         """Return the whole content of a small file."""
@@ -56,11 +67,14 @@ class Mount:
 
     def replace(self, path: str, data: bytes) -> None:
         """Replace the content of `path` atomically, without making the change durable."""
-        self._thread.run_now(self._jobs.replace_file(path, data, durable=False), self._disk.stall)
+        self._held.remove(path, partial(self._replace_now, path, data, durable=False))
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
         """Replace the content of `path` atomically, and block until the change is durable."""
-        self._thread.run_now(self._jobs.replace_file(path, data, durable=True), self._disk.stall)
+        self._held.remove(path, partial(self._replace_now, path, data, durable=True))
+
+    def _replace_now(self, path: str, data: bytes, *, durable: bool) -> None:
+        self._thread.run_now(self._jobs.replace_file(path, data, durable=durable), self._disk.stall)
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
         """Replace the content of `path` atomically, and wait until the change is durable."""
@@ -92,7 +106,10 @@ class Mount:
         The removal waits for earlier flushes, and runs concurrently with later flushes.
         """
         await self._thread.run(iter(()))
-        await self._remover.run(self._jobs.remove(tuple(paths)))
+        removed = tuple(paths)
+        await self._held.remove_in_background(
+            removed, lambda: self._remover.run(self._jobs.remove(removed))
+        )
 
     def close(self) -> None:
         """Finish all background flushes and file removals synchronously. Do nothing if the process
@@ -154,21 +171,13 @@ class Mount:
 
     def rename(self, source: str, target: str) -> None:
         """Rename a file or a directory, replacing any file at `target`."""
-        self._begin("rename", source)
-        replaced = self._disk.names.rename(source, target)
-        if isinstance(replaced, FileNode):
-            self._disk.used -= len(replaced.data)
-        self._disk.end()
+        self._held.rename(source, target, partial(self._jobs.rename, source, target))
 
     def unlink(self, path: str) -> None:
-        """Remove a file. Open handles of the file, and references to its byte ranges, stay
-        readable.
+        """Remove a file. Unless the disk follows Windows' rules, open handles of the file and
+        references to its byte ranges stay readable.
         """
-        self._begin("unlink", path)
-        names = self._disk.names
-        self._disk.used -= len(names.file(path).data)
-        names.change((*names.parent(path), None))
-        self._disk.end()
+        self._held.remove(path, partial(self._jobs.unlink, path))
 
     def free_space(self, path: str) -> int:
         """Return the number of bytes that can still be written."""

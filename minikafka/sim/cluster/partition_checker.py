@@ -232,8 +232,8 @@ class PartitionChecker:
             # offset. Then a power loss undid the truncation of the first copy. The two copies
             # differ only in the leader epoch, which the CRC does not cover.
             return
-        if name.startswith("__") and header.base_offset < log.end_offset:
-            # Internal topics are compacted, so the coordinators' responses are checked instead.
+        if header.base_offset < log.end_offset and self._is_compacted(name):
+            # Compaction changes batches, so the workload checks what its clients read instead.
             return
         values = tuple(
             (record.offset, record.value or b"")
@@ -266,6 +266,10 @@ class PartitionChecker:
             self.lost.update((key, *record) for record in lost)
         elif image is not None:
             self._require_isr_has_batch(node_id, name, key, batch, image)
+
+    def _is_compacted(self, name: str) -> bool:
+        configs = self._metadata.image.topic_configs(name.rpartition("-")[0])
+        return name.startswith("__") or "compact" in configs.get("cleanup.policy", "")
 
     def _require_isr_has_batch(
         self, node_id: int, name: str, key: TopicIdPartition, batch: Batch, image: PartitionImage

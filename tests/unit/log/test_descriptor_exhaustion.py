@@ -156,6 +156,10 @@ def test_regions_beyond_the_descriptor_limit_never_return_wrong_data(tmp_path: P
         file.append((b"%d" % number,))
         regions.append(file.region(0, 1))
     files[0].close()
+    files[1].close()
+    disk.replace(f"{tmp_path}/0", b"x")
+    disk.rename(f"{tmp_path}/1", f"{tmp_path}/1.deleted")
+    disk.replace(f"{tmp_path}/1", b"y")
     assert not regions[0].intact
     assert b"".join(region.read(0, 1) for region in regions[1:]) == b"12345678"
     for file, region in zip(files, regions, strict=True):
