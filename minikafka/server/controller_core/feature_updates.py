@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from minikafka.server.controller_core.state import ControllerState
     from minikafka.server.metadata.record_types import MetadataRecord
 
-RECORDS_CHANGED: Final = (8, 11, 13, 14, 15, 17, 23, 30)
+RECORDS_CHANGED: Final = (8, 11, 13, 14, 15, 17, 23, 30, 32, 33)
 """The metadata.version levels that introduced new records or fields. A downgrade to below such a
 level would lose metadata.
 """

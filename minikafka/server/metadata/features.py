@@ -23,11 +23,11 @@ STREAMS_VERSION: Final = "streams.version"
 TRANSACTION_VERSION: Final = "transaction.version"
 
 SUPPORTED: Final[dict[str, tuple[int, int]]] = {
-    METADATA_VERSION: (7, 30),  # 3.3-IV3 to 4.3-IV0
+    METADATA_VERSION: (7, 33),  # 3.3-IV3 to 4.4-IV2
     KRAFT_VERSION: (0, 1),  # 1: dynamic voters (KIP-853)
     ELIGIBLE_LEADER_REPLICAS: (0, 1),  # KIP-966
     GROUP_VERSION: (0, 1),  # 1: KIP-848
-    SHARE_VERSION: (0, 1),  # 1: KIP-932
+    SHARE_VERSION: (0, 2),  # 1: KIP-932; 2: dead-letter queues (KIP-1191)
     STREAMS_VERSION: (0, 1),  # 1: KIP-1071
     TRANSACTION_VERSION: (0, 2),  # 1: tagged log records; 2: KIP-890
 }

@@ -27,6 +27,10 @@ FEATURE_4_0_IV1: Final = 23
 """The first metadata.version that supports eligible leader replicas (KIP-966)."""
 FEATURE_4_3_IV0: Final = 30
 """The first metadata.version that supports cordoned log directories (KIP-1066)."""
+FEATURE_4_4_IV1: Final = 32
+"""The first metadata.version that supports CIDR blocks as the hosts of ACLs."""
+FEATURE_4_4_IV2: Final = 33
+"""The first metadata.version that supports UnregisterControllerRecord (KIP-1312)."""
 
 _VERSIONS: Final[dict[int, tuple[tuple[int, int], ...]]] = {
     # Each record type maps to (minimum metadata.version, record version) pairs, newest first. Types

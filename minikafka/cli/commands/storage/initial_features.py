@@ -39,9 +39,7 @@ def initial_levels(release: str | None, features: Iterable[str]) -> dict[str, in
         given[name] = _supported(name, int(level))
     levels |= given
     defaults = default_features(levels[METADATA_VERSION])
-    for name in defaults.keys() - given.keys():
-        if not defaults[name]:
-            levels.pop(name, None)
+    levels |= {name: defaults[name] for name in levels.keys() & defaults.keys() - given.keys()}
     if levels.get(ELIGIBLE_LEADER_REPLICAS) and levels[METADATA_VERSION] < FEATURE_4_0_IV1:
         raise ToolError(f"{ELIGIBLE_LEADER_REPLICAS} needs {METADATA_VERSION} {FEATURE_4_0_IV1}.")
     return {name: level for name, level in levels.items() if level > 0 or name == KRAFT_VERSION}

@@ -19,6 +19,7 @@ _RELEASES: Final = (
     *("3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2"),
     *("3.7-IV0", "3.7-IV1", "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0"),
     *("4.0-IV1", "4.0-IV2", "4.0-IV3", "4.1-IV0", "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0"),
+    *("4.4-IV0", "4.4-IV1", "4.4-IV2"),
 )
 """Kafka's names for the levels of metadata.version, starting at level 7."""
 
@@ -28,6 +29,7 @@ _DEFAULT_FEATURES: Final = (
     (GROUP_VERSION, 1, 22),
     (ELIGIBLE_LEADER_REPLICAS, 1, 26),
     (SHARE_VERSION, 1, 28),
+    (SHARE_VERSION, 2, 31),
     (STREAMS_VERSION, 1, 29),
 )
 """The default feature levels of new clusters. Each tuple holds a feature, a level, and the first
@@ -59,6 +61,7 @@ def release_level(release: str) -> int:
 
 def default_features(metadata_version: int) -> dict[str, int]:
     """Return the feature levels of a new Apache Kafka cluster, excluding metadata.version."""
-    return {
-        name: level if metadata_version >= since else 0 for name, level, since in _DEFAULT_FEATURES
+    levels = {name: 0 for name, _, _ in _DEFAULT_FEATURES}
+    return levels | {
+        name: level for name, level, since in _DEFAULT_FEATURES if metadata_version >= since
     }
