@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar
 from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ChannelError, ConnectFailed, is_refusal
 from minikafka.channel.frame_receiver import FRAME_MAX_BYTES
-from minikafka.protocol.apis import ApiKey, valid_versions
+from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.codec import decode, encode_parts
 from minikafka.protocol.errors import ErrorCode, error_code
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
@@ -17,6 +17,10 @@ from minikafka.protocol.types import Buffer
 C = TypeVar("C", bound=Channel)
 NODE_SOFTWARE: Final = ("minikafka", "1")
 _API_VERSIONS_MAX_BYTES: Final = 1 << 20
+_API_VERSIONS_VERSION: Final = 4
+"""Version 5 only adds ids that this client does not send, and brokers before Kafka 4.4 reject it,
+which would cost every connection to them a round trip.
+"""
 
 
 async def open_channel(
@@ -81,7 +85,7 @@ async def _agree_on_versions(channel: Channel, software: tuple[str, str], timeou
     request = ApiVersionsRequest(
         client_software_name=software[0], client_software_version=software[1]
     )
-    version = valid_versions(ApiKey.API_VERSIONS)[1]
+    version = _API_VERSIONS_VERSION
     answer = await _api_versions(channel, request, version, timeout_s)
     if answer.error_code == ErrorCode.UNSUPPORTED_VERSION:
         theirs = [each for each in answer.api_keys if each.api_key == ApiKey.API_VERSIONS]

@@ -1,4 +1,4 @@
-"""The APIs of Kafka 4.3: their keys, versions and header versions, and which listeners offer them.
+"""The APIs of Kafka 4.4: their keys, versions and header versions, and which listeners offer them.
 
 The data is kept in plain tables, so that looking up a version does not import a schema module.
 `request_class` and `response_class` import an API's schemas on first use.
@@ -22,7 +22,7 @@ VERSION_OF_TOPIC_IDS: Final = 13
 
 
 class ApiKey(IntEnum):
-    """The keys of all APIs for which Kafka 4.3 has a schema."""
+    """The keys of all APIs for which Kafka 4.4 has a schema."""
 
     PRODUCE = 0
     FETCH = 1
@@ -113,12 +113,14 @@ class ApiKey(IntEnum):
     DESCRIBE_SHARE_GROUP_OFFSETS = 90
     ALTER_SHARE_GROUP_OFFSETS = 91
     DELETE_SHARE_GROUP_OFFSETS = 92
+    STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE = 93
+    UNREGISTER_CONTROLLER = 94
 
 
 Versions = tuple[int, int]
 
 # Each row has the first and last version of the schema, the first flexible version, and the version
-# ranges that Kafka 4.3 advertises on a broker listener and on a controller listener. Produce is
+# ranges that Kafka 4.4 advertises on a broker listener and on a controller listener. Produce is
 # advertised from version 0 because old librdkafka clients check for it, but versions 0 to 2 are not
 # served. The telemetry APIs are served, but Kafka advertises them only if a plugin receives the
 # clients' metrics.
@@ -137,7 +139,7 @@ _APIS: Final[dict[ApiKey, tuple[int, int, int, Versions | None, Versions | None]
     ApiKey.DESCRIBE_GROUPS: (0, 6, 5, (0, 6), None),
     ApiKey.LIST_GROUPS: (0, 5, 3, (0, 5), None),
     ApiKey.SASL_HANDSHAKE: (0, 1, NEVER, (0, 1), (0, 1)),
-    ApiKey.API_VERSIONS: (0, 4, 3, (0, 4), (0, 4)),
+    ApiKey.API_VERSIONS: (0, 5, 3, (0, 5), (0, 5)),
     ApiKey.CREATE_TOPICS: (2, 7, 5, (2, 7), (2, 7)),
     ApiKey.DELETE_TOPICS: (1, 6, 4, (1, 6), (1, 6)),
     ApiKey.DELETE_RECORDS: (0, 2, 2, (0, 2), None),
@@ -147,7 +149,7 @@ _APIS: Final[dict[ApiKey, tuple[int, int, int, Versions | None, Versions | None]
     ApiKey.ADD_OFFSETS_TO_TXN: (0, 4, 3, (0, 4), None),
     ApiKey.END_TXN: (0, 5, 3, (0, 5), None),
     ApiKey.WRITE_TXN_MARKERS: (1, 2, 1, (1, 2), None),
-    ApiKey.TXN_OFFSET_COMMIT: (0, 5, 3, (0, 5), None),
+    ApiKey.TXN_OFFSET_COMMIT: (0, 6, 3, (0, 6), None),
     ApiKey.DESCRIBE_ACLS: (1, 3, 2, (1, 3), (1, 3)),
     ApiKey.CREATE_ACLS: (1, 3, 2, (1, 3), (1, 3)),
     ApiKey.DELETE_ACLS: (1, 3, 2, (1, 3), (1, 3)),
@@ -161,7 +163,7 @@ _APIS: Final[dict[ApiKey, tuple[int, int, int, Versions | None, Versions | None]
     ApiKey.RENEW_DELEGATION_TOKEN: (1, 2, 2, (1, 2), (1, 2)),
     ApiKey.EXPIRE_DELEGATION_TOKEN: (1, 2, 2, (1, 2), (1, 2)),
     ApiKey.DESCRIBE_DELEGATION_TOKEN: (1, 3, 2, (1, 3), (1, 3)),
-    ApiKey.DELETE_GROUPS: (0, 2, 2, (0, 2), None),
+    ApiKey.DELETE_GROUPS: (0, 3, 2, (0, 3), None),
     ApiKey.ELECT_LEADERS: (0, 2, 2, (0, 2), (0, 2)),
     ApiKey.INCREMENTAL_ALTER_CONFIGS: (0, 1, 1, (0, 1), (0, 1)),
     ApiKey.ALTER_PARTITION_REASSIGNMENTS: (0, 1, 0, (0, 1), (0, 1)),
@@ -207,11 +209,13 @@ _APIS: Final[dict[ApiKey, tuple[int, int, int, Versions | None, Versions | None]
     ApiKey.WRITE_SHARE_GROUP_STATE: (0, 1, 0, (0, 1), None),
     ApiKey.DELETE_SHARE_GROUP_STATE: (0, 0, 0, (0, 0), None),
     ApiKey.READ_SHARE_GROUP_STATE_SUMMARY: (0, 1, 0, (0, 1), None),
-    ApiKey.STREAMS_GROUP_HEARTBEAT: (0, 0, 0, (0, 0), None),
-    ApiKey.STREAMS_GROUP_DESCRIBE: (0, 0, 0, (0, 0), None),
+    ApiKey.STREAMS_GROUP_HEARTBEAT: (0, 1, 0, (0, 1), None),
+    ApiKey.STREAMS_GROUP_DESCRIBE: (0, 1, 0, (0, 1), None),
     ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: (0, 1, 0, (0, 1), None),
     ApiKey.ALTER_SHARE_GROUP_OFFSETS: (0, 0, 0, (0, 0), None),
     ApiKey.DELETE_SHARE_GROUP_OFFSETS: (0, 0, 0, (0, 0), None),
+    ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: (0, 0, 0, (0, 0), None),
+    ApiKey.UNREGISTER_CONTROLLER: (0, 0, 0, (0, 0), (0, 0)),
 }
 
 # The schema versions that Kafka serves only with unstable.api.versions.enable=true.
@@ -244,6 +248,7 @@ FORWARDED: Final = frozenset(
         ApiKey.ALLOCATE_PRODUCER_IDS,
         ApiKey.ADD_RAFT_VOTER,
         ApiKey.REMOVE_RAFT_VOTER,
+        ApiKey.UNREGISTER_CONTROLLER,
     }
 )
 

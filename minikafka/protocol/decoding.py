@@ -49,6 +49,12 @@ from minikafka.protocol.types import ZERO_UUID, Message
 
 STRING_BYTES_PER_ELEMENT: Final = 256
 """The length from which a string counts towards the limit. Every valid topic name is shorter."""
+MAX_ARRAY_LENGTH: Final = 1_000_000
+"""Kafka's limit for one array of a request. It applies however high the limit on elements is."""
+
+
+def _long_array(where: str, count: int) -> MalformedMessage:
+    return MalformedMessage(f"{where} has {count} elements, but the limit is {MAX_ARRAY_LENGTH}")
 
 
 def _malformed(name: str, version: int, cause: object) -> MalformedMessage:
@@ -62,6 +68,7 @@ _NAMES: Final[dict[str, Any]] = {
     # Python raises these when the buffer ends early or a string is not valid UTF-8.
     "failures": (IndexError, UnicodeDecodeError, struct.error),
     "keep_tags": primitives.keep_tags,
+    "long_array": _long_array,
     "make_uuid": primitives.make_uuid,
     "malformed": _malformed,
     "new": object.__new__,
@@ -336,6 +343,8 @@ class DecoderCompiler:
         size = count if least == 1 else f"{count} * {least}"
         with source.block(f"if {count} >= 0:"):
             source.add(f"if {size} > end - p: raise too_many({where!r}, {count})")
+            if self._in_steps:  # The limit of the other decoders is far below this one.
+                source.add(f"if {count} > {MAX_ARRAY_LENGTH}: raise long_array({where!r}, {count})")
             self._charge(f"{count} // 16" if field.type_name == "Int8" else f"{count} * weight")
             code = PRIMITIVES.get(field.type_name, "")
             if code:

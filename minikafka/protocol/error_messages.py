@@ -235,4 +235,13 @@ DEFAULT_MESSAGES: Final = {
     131: "The supplied topology epoch is invalid.",
     132: "The supplied topology epoch is outdated.",
     133: "The limit of share sessions has been reached.",
+    134: (
+        "DeleteGroups could not complete; see the error message on the per-group result for "
+        "details."
+    ),
+    135: (
+        "The broker could not process the topology description update; see the error message for "
+        "details."
+    ),
+    136: "The given controller ID was not registered.",
 }

@@ -84,6 +84,7 @@ METADATA: Final = RecordTypes(
         26: "RemoveDelegationTokenRecord",
         27: "RegisterControllerRecord",
         28: "ClearElrRecord",
+        29: "UnregisterControllerRecord",
     },
 )
 

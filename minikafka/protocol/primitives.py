@@ -18,7 +18,7 @@ from minikafka.protocol.types import ZERO_UUID, Buffer
 
 MAX_STRING_BYTES: Final = 32767  # Kafka's limit in every version, including compact strings.
 MAX_VARINT: Final = 0x7FFFFFFF
-MAX_TAGS: Final = 1000
+MAX_TAGS: Final = 10_000
 """The maximum number of tagged fields in one struct of a message that is decoded with a limit."""
 
 ONE_BYTE: Final = tuple(bytes((value,)) for value in range(256))

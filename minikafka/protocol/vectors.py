@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, Final
 
 from minikafka.protocol import apis, coordinator_records, framing, metadata_records
 from minikafka.protocol.codec import decode, encode
@@ -22,6 +22,14 @@ from minikafka.protocol.json_form import from_json, to_json
 from minikafka.protocol.types import Message
 
 Vector = dict[str, Any]
+
+_RENAMED: Final = {
+    "TxnOffsetCommitRequest": ("generationId", "generationIdOrMemberEpoch", 5),
+    "StreamsGroupHeartbeatResponse": ("acceptableRecoveryLag", "acceptableRecoveryLagLegacy", 0),
+}
+"""The fields that Kafka 4.4 renamed, so that the vectors of Kafka 4.3 can still be checked. Each
+entry has the old name, the new name, and the last version that had the old name.
+"""
 
 
 def check(vector: Vector, classes: dict[str, type[Message]]) -> str | None:
@@ -32,11 +40,19 @@ def check(vector: Vector, classes: dict[str, type[Message]]) -> str | None:
     if cls is None:
         return "there is no such schema"
     try:
-        return next((text for text in _differences(vector, cls) if text), None)
+        return next((text for text in _differences(_with_new_names(vector), cls) if text), None)
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         # The codec should raise only ProtocolError, but any exception counts as a failure of the
         # vector.
         return f"{type(error).__name__}: {error}"
+
+
+def _with_new_names(vector: Vector) -> Vector:
+    old, new, last_version = _RENAMED.get(vector["name"], ("", "", -1))
+    if vector["version"] > last_version:
+        return vector
+    fields = {new if name == old else name: value for name, value in vector["json"].items()}
+    return vector | {"json": fields}
 
 
 def _differences(vector: Vector, cls: type[Message]) -> Iterator[str | None]:

@@ -47,6 +47,17 @@ class InvalidRecordsError(KafkaError):
         self.before_log = before_log
 
 
+class OversizedRecordError(InvalidRecordsError):
+    """A record in a compressed batch exceeds `max.decompressed.message.bytes` (`INVALID_RECORD`)."""
+
+    def __init__(self, limit_bytes: int) -> None:
+        super().__init__(
+            ErrorCode.INVALID_RECORD,
+            f"a compressed batch contains a record of more than {limit_bytes} bytes "
+            "(max.decompressed.message.bytes)",
+        )
+
+
 class MissingExtraError(KafkaError):
     """The package for a compression codec is not installed (`UNSUPPORTED_COMPRESSION_TYPE`)."""
 

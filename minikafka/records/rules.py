@@ -2,6 +2,7 @@
 
 from minikafka.records.batch import CREATE_TIME, LOG_APPEND_TIME
 from minikafka.records.compression import CODEC_NAMES
+from minikafka.records.record_sizes import ANY_RECORD_SIZE
 
 _TIMESTAMP_TYPES = {"CreateTime": CREATE_TIME, "LogAppendTime": LOG_APPEND_TIME}
 
@@ -12,7 +13,7 @@ class ProduceRules:
     The broker creates one instance per topic and replaces it when the settings change. The
     arguments correspond to topic settings. `compression_type` is "producer", "uncompressed" or a
     codec name. `timestamp_type` is "CreateTime" or "LogAppendTime". `compacted` is true if
-    `cleanup.policy` includes "compact".
+    `cleanup.policy` includes "compact". `max_record_bytes` is `max.decompressed.message.bytes`.
     """
 
     __slots__ = (
@@ -23,6 +24,8 @@ class ProduceRules:
         "gzip_level",
         "lz4_level",
         "max_message_bytes",
+        "max_record_bytes",
+        "needs_records",
         "segment_bytes",
         "timestamp_type",
         "zstd_level",
@@ -32,6 +35,7 @@ class ProduceRules:
         self,
         *,
         max_message_bytes: int = 1_048_588,
+        max_record_bytes: int = ANY_RECORD_SIZE,
         segment_bytes: int = 1 << 30,
         compression_type: str = "producer",
         gzip_level: int = -1,
@@ -43,6 +47,7 @@ class ProduceRules:
         compacted: bool = False,
     ) -> None:
         self.max_message_bytes = max_message_bytes
+        self.max_record_bytes = max_record_bytes
         self.segment_bytes = segment_bytes
         self.codec = None if compression_type == "producer" else CODEC_NAMES[compression_type]
         self.gzip_level = gzip_level
@@ -52,3 +57,5 @@ class ProduceRules:
         self.before_max_ms = before_max_ms
         self.after_max_ms = after_max_ms
         self.compacted = compacted
+        self.needs_records = compacted or max_record_bytes < ANY_RECORD_SIZE
+        """Whether a compressed batch cannot be accepted without decompressing it."""

@@ -9,6 +9,7 @@ only the header is normally checked, so the broker does not even need the codec'
 is decompressed and parsed only in these cases:
 
 * The topic is compacted, so every record needs a key.
+* The topic limits the size of a record with `max.decompressed.message.bytes`.
 * The topic requires a different codec.
 * The header's timestamps are out of range, although the records' timestamps may be valid.
 * The header has no plausible maximum timestamp, so the broker must compute it.
@@ -55,6 +56,7 @@ from minikafka.records.errors import (
     DecompressionLimitError,
     InvalidRecordsError,
     MissingExtraError,
+    OversizedRecordError,
 )
 from minikafka.records.inspection import (
     header_times_fit,
@@ -64,6 +66,7 @@ from minikafka.records.inspection import (
     strict_records,
     time_without_records,
 )
+from minikafka.records.record_sizes import require_record_sizes
 from minikafka.records.repeats import walk_repeats
 from minikafka.records.rules import ProduceRules
 from minikafka.records.varint import MalformedRecordError
@@ -91,6 +94,8 @@ It equals the size of the fixed fields of a message in the old format v0.
 """
 _UNKNOWN = -(1 << 64)
 """A lower bound for timestamps that is used when the real minimum is unknown."""
+_LENGTH_BYTES = 5
+"""The maximum size of a record's length field."""
 _UP_TO_MAGIC_BYTES = MAGIC_AT + 1
 _FIRST_VERSION_WITH_ZSTD = 7
 _ZSTD = int(Codec.ZSTD)  # Enum member lookups are slow, and every batch needs this value.
@@ -191,7 +196,7 @@ def validate(
                 )
             except MalformedRecordError as error:
                 raise InvalidRecordsError(_code_of(error)) from error
-        elif rules.compacted or not header_times_fit(header, rules, wall_ms):
+        elif rules.needs_records or not header_times_fit(header, rules, wall_ms):
             largest = _check_compressed(batch, header, rules, wall_ms, topic_partition)
         else:
             largest = claimed
@@ -224,7 +229,7 @@ def _check_compressed(
     try:
         data = _decompressed(batch, header, rules)
     except MissingExtraError:
-        if rules.compacted:
+        if rules.needs_records:
             raise
         return time_without_records(header, rules, wall_ms)
     count = header.record_count
@@ -274,6 +279,8 @@ def _decompressed(batch: memoryview, header: BatchHeader, rules: ProduceRules) -
             header.attributes & CODEC_MASK, batch[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES
         )
     except DecompressionLimitError as error:
+        if header.record_count * (rules.max_record_bytes + _LENGTH_BYTES) < error.limit_bytes:
+            raise OversizedRecordError(rules.max_record_bytes) from error
         raise InvalidRecordsError(ErrorCode.MESSAGE_TOO_LARGE, before_log=True) from error
     except CorruptRecordError as error:
         raise InvalidRecordsError(ErrorCode.UNKNOWN_SERVER_ERROR) from error
@@ -282,6 +289,7 @@ def _decompressed(batch: memoryview, header: BatchHeader, rules: ProduceRules) -
     ):
         # A producer responds to this error by splitting the batch.
         raise InvalidRecordsError(ErrorCode.MESSAGE_TOO_LARGE, before_log=True)
+    require_record_sizes(data, header.record_count, rules.max_record_bytes)
     return data
 
 

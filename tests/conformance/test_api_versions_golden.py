@@ -1,4 +1,4 @@
-"""ApiVersions lists the same APIs, versions and features as a default Apache Kafka 4.3."""
+"""ApiVersions lists the same APIs, versions and features as a default Apache Kafka 4.4."""
 
 from harness.advertised import RECORDING, advertised_by_new_node
 from harness.broker import Software

@@ -1,4 +1,4 @@
-"""Compares the codec with messages that Kafka 4.3's own serializers encoded."""
+"""Compares the codec with messages that the serializers of Kafka 4.3 and 4.4 encoded."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ from minikafka.protocol.catalogue import message_classes
 from minikafka.protocol.vectors import check
 
 ROOT = Path(__file__).parents[2]
-OWN = Path(__file__).parent / "vectors" / "kafka-4.3.jsonl.gz"
+OWN = sorted((Path(__file__).parent / "vectors").glob("kafka-*.jsonl.gz"))
 ALL = ROOT.parent / "shared" / "protocol" / "vectors-dev.jsonl.gz"
 
 
@@ -24,15 +24,14 @@ def failures(file: Path) -> tuple[int, list[str]]:
     return count, found
 
 
-def test_the_projects_own_vectors_pass() -> None:
-    count, found = failures(OWN)
-    assert found == []
-    assert count > 300
+@pytest.mark.parametrize("file", OWN, ids=lambda file: file.name)
+def test_the_projects_own_vectors_pass(file: Path) -> None:
+    assert failures(file)[1] == []
 
 
-def test_the_projects_own_vectors_hold_every_schema() -> None:
-    names = {vector["name"] for _, vector in read_vectors(str(OWN))}
-    assert names == set(message_classes())
+def test_the_projects_own_vectors_hold_the_newest_version_of_every_schema() -> None:
+    held = {(each["name"], each["version"]) for file in OWN for _, each in read_vectors(str(file))}
+    assert {(name, cls.versions[1]) for name, cls in message_classes().items()} - held == set()
 
 
 @pytest.mark.skipif(not ALL.exists(), reason=f"{ALL} is not here")

@@ -10,7 +10,7 @@ from harness.broker import RunningBroker, Software
 from harness.peer import Peer
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 
-RECORDING = Path(__file__).parents[1] / "conformance/vectors/api-versions-4.3.txt"
+RECORDING = Path(__file__).parents[1] / "conformance/vectors/api-versions-4.4.txt"
 
 
 def advertised(host: str, broker_port: int, controller_port: int) -> list[str]:

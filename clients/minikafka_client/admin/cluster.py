@@ -13,6 +13,7 @@ from minikafka.protocol.messages import (
     describe_quorum,
     remove_raft_voter,
     unregister_broker,
+    unregister_controller,
     update_features,
 )
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
@@ -107,6 +108,32 @@ class ClusterAdmin(AdminCalls):
 
         request = unregister_broker.UnregisterBrokerRequest(broker_id=node_id)
         response = unregister_broker.UnregisterBrokerResponse
+        await self._ask(request, response, read, self._deadline(timeout_ms))
+
+    async def unregister_controller(self, node_id: int, *, timeout_ms: float | None = None) -> None:
+        """Remove the registration of a controller that has been shut down permanently (KIP-1312).
+
+        While a controller is registered, the feature levels cannot be raised beyond those that it
+        supports. This call does not change the voters; use `remove_raft_voter` for that. A
+        controller that is still running registers again.
+
+        Args:
+            node_id: The id of the controller.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The request was rejected. The code is `CONTROLLER_ID_NOT_REGISTERED` for an
+                unknown id, `INVALID_REQUEST` for the active controller, and `UNSUPPORTED_VERSION`
+                before Kafka 4.4 or below `metadata.version` 33.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
+
+        def read(answer: unregister_controller.UnregisterControllerResponse) -> None:
+            check(answer.error_code, f"controller {node_id}", answer.error_message)
+
+        request = unregister_controller.UnregisterControllerRequest(controller_id=node_id)
+        response = unregister_controller.UnregisterControllerResponse
         await self._ask(request, response, read, self._deadline(timeout_ms))
 
     async def describe_log_dirs(

@@ -135,7 +135,10 @@ class TransactionRequests:
 
     @property
     def _commit_at_most(self) -> int:
-        """The highest version of EndTxn and TxnOffsetCommit for the transaction protocol in use."""
+        """The highest version of EndTxn and TxnOffsetCommit for the transaction protocol in use.
+
+        TxnOffsetCommit version 6 would need the ids of topics that the producer does not track.
+        """
         return 5 if self.is_v2 else 4
 
     async def add_partitions(self, partitions: Iterable[tuple[str, int]], deadline: float) -> None:
@@ -182,7 +185,7 @@ class TransactionRequests:
                 group_id=group.group_id,
                 producer_id=producer.producer_id,
                 producer_epoch=producer.epoch,
-                generation_id=member.generation_id,
+                generation_id_or_member_epoch=member.generation_id,
                 member_id=member.member_id,
                 group_instance_id=member.group_instance_id,
                 topics=_offsets_by_topic(offsets),

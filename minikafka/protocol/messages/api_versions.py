@@ -8,6 +8,7 @@ in version 0.
 - Version 3 adds the client's software name and version, and the features of the node and the
   cluster (KIP-584).
 - Version 4 also lists features whose minimum version is 0 (KAFKA-17011).
+- Version 5 lets the client name the cluster and the node that it expects to reach (KIP-1242).
 """
 
 from __future__ import annotations
@@ -29,12 +30,15 @@ from minikafka.protocol.types import (
 )
 
 
-class ApiVersionsRequest(Message, api_key=18, versions=(0, 4), flexible=3):
+class ApiVersionsRequest(Message, api_key=18, versions=(0, 5), flexible=3):
     client_software_name: Annotated[String, since(3), ignorable] = ""
     client_software_version: Annotated[String, since(3), ignorable] = ""
+    # The cluster and the node that the client expects to reach. It names both or neither.
+    cluster_id: Annotated[String | None, since(5), ignorable] = None
+    node_id: Annotated[Int32, since(5), ignorable] = -1
 
 
-class ApiVersionsResponse(Message, api_key=18, versions=(0, 4), flexible=3):
+class ApiVersionsResponse(Message, api_key=18, versions=(0, 5), flexible=3):
     error_code: Int16 = 0
     api_keys: list[ApiVersion] = FRESH
     throttle_time_ms: Annotated[Int32, since(1), ignorable] = 0

@@ -1,12 +1,20 @@
 """Schemas of the StreamsGroupDescribe API (key 89), which returns the state, topology, members and
 tasks of streams groups (KIP-1071).
+
+- Version 1 adds the description of the topology (KIP-1331) and the assignor's name (KIP-1357).
 """
 
 from __future__ import annotations
 
+from typing import Annotated
+
+from minikafka.protocol.messages.streams_group_topology_description_update import (
+    TopologyDescription,
+)
 from minikafka.protocol.types import (
     FRESH,
     Bool,
+    Int8,
     Int16,
     Int32,
     Int64,
@@ -14,15 +22,18 @@ from minikafka.protocol.types import (
     String,
     Struct,
     Uint16,
+    ignorable,
+    since,
 )
 
 
-class StreamsGroupDescribeRequest(Message, api_key=89, versions=(0, 0), flexible=0):
+class StreamsGroupDescribeRequest(Message, api_key=89, versions=(0, 1), flexible=0):
     group_ids: list[String] = FRESH
     include_authorized_operations: Bool = False
+    include_topology_description: Annotated[Bool, since(1)] = False
 
 
-class StreamsGroupDescribeResponse(Message, api_key=89, versions=(0, 0), flexible=0):
+class StreamsGroupDescribeResponse(Message, api_key=89, versions=(0, 1), flexible=0):
     throttle_time_ms: Int32 = 0
     groups: list[DescribedGroup] = FRESH
 
@@ -40,6 +51,12 @@ class DescribedGroup(Struct):
     members: list[Member] = FRESH
     # A bit field of the operations that the client may perform on this group.
     authorized_operations: Int32 = -0x80000000
+    topology_description: Annotated[TopologyDescription | None, since(1)] = None
+    # 0 if the description was not requested, 1 if none is stored, 2 if it could not be read, and 3
+    # if it is included.
+    topology_description_status: Annotated[Int8, since(1)] = 0
+    # The assignor that will compute the group's next assignment, or null after an error.
+    assignor_name: Annotated[String | None, since(1), ignorable] = None
 
 
 class Topology(Struct):

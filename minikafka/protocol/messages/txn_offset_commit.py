@@ -4,6 +4,8 @@ transaction.
 - Version 2 adds the committed leader epoch.
 - Version 3 adds the member id, group instance id and generation.
 - Version 4 can return TRANSACTION_ABORTABLE (KIP-890).
+- Version 6 identifies topics by id, and can return GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH
+  (KIP-1319).
 """
 
 from __future__ import annotations
@@ -12,30 +14,34 @@ from typing import Annotated
 
 from minikafka.protocol.types import (
     FRESH,
+    ZERO_UUID,
     Int16,
     Int32,
     Int64,
     Message,
     String,
     Struct,
+    Uuid,
     ignorable,
     since,
+    until,
 )
 
 
-class TxnOffsetCommitRequest(Message, api_key=28, versions=(0, 5), flexible=3):
+class TxnOffsetCommitRequest(Message, api_key=28, versions=(0, 6), flexible=3):
     transactional_id: String = ""
     group_id: String = ""
     producer_id: Int64 = 0
     producer_epoch: Int16 = 0
-    generation_id: Annotated[Int32, since(3)] = -1
+    generation_id_or_member_epoch: Annotated[Int32, since(3)] = -1
     member_id: Annotated[String, since(3)] = ""
     group_instance_id: Annotated[String | None, since(3)] = None
     topics: list[TxnOffsetCommitRequestTopic] = FRESH
 
 
 class TxnOffsetCommitRequestTopic(Struct):
-    name: String = ""
+    name: Annotated[String, until(5), ignorable] = ""
+    topic_id: Annotated[Uuid, since(6), ignorable] = ZERO_UUID
     partitions: list[TxnOffsetCommitRequestPartition] = FRESH
 
 
@@ -47,13 +53,14 @@ class TxnOffsetCommitRequestPartition(Struct):
     committed_metadata: String | None = ""
 
 
-class TxnOffsetCommitResponse(Message, api_key=28, versions=(0, 5), flexible=3):
+class TxnOffsetCommitResponse(Message, api_key=28, versions=(0, 6), flexible=3):
     throttle_time_ms: Int32 = 0
     topics: list[TxnOffsetCommitResponseTopic] = FRESH
 
 
 class TxnOffsetCommitResponseTopic(Struct):
-    name: String = ""
+    name: Annotated[String, until(5), ignorable] = ""
+    topic_id: Annotated[Uuid, since(6), ignorable] = ZERO_UUID
     partitions: list[TxnOffsetCommitResponsePartition] = FRESH
 
 

@@ -78,6 +78,7 @@ SERVED: dict[ApiKey, str] = {
     ApiKey.DELETE_SHARE_GROUP_OFFSETS: "minikafka.server.api.groups.share_offsets",
     ApiKey.STREAMS_GROUP_HEARTBEAT: "minikafka.server.api.groups.streams_groups",
     ApiKey.STREAMS_GROUP_DESCRIBE: "minikafka.server.api.groups.streams_groups",
+    ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: "minikafka.server.api.groups.streams_groups",
     ApiKey.DESCRIBE_TOPIC_PARTITIONS: "minikafka.server.api.admin.topic_partitions",
     ApiKey.ADD_RAFT_VOTER: "minikafka.server.api.admin.quorum",
     ApiKey.REMOVE_RAFT_VOTER: "minikafka.server.api.admin.quorum",

@@ -107,6 +107,7 @@ COMMANDS: Final[dict[ApiKey, Command]] = {
     ApiKey.UNREGISTER_BROKER: Command(needs=_OPERATOR),
     ApiKey.ALLOCATE_PRODUCER_IDS: Command(decide=producer_ids.allocate_producer_ids, needs=_NODE),
     ApiKey.CONTROLLER_REGISTRATION: Command(decide=controllers.register_controller, needs=_NODE),
+    ApiKey.UNREGISTER_CONTROLLER: Command(needs=_OPERATOR),
     ApiKey.ASSIGN_REPLICAS_TO_DIRS: Command(needs=_NODE),
 }
 

@@ -45,5 +45,6 @@ DECIDERS: Final[dict[ApiKey, Decide]] = {
     ApiKey.ALTER_PARTITION: alter_partition.alter_partition,
     ApiKey.UPDATE_FEATURES: feature_updates.update_features,
     ApiKey.UNREGISTER_BROKER: unregistration.unregister_broker,
+    ApiKey.UNREGISTER_CONTROLLER: unregistration.unregister_controller,
     ApiKey.ASSIGN_REPLICAS_TO_DIRS: directories.assign_replicas_to_dirs,
 }

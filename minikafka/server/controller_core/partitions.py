@@ -36,26 +36,31 @@ All records of a request go into one batch, and followers fetch at most 8 MiB at
 _WITHOUT_MESSAGE = (
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
-    ErrorCode.UNKNOWN_SERVER_ERROR,
 )
 
 
 def create_partitions(
     state: ControllerState, request: CreatePartitionsRequest, context: ControllerRequestContext
 ) -> Decision[CreatePartitionsResponse]:
-    """Add partitions to existing topics. Errors are reported per topic."""
+    """Add partitions to existing topics. Errors are reported per topic.
+
+    Raises `POLICY_VIOLATION` if the request would add too many partitions in total.
+    """
     records: list[MetadataRecord] = []
     results = []
     by_name: dict[str, list[CreatePartitionsTopic]] = {}
     for topic in request.topics:
         by_name.setdefault(topic.name, []).append(topic)
+    _require_few_partitions(
+        state, [each[0] for each in by_name.values() if len(each) == 1], context
+    )
     for name, wanted in by_name.items():
         result = CreatePartitionsTopicResult(name=name)
         try:
             if len(wanted) > 1:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
             context.caller.require(Permission.ALTER_TOPIC, name)
-            added = _more_partitions(state, wanted[0], RECORDS_PER_REQUEST - len(records))
+            added = _more_partitions(state, wanted[0])
             context.charge(len(added))
         except KafkaError as error:
             result.error_code = error.code
@@ -68,14 +73,29 @@ def create_partitions(
     return Decision(records, CreatePartitionsResponse(results=results))
 
 
-def _more_partitions(
-    state: ControllerState, wanted: CreatePartitionsTopic, most: int
-) -> list[MetadataRecord]:
+def _require_few_partitions(
+    state: ControllerState,
+    topics: Sequence[CreatePartitionsTopic],
+    context: ControllerRequestContext,
+) -> None:
+    added_count = sum(
+        max(0, wanted.count - len(topic.partitions))
+        for wanted in topics
+        if (topic := state.image.topics.get(wanted.name)) is not None
+        and context.caller.may(Permission.ALTER_TOPIC, wanted.name)
+    )
+    if added_count > RECORDS_PER_REQUEST:
+        raise KafkaError(
+            ErrorCode.POLICY_VIOLATION,
+            "Excessively large number of additional partitions per request.",
+        )
+
+
+def _more_partitions(state: ControllerState, wanted: CreatePartitionsTopic) -> list[MetadataRecord]:
     """Validate one topic of a CreatePartitions request, and return a metadata record for each new
     partition.
 
-    `most` is the number of partitions that the request may still add. Raises `KafkaError` if the
-    partitions cannot be added.
+    Raises `KafkaError` if the partitions cannot be added.
     """
     topic = state.image.topics.get(wanted.name)
     if topic is None:
@@ -102,8 +122,6 @@ def _more_partitions(
             f"Attempted to add {additional} additional partition(s), but only "
             f"{len(assignments)} assignment(s) were specified."
         )
-    if additional > most:
-        raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)  # Kafka returns the same error.
     replication_factor = len(next(iter(topic.partitions.values())).replicas)
     if assignments is None:
         chosen = placed_partitions(state, additional, replication_factor)

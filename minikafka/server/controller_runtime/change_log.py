@@ -206,6 +206,8 @@ def _broker_change(record: Any) -> Line | None:
             return "broker %d is registered with epoch %d", record.broker_id, record.broker_epoch
         case types.UNREGISTER_BROKER:
             return "broker %d is unregistered", record.broker_id
+        case types.UNREGISTER_CONTROLLER:
+            return "controller %d is unregistered", record.controller_id
         case types.BROKER_REGISTRATION_CHANGE if record.fenced:
             return (
                 "broker %d is %s",

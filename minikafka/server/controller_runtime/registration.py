@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
     from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
     from minikafka.server.network.listeners import Endpoint
+    from minikafka.server.raft_runtime.manager import RaftManager
 
 _LOG = logging.getLogger("minikafka.controller")
 
@@ -35,6 +36,27 @@ _TRY_AGAIN = (
 """The errors after which a controller retries its registration. They can go away, for example when
 disk space is freed or the metadata.version is upgraded.
 """
+
+
+async def stay_registered(
+    controller: NodeToControllerChannel,
+    quorum: RaftManager,
+    node_id: int,
+    incarnation_id: UUID,
+    endpoints: Sequence[Endpoint],
+) -> None:
+    """Register this controller, and do so again whenever it is unregistered (KIP-1312).
+
+    Without a registration, the feature levels could be raised beyond what this node supports.
+    """
+    has_changed = asyncio.Event()
+    quorum.on_publish(lambda image, delta: has_changed.set())
+    while True:
+        await register_controller(controller, node_id, incarnation_id, endpoints)
+        await asyncio.sleep(_RETRY_S)  # This node may not have replicated its registration yet.
+        while node_id in quorum.image.controllers:
+            has_changed.clear()
+            await has_changed.wait()
 
 
 async def register_controller(

@@ -11,7 +11,7 @@ from minikafka.runtime.entropy import random_uuid
 from minikafka.server.api.served_apis import SERVED_BY_CONTROLLER
 from minikafka.server.controller_runtime.liveness import BrokerLiveness
 from minikafka.server.controller_runtime.quorum_controller import QuorumController
-from minikafka.server.controller_runtime.registration import register_controller
+from minikafka.server.controller_runtime.registration import stay_registered
 from minikafka.server.dispatch.dispatcher import Dispatcher
 from minikafka.server.dispatch.unauthenticated import illegal_sasl_state_response
 from minikafka.server.network.listeners import Listeners
@@ -76,8 +76,8 @@ class ControllerServer:
         self._liveness.begin(self._quorum.image)
         refuse = partial(illegal_sasl_state_response, services, SERVED_BY_CONTROLLER)
         await self.listeners.accept(Dispatcher(services, SERVED_BY_CONTROLLER).serve, refuse)
-        registration = register_controller(
-            channel, self._settings.node_id, random_uuid(random), endpoints
+        registration = stay_registered(
+            channel, self._quorum, self._settings.node_id, random_uuid(random), endpoints
         )
         self._scope.spawn(registration, "register this controller")
 

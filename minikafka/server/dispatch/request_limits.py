@@ -87,6 +87,7 @@ _LIMITS: Final[dict[ApiKey, Limits]] = {
     ApiKey.CONSUMER_GROUP_HEARTBEAT: _MEMBER,
     ApiKey.SHARE_GROUP_HEARTBEAT: _MEMBER,
     ApiKey.STREAMS_GROUP_HEARTBEAT: _MEMBER,
+    ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: _MEMBER,
     ApiKey.SHARE_FETCH: _MEMBER._replace(may_wait=True),
     ApiKey.SHARE_ACKNOWLEDGE: _MEMBER,
     # Kafka writes a commit as one batch, so it is atomic. About 20,000 offsets fit into a batch.

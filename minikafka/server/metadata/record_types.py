@@ -33,6 +33,7 @@ ABORT_TRANSACTION = 25
 REMOVE_DELEGATION_TOKEN = 26
 REGISTER_CONTROLLER = 27
 CLEAR_ELR = 28
+UNREGISTER_CONTROLLER = 29
 
 LEADER_UNCHANGED = -2
 """The value of `PartitionChangeRecord.Leader` that leaves the partition's leader unchanged. Any

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
         topic_record,
         unfence_broker_record,
         unregister_broker_record,
+        unregister_controller_record,
         user_scram_credential_record,
     )
     from minikafka.server.metadata.image import MetadataImage
@@ -293,6 +294,12 @@ def _remove_delegation_token(
     del image.delegation_tokens[record.token_id]
 
 
+def _unregister_controller(
+    image: MetadataImage, record: unregister_controller_record.UnregisterControllerRecord
+) -> None:
+    del image.controllers[record.controller_id]
+
+
 def _register_controller(
     image: MetadataImage, record: register_controller_record.RegisterControllerRecord
 ) -> None:
@@ -348,6 +355,7 @@ _REPLAY_BY_TYPE: dict[int, Replay] = {
     types.REMOVE_DELEGATION_TOKEN: _remove_delegation_token,
     types.REGISTER_CONTROLLER: _register_controller,
     types.CLEAR_ELR: _clear_elr,
+    types.UNREGISTER_CONTROLLER: _unregister_controller,
 }
 
 

@@ -390,6 +390,7 @@ def _produce_rules(settings: TopicSettings) -> ProduceRules:
     """Extract the topic settings that are needed to validate produced batches."""
     return ProduceRules(
         max_message_bytes=settings.max_message_bytes,
+        max_record_bytes=settings.max_decompressed_message_bytes,
         segment_bytes=settings.segment_bytes,
         compression_type=settings.compression_type,
         gzip_level=settings.compression_gzip_level,

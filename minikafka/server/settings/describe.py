@@ -90,7 +90,7 @@ class _BrokerSources:
         ]
         for name in names:
             given = find_setting(name)
-            if given is not None and given.default_text is not None and not given.internal:
+            if given is not None and given.default_text is not None:
                 found.append((name, given.default_text, Source.DEFAULT))
         first = next((i for i, synonym in enumerate(found) if synonym[0] == key), len(found))
         return tuple(found[first:])
@@ -195,11 +195,14 @@ def describe_group(
 ) -> list[ConfigEntry]:
     """Describe a group's configs.
 
-    Keys that the group does not override have their default values.
+    Keys that the group does not override have their default values. As in Kafka, internal keys
+    are listed only if the group overrides them.
     """
     sources = _BrokerSources(broker, broker_dynamic, cluster_dynamic)
     entries = []
     for key, declared in _wanted(group_settings(), keys):
+        if declared.internal and key not in overrides:
+            continue
         (default_key,) = declared.synonyms
         inherited = sources.chain(default_key)
         if default_key == key:

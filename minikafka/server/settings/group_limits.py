@@ -57,3 +57,5 @@ def _ordered(prefix: str, bounded: Iterable[str]) -> Iterable[tuple[str, str, bo
         yield f"{prefix}max.size", f"{prefix}max.share.sessions", True
     if prefix == "group.streams.":
         yield f"{prefix}num.standby.replicas", f"{prefix}max.standby.replicas", True
+        yield f"{prefix}num.warmup.replicas", f"{prefix}max.warmup.replicas", True
+        yield f"{prefix}min.task.offset.interval.ms", f"{prefix}task.offset.interval.ms", True

@@ -127,7 +127,7 @@ class TransactionalProducer:
             group_id=member.group_id,
             producer_id=self.producer_id,
             producer_epoch=self.epoch,
-            generation_id=member.epoch,
+            generation_id_or_member_epoch=member.epoch,
             member_id=member.member_id,
             group_instance_id=member.instance_id,
             topics=[TxnOffsetCommitRequestTopic(name=member.topic, partitions=[partition])],

@@ -85,6 +85,7 @@ CALLS: dict[str, Ask] = {
     "describe_streams_group": lambda admin, _, ms: admin.describe_streams_group("s", timeout_ms=ms),
     "describe_cluster": lambda admin, _, ms: admin.describe_cluster(timeout_ms=ms),
     "unregister_broker": lambda admin, _, ms: admin.unregister_broker(77, timeout_ms=ms),
+    "unregister_controller": lambda admin, _, ms: admin.unregister_controller(77, timeout_ms=ms),
     "describe_log_dirs": lambda admin, _, ms: admin.describe_log_dirs(0, timeout_ms=ms),
     "describe_quorum": lambda admin, _, ms: admin.describe_quorum(timeout_ms=ms),
     "add_raft_voter": lambda admin, _, ms: admin.add_raft_voter(

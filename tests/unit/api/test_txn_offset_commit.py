@@ -179,7 +179,7 @@ async def test_the_consumer_must_belong_to_the_generation(
         ready,
         producer,
         7,
-        generation_id=generation,
+        generation_id_or_member_epoch=generation,
         member_id=names.get(member, member),
         group_instance_id=instance,
     )
@@ -190,7 +190,7 @@ async def test_the_consumer_must_belong_to_the_generation(
 async def test_generation_of_an_unknown_group_is_rejected(ready: Any) -> None:
     producer = await new_producer(ready)
     assert (
-        await stage(ready, producer, 7, generation_id=1, member_id="m")
+        await stage(ready, producer, 7, generation_id_or_member_epoch=1, member_id="m")
         == ErrorCode.ILLEGAL_GENERATION
     )
 

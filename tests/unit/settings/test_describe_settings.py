@@ -1,4 +1,4 @@
-"""Compares minikafka's DescribeConfigs entries with those that Apache Kafka 4.3.0 returned.
+"""Compares minikafka's DescribeConfigs entries with those that Apache Kafka 4.4.0 returned.
 
 `recorded_configs.json` contains that broker's configuration (file, dynamic configs and overrides)
 and every entry that it returned: name, value, read-only flag, source, sensitivity, type and
@@ -87,7 +87,7 @@ def test_cluster_defaults_list_only_dynamic_configs() -> None:
 def test_keys_filter_selects_entries_and_ignores_unknown_keys(broker: BrokerSettings) -> None:
     entries = describe_topic({}, broker, keys=["retention.ms", "cleanup.policy", "nope"])
     assert [entry.name for entry in entries] == ["cleanup.policy", "retention.ms"]
-    assert len(describe_topic({}, broker, keys=[])) == 33
+    assert len(describe_topic({}, broker, keys=[])) == len(RECORDED["topic"])
     names = [entry.name for entry in describe_broker(broker, keys=["num.partitions", "nope"])]
     assert names == ["num.partitions"]
 

@@ -59,6 +59,11 @@ def parser() -> ArgumentParser:
     removing = actions.add_parser("remove-voter", help="remove a voter from the quorum")
     removing.add_argument("node", type=int, metavar="ID", help="the node id of the voter")
     add_yes(removing)
+    unregistering = actions.add_parser(
+        "unregister-controller", help="remove the registration of a decommissioned controller"
+    )
+    unregistering.add_argument("node", type=int, metavar="ID", help="the node id of the controller")
+    add_yes(unregistering)
     for action in actions.choices.values():
         add_admin_connection(action)
     return found

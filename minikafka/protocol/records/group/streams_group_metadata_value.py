@@ -17,6 +17,10 @@ class StreamsGroupMetadataValue(Message, api_key=17, versions=(0, 0), flexible=0
     # metadata.
     validated_topology_epoch: Annotated[Int32, tag(0, 0)] = -1
     last_assignment_configs: Annotated[list[LastAssignmentConfig] | None, tag(1, 0)] = FRESH
+    # The topology epochs of the descriptions that Kafka's plugin has stored and has rejected
+    # (KIP-1331).
+    stored_description_topology_epoch: Annotated[Int32, tag(2, 0)] = -1
+    failed_description_topology_epoch: Annotated[Int32, tag(3, 0)] = -1
 
 
 class LastAssignmentConfig(Struct):

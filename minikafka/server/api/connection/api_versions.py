@@ -1,9 +1,9 @@
-"""Handler of ApiVersions (key 18, v0-4), which lists the supported APIs and cluster features.
+"""Handler of ApiVersions (key 18, v0-5), which lists the supported APIs and cluster features.
 
-v1 adds the throttle time, v3 the client software name and features (KIP-584), and v4 features whose
-minimum level is 0 (KIP-1022). Clients send this request first, so the node answers every version of
-it. For an unknown version it sends a v0 response with UNSUPPORTED_VERSION and the supported version
-range of ApiVersions.
+v1 adds the throttle time, v3 the client software name and features (KIP-584), v4 features whose
+minimum level is 0 (KIP-1022), and v5 the cluster and node that the client expects (KIP-1242).
+Clients send this request first, so the node answers every version of it. For an unknown version it
+sends a v0 response with UNSUPPORTED_VERSION and the supported version range of ApiVersions.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 _SOFTWARE_WORD = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 _VERSION_OF_SOFTWARE_NAMES = 3
 _VERSION_OF_LEVEL_ZERO = 4
+_ANY_NODE = -1
 
 
 def refuse_api_versions(
@@ -53,7 +54,9 @@ def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersio
     """Handle ApiVersions by listing the cluster's features and the API versions that the client's
     listener serves.
 
-    Raises INVALID_REQUEST if the client's software name or version is malformed (v3 and later).
+    Raises INVALID_REQUEST if the client's software name or version is malformed (v3 and later), or
+    if the request has only one of the cluster id and the node id. Raises REBOOTSTRAP_REQUIRED if
+    the client expected another broker.
     """
     if context.version >= _VERSION_OF_SOFTWARE_NAMES:
         for word in (request.client_software_name, request.client_software_version):
@@ -62,6 +65,13 @@ def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersio
     services = context.services
     image = services.image
     on_controller = context.listener in services.settings.controller_listener_names
+    if (request.cluster_id is None) != (request.node_id == _ANY_NODE):
+        raise KafkaError(ErrorCode.INVALID_REQUEST)
+    # As in Kafka, a controller listener does not compare the ids.
+    if request.cluster_id is not None and not on_controller:
+        own = services.cluster_id, services.settings.node_id
+        if (request.cluster_id, request.node_id) != own:
+            raise KafkaError(ErrorCode.REBOOTSTRAP_REQUIRED)
     served = served_apis(controller=on_controller)
     return ApiVersionsResponse(
         api_keys=[_entry(key, lowest, highest) for key, (lowest, highest) in served.items()],

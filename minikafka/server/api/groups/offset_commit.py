@@ -26,6 +26,7 @@ from minikafka.server.api.groups.group_ids import require_group_id
 from minikafka.server.api.groups.refused_partitions import (
     PartlyRefusedResponse,
     take_refused_partitions,
+    take_unknown_topic_ids,
 )
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, refuse_with_error_code
@@ -65,7 +66,8 @@ def offset_commit(
 ) -> OffsetCommitResponse | None:
     """Commit a group's offsets. Unknown and unauthorized partitions fail individually."""
     image = context.services.image
-    refused = _name_topics(context, request) if context.version >= _TOPIC_IDS_SINCE else []
+    has_ids = context.version >= _TOPIC_IDS_SINCE
+    refused = take_unknown_topic_ids(context, request.topics, _refused) if has_ids else []
     refused += take_refused_partitions(context, request.topics, _refused)
     if not request.topics:
         return OffsetCommitResponse(topics=refused)
@@ -79,21 +81,6 @@ def offset_commit(
         lambda groups, decision, now: groups.commit(request, version, pending, decision, now),
     )
     return None
-
-
-def _name_topics(
-    context: RequestContext, request: OffsetCommitRequest
-) -> list[OffsetCommitResponseTopic]:
-    """Fill in the topic names of an OffsetCommit request that identifies its topics by id.
-
-    Topics with unknown ids are removed from the request, and their error results are returned.
-    """
-    by_id = context.services.image.topics_by_id
-    unknown = [topic for topic in request.topics if topic.topic_id not in by_id]
-    request.topics = [topic for topic in request.topics if topic.topic_id in by_id]
-    for topic in request.topics:
-        topic.name = by_id[topic.topic_id].name
-    return [_refused(topic, ErrorCode.UNKNOWN_TOPIC_ID) for topic in unknown]
 
 
 @handles(ApiKey.OFFSET_DELETE, needs=[Permission.DELETE_GROUP], checks=[Permission.READ_TOPIC])

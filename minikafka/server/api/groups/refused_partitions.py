@@ -24,6 +24,21 @@ if TYPE_CHECKING:
 ResponseTopic = TypeVar("ResponseTopic")
 
 
+def take_unknown_topic_ids(
+    context: RequestContext, topics: list[Any], refuse: Callable[[Any, ErrorCode], ResponseTopic]
+) -> list[ResponseTopic]:
+    """Fill in the names of `topics`, which a request has identified by id.
+
+    Topics with unknown ids are removed from `topics`, and their error results are returned.
+    """
+    by_id = context.services.image.topics_by_id
+    unknown = [topic for topic in topics if topic.topic_id not in by_id]
+    topics[:] = [topic for topic in topics if topic.topic_id in by_id]
+    for topic in topics:
+        topic.name = by_id[topic.topic_id].name
+    return [refuse(topic, ErrorCode.UNKNOWN_TOPIC_ID) for topic in unknown]
+
+
 def take_refused_partitions(
     context: RequestContext, topics: list[Any], refuse: Callable[[Any, ErrorCode], ResponseTopic]
 ) -> list[ResponseTopic]:

@@ -1,4 +1,5 @@
-"""Handlers of StreamsGroupHeartbeat (key 88, v0) and StreamsGroupDescribe (key 89, v0).
+"""Handlers of StreamsGroupHeartbeat (key 88, v0-1), StreamsGroupDescribe (key 89, v0-1) and
+StreamsGroupTopologyDescriptionUpdate (key 93, v0).
 
 These APIs (KIP-1071) require the feature `streams.version`, and `streams` must be listed in
 `group.coordinator.rebalance.protocols`. The logic behind them is in `coordinators.group.streams`.
@@ -6,14 +7,19 @@ These APIs (KIP-1071) require the feature `streams.version`, and `streams` must 
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.streams_group_describe import (
     DescribedGroup,
     StreamsGroupDescribeRequest,
 )
 from minikafka.protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
+from minikafka.protocol.messages.streams_group_topology_description_update import (
+    StreamsGroupTopologyDescriptionUpdateRequest,
+)
 from minikafka.runtime.slices import Steps
 from minikafka.server.api.groups.modern_groups import (
     Describer,
@@ -129,4 +135,23 @@ def describe_streams_groups(
 ) -> Steps[None]:
     """Describe the requested streams groups. Errors are reported per group."""
     require_protocol(context, _PROTOCOL, STREAMS_VERSION)
-    return _DESCRIBER.answer(context, request)
+    query = partial(describe, wants_description=request.include_topology_description)
+    return _DESCRIBER._replace(describe=query).answer(context, request)
+
+
+@handles(
+    ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE,
+    refusal=refuse_with_reason,
+    needs=[Permission.READ_GROUP],
+)
+def update_topology_description(
+    context: RequestContext, request: StreamsGroupTopologyDescriptionUpdateRequest
+) -> None:
+    """Raise UNSUPPORTED_VERSION, as Kafka does unless a Java plugin stores the descriptions
+    (KIP-1331). Members send a description only if a heartbeat response requests one.
+    """
+    require_protocol(context, _PROTOCOL, STREAMS_VERSION)
+    raise KafkaError(
+        ErrorCode.UNSUPPORTED_VERSION,
+        "The broker has no streams group topology description plugin configured.",
+    )

@@ -1,8 +1,9 @@
-"""Handler of TxnOffsetCommit (key 28, v0-5), which adds a group's offsets to a transaction.
+"""Handler of TxnOffsetCommit (key 28, v0-6), which adds a group's offsets to a transaction.
 
 The offsets are not visible until the transaction commits. v3 identifies the consumer (KIP-447), and
 v4 adds TRANSACTION_ABORTABLE. In v5 the broker adds the group's offsets partition to the
-transaction (KIP-890), which older clients do with AddOffsetsToTxn.
+transaction (KIP-890), which older clients do with AddOffsetsToTxn. v6 identifies topics by id
+(KIP-1319).
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from minikafka.protocol.messages.txn_offset_commit import (
 from minikafka.server.api.groups.refused_partitions import (
     PartlyRefusedResponse,
     take_refused_partitions,
+    take_unknown_topic_ids,
 )
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
@@ -37,7 +39,9 @@ if TYPE_CHECKING:
 _OPERATIONS = {
     4: TransactionSupportedOperation.GENERIC_ERROR_SUPPORTED,
     5: TransactionSupportedOperation.ADD_PARTITION,
+    6: TransactionSupportedOperation.ADD_PARTITION,
 }
+_TOPIC_IDS_SINCE = 6
 
 
 def refuse_commit(
@@ -50,6 +54,7 @@ def refuse_commit(
 def _refused(topic: TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCommitResponseTopic:
     return TxnOffsetCommitResponseTopic(
         name=topic.name,
+        topic_id=topic.topic_id,
         partitions=[
             TxnOffsetCommitResponsePartition(
                 partition_index=partition.partition_index, error_code=int(code)
@@ -74,7 +79,9 @@ def txn_offset_commit(
     """
     if not request.group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
-    refused = take_refused_partitions(context, request.topics, _refused)
+    has_ids = context.version >= _TOPIC_IDS_SINCE
+    refused = take_unknown_topic_ids(context, request.topics, _refused) if has_ids else []
+    refused += take_refused_partitions(context, request.topics, _refused)
     if not request.topics:
         return TxnOffsetCommitResponse(topics=refused)
     services = context.services
@@ -115,7 +122,7 @@ def _verify_and_stage(
     def stage(groups: GroupCoordinatorShard, decision: Decision, now: CurrentTime) -> None:
         # Offsets written after the transaction's marker would start a hanging transaction.
         partition.log.producers.check_guard(*producer, guard)
-        groups.commit_in_transaction(request, pending, decision, now)
+        groups.commit_in_transaction(request, context.version, pending, decision, now)
 
     def on_verified(errors: dict[TopicPartition, KafkaError]) -> None:
         if errors:

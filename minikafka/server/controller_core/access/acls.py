@@ -38,7 +38,9 @@ from minikafka.protocol.records.metadata.remove_access_control_entry_record impo
 )
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.partitions import RECORDS_PER_REQUEST
+from minikafka.server.metadata.record_versions import FEATURE_4_4_IV1
 from minikafka.server.security.authorizer.acl_filter import matching_acls
+from minikafka.server.security.authorizer.hosts import cidr_block
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -72,10 +74,11 @@ def create_acls(
         return set(map(_entry, state.image.acls.of_pattern(*pattern).get(principal, ())))
 
     for requested in request.creations:
-        reason = _invalid_reason(requested)
-        if reason is not None:
-            code = ErrorCode.INVALID_REQUEST
-            results.append(AclCreationResult(error_code=code, error_message=reason))
+        try:
+            _check_names(requested)
+            _check_host(requested.host, state.metadata_version)
+        except KafkaError as error:
+            results.append(AclCreationResult(error_code=error.code, error_message=error.message))
             continue
         results.append(AclCreationResult())
         pattern = requested.resource_type, requested.resource_pattern_type, requested.resource_name
@@ -98,17 +101,39 @@ def _is_a_filter(requested: AclCreation) -> bool:
     )
 
 
-def _invalid_reason(requested: AclCreation) -> str | None:
+def _check_names(requested: AclCreation) -> None:
     if requested.resource_type == ResourceType.CLUSTER and requested.resource_name != CLUSTER_NAME:
-        return f"The only valid name for the CLUSTER resource is {CLUSTER_NAME}"
+        raise _invalid(f"The only valid name for the CLUSTER resource is {CLUSTER_NAME}")
     if not requested.resource_name:
-        return "Invalid empty resource name"
+        raise _invalid("Invalid empty resource name")
     if ":" not in requested.principal:
-        return (
+        raise _invalid(
             f"Could not parse principal from `{requested.principal[:1000]}` (no colon is present "
             "separating the principal type from the principal name)"
         )
-    return None
+
+
+def _check_host(host: str, metadata_version: int) -> None:
+    if not host:
+        raise _invalid("Host pattern cannot be null or empty")
+    if "/" not in host:
+        return
+    # An older broker would ignore the ACL, and so would let in clients that a DENY ACL names.
+    if metadata_version < FEATURE_4_4_IV1:
+        raise KafkaError(
+            ErrorCode.UNSUPPORTED_VERSION,
+            f"CIDR-based ACL host patterns require metadata.version {FEATURE_4_4_IV1} (4.4-IV1) or "
+            "higher.",
+        )
+    if cidr_block(host) is None:
+        raise _invalid(
+            f"Invalid CIDR notation '{host[:1000]}': expected a block such as 192.0.2.0/24 or "
+            "2001:db8::/32"
+        )
+
+
+def _invalid(text: str) -> KafkaError:
+    return KafkaError(ErrorCode.INVALID_REQUEST, text)
 
 
 def _entry(acl: AclCreation | AccessControlEntryRecord) -> tuple[str, str, int, int]:

@@ -8,7 +8,7 @@ reported per entity.
 from __future__ import annotations
 
 from ipaddress import ip_address
-from math import isnan
+from math import isfinite
 from string import ascii_letters, digits
 from typing import TYPE_CHECKING, Final
 
@@ -155,7 +155,9 @@ def _check_value(keys: dict[str, tuple[int, str] | None], operation: OpData) -> 
     key, value = operation.key, operation.value
     if key not in keys:
         raise _invalid(f"Invalid configuration key {key}")
-    if isnan(value) or value <= 0:
+    if not isfinite(value):
+        raise _invalid(f"Quota {key} must be a finite number")
+    if value <= 0:
         raise _invalid(f"Quota {key} must be greater than 0")
     whole = keys[key]
     if whole is None:

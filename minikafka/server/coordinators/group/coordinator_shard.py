@@ -200,10 +200,15 @@ class GroupCoordinatorShard:
         offset_commits.commit(self.state, request, version, waiter, decision, now)
 
     def commit_in_transaction(
-        self, request: TxnOffsetCommitRequest, waiter: Waiter, decision: Decision, now: CurrentTime
+        self,
+        request: TxnOffsetCommitRequest,
+        version: int,
+        waiter: Waiter,
+        decision: Decision,
+        now: CurrentTime,
     ) -> None:
         """Handle a TxnOffsetCommit request from which unknown topics have been removed."""
-        transactional_commits.commit(self.state, request, waiter, decision, now)
+        transactional_commits.commit(self.state, request, version, waiter, decision, now)
 
     def delete_offsets(
         self, request: OffsetDeleteRequest, waiter: Waiter, decision: Decision

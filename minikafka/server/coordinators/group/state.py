@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.modern.group import ModernGroup
     from minikafka.server.coordinators.group.modern.member import ModernMember
     from minikafka.server.coordinators.group.streams.announcements import Announcements
+    from minikafka.server.coordinators.group.streams.task_offsets import TaskOffsets
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.settings.broker import BrokerSettings
 
@@ -65,6 +66,7 @@ class GroupsState:
         "random",
         "searches",
         "settings",
+        "task_offsets",
         "timer",
         "topic_ids",
         "topics",
@@ -79,6 +81,8 @@ class GroupsState:
         """The shutdown request and endpoint changes of each streams group, by group id. They are
         kept only in memory.
         """
+        self.task_offsets: dict[str, TaskOffsets] = {}
+        """The task offsets that the members of each streams group have reported, by group id."""
         self.searches: dict[str, PatternSearch] = {}
         """Each consumer group's latest search for topics that match its patterns. The search may
         still be running.
@@ -125,7 +129,7 @@ class GroupsState:
 
     def forget_modern_group(self, group_id: str) -> None:
         """Remove a consumer, share or streams group and its in-memory state."""
-        for by_group in (self.modern_groups, self.searches, self.announcements):
+        for by_group in (self.modern_groups, self.searches, self.announcements, self.task_offsets):
             by_group.pop(group_id, None)
 
     def new_member_id(self, prefix: str) -> str:

@@ -13,7 +13,7 @@ import asyncio
 import logging
 from typing import NamedTuple
 
-from minikafka.records.errors import MissingExtraError
+from minikafka.records.errors import MissingExtraError, OversizedRecordError
 from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.tasks import Scope
@@ -195,7 +195,7 @@ class LogCleaner:
                 log.topic,
                 log.partition,
             )
-        except (CorruptLogError, MissingExtraError) as error:
+        except (CorruptLogError, MissingExtraError, OversizedRecordError) as error:
             self._mark_uncleanable(log, error)
         except OSError as error:
             if is_open(directory, log):

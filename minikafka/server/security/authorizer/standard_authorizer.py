@@ -7,7 +7,6 @@ have no ACLs at all.
 
 from __future__ import annotations
 
-from ipaddress import IPv6Address
 from typing import TYPE_CHECKING, Final, Protocol
 
 from minikafka.protocol.acls import (
@@ -18,6 +17,7 @@ from minikafka.protocol.acls import (
     PermissionType,
 )
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.security.authorizer.hosts import ClientAddress
 from minikafka.server.settings.keys.authorizer import super_users
 
 if TYPE_CHECKING:
@@ -126,14 +126,14 @@ class StandardAuthorizer:
         """
         if self.operations(principal, host, permission.resource_type, _ANY_NAME) & permission.bit:
             return True
-        principals, hosts = (str(principal), WILDCARD_PRINCIPAL), _hosts(host)
+        principals, address = (str(principal), WILDCARD_PRINCIPAL), ClientAddress(host)
 
         def counts(acl: AccessControlEntryRecord, kind: PermissionType) -> bool:
             return (
                 acl.principal in principals
                 and acl.permission_type == kind
                 and acl.resource_type == permission.resource_type
-                and acl.host in hosts
+                and address.matches(acl.host)
                 and _bits(acl) & permission.bit != 0
             )
 
@@ -160,10 +160,10 @@ class StandardAuthorizer:
         if not patterns:
             return self._without_acls
         allowed = denied = 0
-        hosts = _hosts(host)
+        address = ClientAddress(host)
         for acls in patterns:
             for acl in (*acls.get(principal, ()), *acls.get(WILDCARD_PRINCIPAL, ())):
-                if acl.host not in hosts:
+                if not address.matches(acl.host):
                     continue
                 if acl.permission_type == PermissionType.ALLOW:
                     allowed |= _bits(acl) | _IMPLIED.get(acl.operation, 0)
@@ -184,16 +184,3 @@ def _covers(denying: AccessControlEntryRecord, allowing: AccessControlEntryRecor
     if denying.pattern_type == PatternType.LITERAL:
         return denying.resource_name == WILDCARD or allowing.pattern_type == PatternType.LITERAL
     return (allowing.pattern_type, allowing.resource_name) != (PatternType.LITERAL, WILDCARD)
-
-
-def _hosts(address: str) -> tuple[str, str]:
-    """Return the ACL host values that match a client address: the wildcard and the address.
-
-    The address is formatted as in Java, with all eight IPv6 groups (`0:0:0:0:0:0:0:1`) and with
-    IPv4-mapped addresses as plain IPv4.
-    """
-    if ":" in address:
-        parsed = IPv6Address(address.partition("%")[0])
-        groups = (f"{int(group, 16):x}" for group in parsed.packed.hex(":", 2).split(":"))
-        address = str(parsed.ipv4_mapped or ":".join(groups))
-    return WILDCARD, address

@@ -105,6 +105,11 @@ class MechanismConfig:
         assert declared is not None, f"{key} is not a broker key"
         return declared.parse(text)
 
+    def is_set(self, key: str) -> bool:
+        """Return whether `value` returns a configured value for `key`, instead of the default."""
+        prefixes = (self.prefix, f"listener.name.{self.listener.lower()}.", "")
+        return any(prefix + key in self._settings.originals for prefix in prefixes)
+
     def own_text(self, key: str) -> str | None:
         """Return the text of the setting `listener.name.<listener>.<mechanism>.<key>`, or None if
         it is unset or blank. Settings with a shorter prefix are not considered.

@@ -77,6 +77,7 @@ def offer(
     if config.mechanism == "PLAIN":
         new_server = _plain(config.options)
     elif config.mechanism == "OAUTHBEARER":
+        _require_expected_claims(config)
         validator = jwt_validator(config) if handler == JWT_VALIDATOR else _unsecured(config)
         new_server = partial(OAuthBearerServer, validator)
     else:
@@ -90,6 +91,29 @@ def accepts_unsigned_tokens(config: MechanismConfig) -> bool:
     """
     handler = config.own_text("sasl.server.callback.handler.class")
     return config.mechanism == "OAUTHBEARER" and handler != JWT_VALIDATOR
+
+
+def unverified_claims(config: MechanismConfig) -> list[str]:
+    """Return which of "audience" and "issuer" a validator of signed tokens has no value for."""
+    if config.mechanism != "OAUTHBEARER" or accepts_unsigned_tokens(config):
+        return []
+    claims = ("audience", "issuer")
+    return [each for each in claims if not config.value(f"sasl.oauthbearer.expected.{each}")]
+
+
+def _require_expected_claims(config: MechanismConfig) -> None:
+    """Raise `SecurityConfigError` if a claim is not verified and the settings forbid that.
+
+    Kafka 4.4 forbids it by default. Here only an explicit `false` does, so that configurations of
+    earlier versions keep working.
+    """
+    for claim in unverified_claims(config):
+        flag = f"sasl.oauthbearer.allow.unverified.{claim}"
+        if config.is_set(flag) and not config.value(flag):
+            raise config.error(
+                f"{flag} is false, but sasl.oauthbearer.expected.{claim} is not set. Set the "
+                f"expected {claim}, or set {flag}=true"
+            )
 
 
 def ignored_options(config: MechanismConfig) -> list[str]:

@@ -19,6 +19,7 @@ from minikafka.server.security.sasl.listener import (
     accepts_unsigned_tokens,
     ignored_options,
     offer,
+    unverified_claims,
 )
 from minikafka.server.security.sasl.node_login import (
     NewExchange,
@@ -65,7 +66,7 @@ class NodeSasl:
             failure_delay_ms=settings.connection_failed_authentication_delay_ms,
             wall_clock=self._wall_clock,
         )
-        self._warn_of_unsigned_tokens(settings, name)
+        self._warn_of_unverified_tokens(settings, name)
         self._warn_of_ignored_options(settings, name)
         return listener
 
@@ -103,7 +104,7 @@ class NodeSasl:
         offered, logins = self._changes(settings)
         for name in offered.keys() & self._listeners.keys():
             if "OAUTHBEARER" not in self._listeners[name].mechanisms:
-                self._warn_of_unsigned_tokens(settings, name)
+                self._warn_of_unverified_tokens(settings, name)
             self._listeners[name].mechanisms = offered[name]
             self._warn_of_ignored_options(settings, name)
             for config in self._configs(settings, name):
@@ -112,13 +113,24 @@ class NodeSasl:
         for name, (mechanism, new_exchange) in logins.items():
             self._logins[name].mechanism, self._logins[name].new_exchange = mechanism, new_exchange
 
-    def _warn_of_unsigned_tokens(self, settings: BrokerSettings, name: str) -> None:
+    def _warn_of_unverified_tokens(self, settings: BrokerSettings, name: str) -> None:
         if any(map(accepts_unsigned_tokens, self._configs(settings, name))):
             logger.warning(
                 "the listener %s accepts unsigned tokens, so any client can authenticate as any "
                 "user",
                 name,
             )
+        for config in self._configs(settings, name):
+            for claim in unverified_claims(config):
+                flag = f"sasl.oauthbearer.allow.unverified.{claim}"
+                logger.warning(
+                    "the listener %s does not verify the %s of tokens, because "
+                    "sasl.oauthbearer.expected.%s is not set%s",
+                    name,
+                    claim,
+                    claim,
+                    "" if config.value(flag) else f"; Apache Kafka 4.4 would require {flag}=true",
+                )
 
     def _warn_of_ignored_options(self, settings: BrokerSettings, name: str) -> None:
         for config in self._configs(settings, name):

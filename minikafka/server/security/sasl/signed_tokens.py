@@ -63,7 +63,7 @@ class KeySource(Protocol):
 class JwtValidator(NamedTuple):
     """Validates signed JWTs, like Kafka's OAuthBearerValidatorCallbackHandler.
 
-    If `audiences` is empty, a token must not name an audience.
+    If `audiences` is empty, a token must not name an audience, unless `allows_any_audience` is true.
     """
 
     source: KeySource
@@ -71,6 +71,7 @@ class JwtValidator(NamedTuple):
     issuer: str | None
     name_claim: str
     skew_ms: int
+    allows_any_audience: bool = False
 
     def validate(self, token: str, wall_ms: int) -> Authenticated:
         """Verify a token and return its principal. Raises `InvalidToken` if it is rejected."""
@@ -103,7 +104,10 @@ class JwtValidator(NamedTuple):
 
     def _check_audience(self, claim: object) -> None:
         named = claim if isinstance(claim, list) else [claim]
-        is_expected = any(each in self.audiences for each in named) if self.audiences else not claim
+        if self.audiences:
+            is_expected = any(each in self.audiences for each in named)
+        else:
+            is_expected = self.allows_any_audience or not claim
         if not is_expected:
             raise InvalidToken(f"the token's audience is {_shown(claim)}")
 

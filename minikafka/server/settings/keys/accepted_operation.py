@@ -45,6 +45,12 @@ client.quota.callback.class: class = null
     A Java class that computes client quotas. minikafka cannot load Java classes.
 follower.fetch.last.tiered.offset.enable: boolean = false, cluster-wide
     Whether an empty follower starts replicating after the last offset in tiered storage.
+log.remote.copy.lag.bytes: long = -1, -1.., cluster-wide
+    How many newer bytes a partition must have before a segment is copied to tiered storage. -1
+    selects the value of log.local.retention.bytes.
+log.remote.copy.lag.ms: long = 0, -1.., cluster-wide
+    How old a segment must be before it is copied to tiered storage. -1 selects the value of
+    log.local.retention.ms.
 log.local.retention.bytes: long = -2, -2.., cluster-wide
     How many bytes of a partition stay on local disk if tiered storage is enabled. -2 selects the
     value of log.retention.bytes.

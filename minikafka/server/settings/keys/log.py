@@ -334,6 +334,17 @@ class LogSettings(Declared):
         dynamic="cluster-wide",
         doc='The compression level that the broker uses if compression.type is "zstd".',
     )
+    max_decompressed_message_bytes = setting(
+        "max.decompressed.message.bytes",
+        2147483639,
+        kind=INT,
+        at_least=1,
+        at_most=2147483639,
+        dynamic="cluster-wide",
+        doc="The size of the largest record, after decompression, that the broker accepts in a "
+        "compressed batch. With a value below the default, the broker decompresses every batch that "
+        "it receives. Compaction and lookups by timestamp fail at a stored record that is larger.",
+    )
     message_max_bytes = setting(
         "message.max.bytes",
         1048588,

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from minikafka.server.settings.declare import Declared, SettingError, optional, setting
-from minikafka.server.settings.kinds import INT, LIST, LONG, PASSWORD, PLUGIN, STRING
+from minikafka.server.settings.kinds import BOOLEAN, INT, LIST, LONG, PASSWORD, PLUGIN, STRING
 
 JAVA_PACKAGE: Final = "org.apache.kafka.common.security."
 JWT_VALIDATOR: Final = JAVA_PACKAGE + "oauthbearer.OAuthBearerValidatorCallbackHandler"
@@ -182,6 +182,23 @@ class SaslSettings(Declared):
         kind=LONG,
         doc="How long the broker keeps retrying to load the JSON Web Key Set.",
     )
+    sasl_oauthbearer_allow_unverified_audience = setting(
+        "sasl.oauthbearer.allow.unverified.audience",
+        False,
+        kind=BOOLEAN,
+        doc="What a listener that validates signed tokens does if no expected audience is "
+        "configured. With true, it accepts every audience. With an explicit false, the node fails "
+        "at startup. If this setting is absent, the node logs a warning and accepts only tokens "
+        "without an audience.",
+    )
+    sasl_oauthbearer_allow_unverified_issuer = setting(
+        "sasl.oauthbearer.allow.unverified.issuer",
+        False,
+        kind=BOOLEAN,
+        doc="What a listener that validates signed tokens does if no expected issuer is "
+        "configured. With an explicit false, the node fails at startup. Otherwise, it logs a "
+        "warning and accepts every issuer.",
+    )
     sasl_oauthbearer_clock_skew_seconds = setting(
         "sasl.oauthbearer.clock.skew.seconds",
         30,
@@ -194,13 +211,13 @@ class SaslSettings(Declared):
         (),
         kind=LIST,
         doc='The audiences that the broker accepts in the "aud" claim of an OAuth token. If the '
-        "list is empty, the broker accepts only tokens without an audience.",
+        "list is empty, sasl.oauthbearer.allow.unverified.audience applies.",
     )
     sasl_oauthbearer_expected_issuer = optional(
         "sasl.oauthbearer.expected.issuer",
         kind=STRING,
         doc='The issuer that an OAuth token must name in its "iss" claim. If no issuer is '
-        "configured, the broker accepts tokens from any issuer.",
+        "configured, sasl.oauthbearer.allow.unverified.issuer applies.",
     )
     sasl_oauthbearer_sub_claim_name = setting(
         "sasl.oauthbearer.sub.claim.name",

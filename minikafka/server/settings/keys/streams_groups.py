@@ -1,7 +1,7 @@
-"""The broker's settings for streams groups (KIP-1071): membership and standby tasks."""
+"""The broker's settings for streams groups (KIP-1071): membership, standby tasks and offsets."""
 
 from minikafka.server.settings.declare import Declared, setting
-from minikafka.server.settings.kinds import INT, INT_MAX
+from minikafka.server.settings.kinds import INT, INT_MAX, LIST, LONG
 
 
 class StreamsGroupSettings(Declared):
@@ -101,4 +101,44 @@ class StreamsGroupSettings(Declared):
         kind=INT,
         at_least=0,
         doc="The largest value allowed for the group config streams.num.standby.replicas.",
+    )
+    group_streams_rack_aware_assignment_tags = setting(
+        "group.streams.rack.aware.assignment.tags",
+        (),
+        kind=LIST,
+        doc="The keys of the client tags that the members of a streams group should send. The "
+        "coordinator reports missing tags to the member, but assigns it tasks anyway.",
+    )
+    group_streams_acceptable_recovery_lag = setting(
+        "group.streams.acceptable.recovery.lag",
+        10000,
+        kind=LONG,
+        at_least=0,
+        internal=True,
+        doc="The largest lag, in offsets, at which a member of a streams group regards a task's "
+        "state as caught up.",
+    )
+    group_streams_task_offset_interval_ms = setting(
+        "group.streams.task.offset.interval.ms",
+        60000,
+        kind=INT,
+        at_least=1,
+        internal=True,
+        doc="How often the members of a streams group report the changelog offsets of their tasks.",
+    )
+    group_streams_min_task_offset_interval_ms = setting(
+        "group.streams.min.task.offset.interval.ms",
+        15000,
+        kind=INT,
+        at_least=1,
+        internal=True,
+        doc="The smallest value allowed for the group config streams.task.offset.interval.ms.",
+    )
+    group_streams_max_warmup_replicas = setting(
+        "group.streams.max.warmup.replicas",
+        20,
+        kind=INT,
+        at_least=0,
+        internal=True,
+        doc="The largest value allowed for the group config streams.num.warmup.replicas.",
     )

@@ -139,7 +139,7 @@ def test_transactional_commits_are_validated_by_member_epoch(bench: Any) -> None
         request = TxnOffsetCommitRequest(
             group_id="g",
             member_id=member_id,
-            generation_id=epoch,
+            generation_id_or_member_epoch=epoch,
             topics=[TxnOffsetCommitRequestTopic(name="t", partitions=[partition])],
         )
         response = bench.ask(

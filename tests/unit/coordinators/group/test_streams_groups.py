@@ -59,12 +59,12 @@ def commit(bench: Bench, index: int, member_id: str = "", epoch: int = -1) -> tu
     staged = txn_offset_commit.TxnOffsetCommitRequest(
         group_id="g",
         member_id=member_id,
-        generation_id=epoch,
+        generation_id_or_member_epoch=epoch,
         topics=[txn_offset_commit.TxnOffsetCommitRequestTopic(name="t", partitions=[partition])],
     )
     answers = (
         bench.ask(lambda *rest: bench.shard.commit(plain, 9, *rest)),
-        bench.ask(lambda *rest: bench.shard.commit_in_transaction(staged, *rest)),
+        bench.ask(lambda *rest: bench.shard.commit_in_transaction(staged, 5, *rest)),
     )
     first, second = (each.code if isinstance(each, KafkaError) else 0 for each in answers)
     return first, second

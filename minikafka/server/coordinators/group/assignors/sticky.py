@@ -1,9 +1,9 @@
 """The `sticky` assignor of streams groups (KIP-1071), which keeps tasks near their state.
 
 The members' counts of active tasks differ by at most one. Up to its quota, a member keeps its
-active tasks and then takes tasks for which it has a standby. The remaining tasks go to the least
-loaded processes. The standbys of a task with a changelog are placed in other processes, one per
-process, as far as there are enough processes.
+active tasks and then takes tasks for which it has a standby or reports local state. The remaining
+tasks go to the least loaded processes. The standbys of a task with a changelog are placed in other
+processes, one per process, as far as there are enough processes.
 """
 
 from __future__ import annotations
@@ -30,10 +30,16 @@ class StreamThread(NamedTuple):
 
 Threads: TypeAlias = Mapping[str, StreamThread]
 """The members of a streams group by member id."""
+Restored: TypeAlias = Mapping[str, Mapping[Task, int]]
+"""The changelog offset up to which each member reports local state for a task, by member id."""
 
 
 def assign(
-    members: Threads, tasks: Collection[Task], stateful: Collection[Task], standby_count: int
+    members: Threads,
+    tasks: Collection[Task],
+    stateful: Collection[Task],
+    standby_count: int,
+    restored: Restored | None = None,
 ) -> Threads:
     """Assign active and standby tasks to the members of a streams group, and return each member's
     new tasks.
@@ -43,28 +49,50 @@ def assign(
     before = dict(sorted(members.items()))
     after = {member_id: StreamThread(each.process_id, [], []) for member_id, each in before.items()}
     if after:
-        _assign_active(before, after, sorted(tasks))
-        _assign_standbys(before, after, sorted(stateful), standby_count)
+        _assign_active(before, after, sorted(tasks), restored or {})
+        _assign_standbys(before, after, sorted(stateful), standby_count, restored or {})
     return after
 
 
-def _assign_active(before: Threads, after: Threads, tasks: Sequence[Task]) -> None:
+def _assign_active(
+    before: Threads, after: Threads, tasks: Sequence[Task], restored: Restored
+) -> None:
     free = dict.fromkeys(tasks)
     quota, odd_count = divmod(len(tasks), len(after))
-    owners = [(after[member_id].active, each.active) for member_id, each in before.items()]
-    standby_owners = [(after[member_id].active, each.standby) for member_id, each in before.items()]
-    for active, candidates in (*owners, *standby_owners):
-        for task in sorted(candidates):
-            if task in free and len(active) < quota + bool(odd_count):
-                odd_count -= len(active) == quota
-                active.append(task)
-                del free[task]
+    for member_id, task in _with_state(before, restored):
+        active = after[member_id].active
+        if task in free and len(active) < quota + bool(odd_count):
+            odd_count -= len(active) == quota
+            active.append(task)
+            del free[task]
     least_loaded = LeastLoaded(_loads(after))
     for task in sorted(free, key=lambda task: task[::-1]):  # Sort by subtopology.
         after[least_loaded.take()].active.append(task)
 
 
-def _assign_standbys(before: Threads, after: Threads, tasks: Sequence[Task], wanted: int) -> None:
+def _with_state(members: Threads, restored: Restored) -> list[tuple[str, Task]]:
+    """Return the (member id, task) pairs in which the member has state for the task, best first.
+
+    Active tasks come before standbys, and standbys before state that is only reported. Within the
+    last two kinds, a higher offset comes first.
+    """
+
+    def most_restored_first(pair: tuple[str, Task]) -> int:
+        return -restored.get(pair[0], {}).get(pair[1], 0)
+
+    active = [(key, task) for key, each in members.items() for task in sorted(each.active)]
+    standby = [(key, task) for key, each in members.items() for task in sorted(each.standby)]
+    reported = [(key, task) for key in members for task in sorted(restored.get(key, ()))]
+    return (
+        active
+        + sorted(standby, key=most_restored_first)
+        + sorted(reported, key=most_restored_first)
+    )
+
+
+def _assign_standbys(
+    before: Threads, after: Threads, tasks: Sequence[Task], wanted: int, restored: Restored
+) -> None:
     count = min(wanted, len({each.process_id for each in after.values()}) - 1)
     processes: dict[Task, list[str]] = {task: [] for task in tasks}
     for member in after.values():
@@ -73,7 +101,11 @@ def _assign_standbys(before: Threads, after: Threads, tasks: Sequence[Task], wan
     total = sum(len(member.active) for member in after.values()) + count * len(tasks)
     quota = -(-total // len(after))
     for member_id, member in after.items():
-        for task in (*before[member_id].standby, *before[member_id].active):
+        for task in (
+            *before[member_id].standby,
+            *before[member_id].active,
+            *restored.get(member_id, ()),
+        ):
             holders = processes.get(task)
             has_capacity = len(member.active) + len(member.standby) < quota
             if (

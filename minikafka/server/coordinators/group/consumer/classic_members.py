@@ -26,10 +26,13 @@ from minikafka.server.coordinators.group.classic.subscriptions import (
 )
 from minikafka.server.coordinators.group.consumer import membership, migration
 from minikafka.server.coordinators.group.consumer.group import ConsumerGroup
-from minikafka.server.coordinators.group.modern import target_assignment
+from minikafka.server.coordinators.group.modern import static_members, target_assignment
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.server.coordinators.group.modern.member import MemberState
-from minikafka.server.coordinators.group.modern.membership import schedule_rebalance_timeout
+from minikafka.server.coordinators.group.modern.membership import (
+    require_capacity,
+    schedule_rebalance_timeout,
+)
 from minikafka.server.coordinators.group.state import REBALANCE
 
 if TYPE_CHECKING:
@@ -59,7 +62,13 @@ def join(
     The coordinator responds without waiting for other members. Raises INCONSISTENT_GROUP_PROTOCOL
     or GROUP_MAX_SIZE_REACHED.
     """
-    membership.require_capacity(state, group, request.member_id, request.group_instance_id)
+    if state.settings.group_consumer_migration_policy.upper() == "DISABLED":
+        raise KafkaError(
+            ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
+            f"Cannot join the consumer group {group.group_id} with the classic protocol because "
+            "the group migration is disabled.",
+        )
+    require_capacity(state, group, request.member_id, request.group_instance_id)
     subscription = _subscription(group, request)
     if not request.member_id and request.group_instance_id is None:
         request.member_id = state.new_uuid()
@@ -85,7 +94,7 @@ def join(
             )
             decision.answer(waiter, response)
             return
-        membership.replace_static_member(draft, owner, member_id)
+        static_members.replace(draft, owner, member_id)
     topic_ids = state.topics.ids([each.topic for each in subscription.owned_partitions])
     owned = {
         topic_ids[each.topic]: each.partitions

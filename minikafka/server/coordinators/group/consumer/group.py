@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.records.group.consumer_group_partition_metadata_key import (
     ConsumerGroupPartitionMetadataKey,
 )
@@ -26,46 +25,21 @@ if TYPE_CHECKING:
 
 
 class ConsumerGroup(ModernGroup[ConsumerMember]):
-    """The coordinator's state of a consumer group (KIP-848), including its static members and
-    regular expression subscriptions.
+    """The coordinator's state of a consumer group (KIP-848), including its regular expression
+    subscriptions.
     """
 
-    __slots__ = ("patterns", "static_members")
+    __slots__ = ("patterns",)
 
     kind = CONSUMER
     member_type = ConsumerMember
 
     def __init__(self, group_id: str) -> None:
         super().__init__(group_id)
-        self.static_members: dict[str, str] = {}
-        """The member id of each static member, by instance id."""
         self.patterns: dict[str, ConsumerGroupRegularExpressionValue] = {}
         """The topics that match each regular expression that a member subscribes to. An expression
         has no entry until it has been matched against the topic names.
         """
-
-    def static_member(self, instance_id: str) -> ConsumerMember | None:
-        member_id = self.static_members.get(instance_id)
-        return None if member_id is None else self.members.get(member_id)
-
-    def check_member(self, member_id: str, instance_id: str | None) -> ConsumerMember:
-        """Return the consumer group member with the given member id and instance id.
-
-        Raises UNKNOWN_MEMBER_ID if there is no such member, and FENCED_INSTANCE_ID if the instance
-        id now belongs to another member.
-        """
-        if instance_id is None:
-            return self.member(member_id)
-        member = self.static_member(instance_id)
-        if member is None:
-            raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"Instance id {instance_id} is unknown.")
-        if member.member_id != member_id:
-            raise KafkaError(
-                ErrorCode.FENCED_INSTANCE_ID,
-                f"Static member {member_id} with instance id {instance_id} was fenced by member "
-                f"{member.member_id}.",
-            )
-        return member
 
     # -- subscriptions ----------------------------------------------------------------------------
 
@@ -98,17 +72,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
             self.patterns.pop(key.regular_expression, None)
         else:
             self.patterns[key.regular_expression] = value
-
-    def _admit(self, member: ConsumerMember) -> None:
-        super()._admit(member)
-        if member.instance_id is not None:
-            self.static_members[member.instance_id] = member.member_id
-
-    def _release(self, member: ConsumerMember) -> None:
-        super()._release(member)
-        instance_id = member.instance_id
-        if instance_id is not None and self.static_members.get(instance_id) == member.member_id:
-            del self.static_members[instance_id]
 
     def _keys(self) -> Iterator[Message]:
         group_id = self.group_id

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.consumer_group_heartbeat import (
     Assignment,
     ConsumerGroupHeartbeatRequest,
@@ -24,13 +23,11 @@ from minikafka.server.coordinators.group.consumer.heartbeat_validation import (
     check_pattern,
     check_request,
 )
-from minikafka.server.coordinators.group.consumer.member import (
-    LEAVE_GROUP_STATIC_EPOCH,
-)
+from minikafka.server.coordinators.group.modern import static_members
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.server.coordinators.group.modern.heartbeat_validation import check_epoch
-from minikafka.server.coordinators.group.modern.member import CurrentAssignment
-from minikafka.server.coordinators.group.modern.membership import set_assignment
+from minikafka.server.coordinators.group.modern.member import LEAVE_GROUP_STATIC_EPOCH
+from minikafka.server.coordinators.group.modern.membership import require_capacity
 
 if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
@@ -102,7 +99,7 @@ def _draft(
     """
     if request.member_epoch or request.group_id in state.modern_groups:
         group = state.require(ConsumerGroup, request.group_id)
-        membership.require_capacity(state, group, request.member_id, request.instance_id)
+        require_capacity(state, group, request.member_id, request.instance_id)
         return GroupDraft(group, decision)
     classic = state.groups.get(request.group_id)
     if classic is not None:
@@ -123,17 +120,8 @@ def _known_member(
         member = group.check_member(member_id, instance_id)
         check_epoch(group, member, request.member_epoch, owned)
         return member
-    owner = None if instance_id is None else group.static_member(instance_id)
-    if owner is None or owner.member_id == member_id:
-        return group.members.get(member_id)
-    if not owner.has_left_temporarily and not owner.is_classic:
-        raise KafkaError(
-            ErrorCode.UNRELEASED_INSTANCE_ID,
-            f"Static member {member_id} with instance id {instance_id} cannot join the group "
-            f"because the instance id is owned by {owner.member_id} member.",
-        )
-    membership.replace_static_member(draft, owner, member_id)
-    return draft.group.members[member_id]
+    static_members.take_over(draft, member_id, instance_id)
+    return draft.group.members.get(member_id)
 
 
 def _metadata(
@@ -216,13 +204,7 @@ def _leave(
     group = state.require(ConsumerGroup, request.group_id)
     member = group.check_member(request.member_id, request.instance_id)
     if request.member_epoch == LEAVE_GROUP_STATIC_EPOCH:
-        # The member keeps its partitions until it returns or its session expires.
-        away = CurrentAssignment(
-            LEAVE_GROUP_STATIC_EPOCH,
-            member.assignment.epoch,
-            partitions=member.assignment.partitions_at_epoch_zero(),
-        )
-        set_assignment(state, GroupDraft(group, decision), member, away, now)
+        static_members.leave_temporarily(GroupDraft(group, decision), member)
     else:
         migration.remove_members(state, group, [member.member_id], decision, now)
     decision.answer(

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.server.coordinators.group.consumer.member import LEAVE_GROUP_STATIC_EPOCH
 from minikafka.server.coordinators.group.modern.heartbeat_validation import (
     JOIN_EPOCH,
     check_names,
     require,
 )
+from minikafka.server.coordinators.group.modern.member import LEAVE_GROUP_STATIC_EPOCH
 from minikafka.server.regex.errors import PatternError
 from minikafka.server.regex.pattern import Pattern
 

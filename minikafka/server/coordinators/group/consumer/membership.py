@@ -1,4 +1,4 @@
-"""Membership changes in consumer groups, including pattern subscriptions and static members."""
+"""Membership changes in consumer groups, including pattern subscriptions."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from minikafka.server.coordinators.group.consumer import assignment
 from minikafka.server.coordinators.group.consumer.topic_patterns import forget_unused, search_if_due
 from minikafka.server.coordinators.group.modern import membership, target_assignment
-from minikafka.server.coordinators.group.modern.member import CurrentAssignment
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -22,18 +21,6 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.modern.reconciliation import Owned
     from minikafka.server.coordinators.group.state import GroupsState
     from minikafka.server.security.authorizer.caller import Caller
-
-
-def require_capacity(
-    state: GroupsState, group: ConsumerGroup, member_id: str, instance_id: str | None
-) -> None:
-    """Raise GROUP_MAX_SIZE_REACHED if a new member would exceed `group.consumer.max.size`.
-
-    A returning static member replaces its previous instance and is always accepted, although Kafka
-    4.3 rejects such a member when the group is full (KAFKA-20601).
-    """
-    if instance_id not in group.static_members:
-        membership.require_capacity(state, group, member_id)
 
 
 def update_member(
@@ -84,19 +71,6 @@ def _set_metadata(
         return metadata.subscribed_topic_names != names
     topics = frozenset() if before is None else group.subscribed_topics(before)
     return group.subscribed_topics(group.members[member_id]) != topics
-
-
-def replace_static_member(
-    draft: GroupDraft[ConsumerGroup], old: ConsumerMember, member_id: str
-) -> None:
-    """Transfer a static member's metadata and assignment to its new member id."""
-    target = draft.group.targets.get(old.member_id, {})
-    draft.remove_member(old.member_id)
-    draft.set_metadata(member_id, old.metadata)
-    draft.set_target(member_id, target)
-    draft.set_assignment(
-        member_id, CurrentAssignment(epoch=0, partitions=old.assignment.partitions_at_epoch_zero())
-    )
 
 
 def remove_members(

@@ -33,6 +33,7 @@ from minikafka.server.coordinators.group.classic.subscriptions import (
 )
 from minikafka.server.coordinators.group.consumer import membership
 from minikafka.server.coordinators.group.consumer.group import ConsumerGroup
+from minikafka.server.coordinators.group.modern import static_members
 from minikafka.server.coordinators.group.modern.group import FIRST_EPOCH
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.server.coordinators.group.modern.member import CurrentAssignment
@@ -245,7 +246,7 @@ def replace_last_consumer_member(
     kept = group.subscribed_topics(old) == frozenset(metadata.subscribed_topic_names)
     settled = all(each is old or each.has_reached(group.epoch) for each in group.members.values())
     changed = GroupDraft(group, Decision())
-    membership.replace_static_member(changed, old, member_id)
+    static_members.replace(changed, old, member_id)
     changed.set_metadata(member_id, metadata)
     decision.records.extend(group.member_tombstones(old.member_id))
     classic = downgrade(state, changed.group, (), decision, now)

@@ -54,6 +54,7 @@ class ModernGroup(Generic[MemberT]):
         "members",
         "metadata_hash",
         "owners",
+        "static_members",
         "targets",
     )
 
@@ -72,6 +73,8 @@ class ModernGroup(Generic[MemberT]):
         self.assignment_epoch = FIRST_EPOCH
         self.assignment_wall_ms = 0
         self.members: dict[str, MemberT] = {}
+        self.static_members: dict[str, str] = {}
+        """The member id of each static member, by instance id."""
         self.targets: dict[str, Target] = {}
         """The target assignment of each member, by member id."""
         self.owners: dict[Hashable, str] = {}
@@ -107,6 +110,29 @@ class ModernGroup(Generic[MemberT]):
             raise KafkaError(
                 ErrorCode.UNKNOWN_MEMBER_ID,
                 f"Member {member_id} is not a member of group {self.group_id}.",
+            )
+        return member
+
+    def static_member(self, instance_id: str) -> MemberT | None:
+        member_id = self.static_members.get(instance_id)
+        return None if member_id is None else self.members.get(member_id)
+
+    def check_member(self, member_id: str, instance_id: str | None) -> MemberT:
+        """Return the member with the given member id and instance id.
+
+        Raises UNKNOWN_MEMBER_ID if there is no such member, and FENCED_INSTANCE_ID if the instance
+        id now belongs to another member.
+        """
+        if instance_id is None:
+            return self.member(member_id)
+        member = self.static_member(instance_id)
+        if member is None:
+            raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"Instance id {instance_id} is unknown.")
+        if member.member_id != member_id:
+            raise KafkaError(
+                ErrorCode.FENCED_INSTANCE_ID,
+                f"Static member {member_id} with instance id {instance_id} was fenced by member "
+                f"{member.member_id}.",
             )
         return member
 
@@ -205,8 +231,13 @@ class ModernGroup(Generic[MemberT]):
     def _admit(self, member: MemberT) -> None:
         self.members[member.member_id] = member
         self.owners.update(dict.fromkeys(self._all_claims(member), member.member_id))
+        if member.instance_id is not None:
+            self.static_members[member.instance_id] = member.member_id
 
     def _release(self, member: MemberT) -> None:
+        instance_id = member.instance_id
+        if instance_id is not None and self.static_members.get(instance_id) == member.member_id:
+            del self.static_members[instance_id]
         for claim in self._all_claims(member):
             if self.owners.get(claim) == member.member_id:
                 del self.owners[claim]

@@ -22,6 +22,10 @@ Partitions: TypeAlias = Mapping[Source, Mapping[int, int]]
 and subtopology id) to partition index to the member epoch at which the partition was assigned.
 """
 
+LEAVE_GROUP_STATIC_EPOCH: Final = -2
+"""The special member epoch that a static member sends to leave its group temporarily. The member
+keeps this epoch until it rejoins.
+"""
 _NO_PARTITIONS: Final[Mapping[Source, Mapping[int, int]]] = {}
 
 
@@ -120,8 +124,13 @@ class ModernMember:
 
     @property
     def instance_id(self) -> str | None:
-        """The instance id of a static member, or None. Only consumer groups have static members."""
-        return None
+        """The instance id of a static member, or None. Share groups have no static members."""
+        return getattr(self.metadata, "instance_id", None) or None
+
+    @property
+    def has_left_temporarily(self) -> bool:
+        """Whether this is a static member that has left temporarily."""
+        return self.assignment.epoch == LEAVE_GROUP_STATIC_EPOCH
 
     @property
     def own_session_timeout_ms(self) -> int | None:

@@ -26,9 +26,14 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.state import GroupsState
 
 
-def require_capacity(state: GroupsState, group: ModernGroup[Any], member_id: str) -> None:
-    """Raise GROUP_MAX_SIZE_REACHED if the member is new and the group is full."""
-    if member_id in group.members:
+def require_capacity(
+    state: GroupsState, group: ModernGroup[Any], member_id: str, instance_id: str | None = None
+) -> None:
+    """Raise GROUP_MAX_SIZE_REACHED if the member is new and the group is full.
+
+    A returning static member replaces its previous instance, so it does not count as new.
+    """
+    if member_id in group.members or instance_id in group.static_members:
         return
     max_size = state.settings.value(group.kind.max_size_key)
     if len(group.members) >= max_size:

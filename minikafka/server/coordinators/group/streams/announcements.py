@@ -56,7 +56,7 @@ class Announcements:
             and before.assignment.has_same_partitions(after.assignment)
         )
         has_changed = endpoint is not None and not is_same
-        if group.epoch != self.group_epoch:
+        if group.epoch != self.group_epoch or before is None:
             count = sum(each.metadata.user_endpoint is not None for each in group.members.values())
             has_changed |= count != self.endpoint_count
             self.group_epoch, self.endpoint_count = group.epoch, count

@@ -9,8 +9,8 @@ from minikafka.server.coordinators.group.modern import membership, target_assign
 from minikafka.server.coordinators.group.state import INITIAL_DELAY
 from minikafka.server.coordinators.group.streams.group import (
     NOT_VALIDATED,
+    AssignmentConfigs,
     StreamsGroup,
-    epoch_value,
 )
 from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY
 
@@ -24,21 +24,25 @@ if TYPE_CHECKING:
 def begin_epoch_if_changed(
     state: GroupsState, draft: GroupDraft[StreamsGroup], *, has_member_changed: bool
 ) -> None:
-    """Start a new group epoch if a streams group's members, topics or number of standby replicas
-    have changed.
+    """Start a new group epoch if a streams group's members, topics or assignment configs have
+    changed.
     """
     group = draft.group
     assert group.topology is not None, "a streams group with members must have a topology"
     is_ready = group.configured(state.topics).obstacle is None
     validated = group.topology.epoch if is_ready else NOT_VALIDATED
-    standby_count = state.configs.number(group.group_id, "streams.num.standby.replicas")
+    configs = AssignmentConfigs(
+        state.configs.number(group.group_id, "streams.num.standby.replicas"),
+        state.configs.value(group.group_id, "streams.rack.aware.assignment.tags"),
+    )
     if (
         has_member_changed
-        or (validated, standby_count) != (group.validated_topology_epoch, group.standby_count)
+        or (validated, configs) != (group.validated_topology_epoch, group.assignment_configs)
         or membership.have_topics_changed(state, group)
     ):
-        metadata_hash = group.hash_topics(state.topics)
-        value = epoch_value(group.epoch + 1, metadata_hash, validated, standby_count)
+        value = group.epoch_value(group.epoch + 1, group.hash_topics(state.topics))
+        value.validated_topology_epoch = validated
+        value.last_assignment_configs = configs.to_record()
         draft.set(group.kind.records.epoch_key, value)
 
 
@@ -86,7 +90,16 @@ def _targets(state: GroupsState, group: StreamsGroup) -> dict[str, Target]:
         member_id: _thread(member.metadata.process_id, group.targets.get(member_id, {}))
         for member_id, member in group.members.items()
     }
-    assigned = sticky.assign(threads, tasks, stateful, group.standby_count)
+    offsets = state.task_offsets[group.group_id]
+    restored = {
+        member_id: {
+            (each.partition, each.subtopology_id): each.offset
+            for each in offsets.of(member_id).offsets
+        }
+        for member_id in group.members
+    }
+    standby_count = group.assignment_configs.standby_count
+    assigned = sticky.assign(threads, tasks, stateful, standby_count, restored)
     return {member_id: _target(thread) for member_id, thread in assigned.items()}
 
 

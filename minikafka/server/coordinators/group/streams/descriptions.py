@@ -12,30 +12,41 @@ from minikafka.protocol.messages.streams_group_describe import (
     Member,
     Subtopology,
     TaskIds,
+    TaskOffset,
     TopicInfo,
     Topology,
 )
 from minikafka.server.coordinators.group.streams.group import StreamsGroup
 from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY, task_ids
+from minikafka.server.coordinators.group.streams.task_offsets import MemberOffsets, TaskOffsets
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
+    from minikafka.protocol.messages import streams_group_heartbeat as reported
     from minikafka.protocol.records.group import streams_group_topology_value as stored
     from minikafka.server.coordinators.group.modern.member import ModernMember, Source
     from minikafka.server.coordinators.group.state import GroupsState
 
+_NOT_REQUESTED, _NOT_STORED = 0, 1
+"""The values of `topology_description_status` on a broker without a plugin (KIP-1331)."""
 
-def describe(state: GroupsState, group_id: str) -> DescribedGroup:
+
+def describe(
+    state: GroupsState, group_id: str, *, wants_description: bool = False
+) -> DescribedGroup:
     """Describe a streams group. Raises GROUP_ID_NOT_FOUND if it is unknown or of another type."""
     group = state.require(StreamsGroup, group_id, missing="Group")
+    offsets = state.task_offsets.get(group_id, TaskOffsets())
     return DescribedGroup(
         group_id=group_id,
         group_state=group.state,
         group_epoch=group.epoch,
         assignment_epoch=group.assignment_epoch,
         topology=_topology(state, group),
-        members=[_member(group, member) for member in group.members.values()],
+        members=[_member(group, each, offsets.of(key)) for key, each in group.members.items()],
+        topology_description_status=_NOT_STORED if wants_description else _NOT_REQUESTED,
+        assignor_name="sticky",
     )
 
 
@@ -76,12 +87,13 @@ def _topics(topics: Iterable[stored.TopicInfo], sizes: Mapping[str, int]) -> lis
     ]
 
 
-def _member(group: StreamsGroup, member: ModernMember) -> Member:
+def _member(group: StreamsGroup, member: ModernMember, offsets: MemberOffsets) -> Member:
     metadata = member.metadata
     endpoint = metadata.user_endpoint
     return Member(
         member_id=member.member_id,
         member_epoch=member.assignment.epoch,
+        instance_id=member.instance_id,
         rack_id=metadata.rack_id,
         client_id=metadata.client_id,
         client_host=metadata.client_host,
@@ -91,9 +103,18 @@ def _member(group: StreamsGroup, member: ModernMember) -> Member:
         if endpoint is None
         else Endpoint(host=endpoint.host, port=endpoint.port),
         client_tags=[KeyValue(key=tag.key, value=tag.value) for tag in metadata.client_tags],
+        task_offsets=_offsets(offsets.offsets),
+        task_end_offsets=_offsets(offsets.end_offsets),
         assignment=_assignment(member.assignment.partitions),
         target_assignment=_assignment(group.targets.get(member.member_id, {})),
     )
+
+
+def _offsets(offsets: Iterable[reported.TaskOffset]) -> list[TaskOffset]:
+    return [
+        TaskOffset(subtopology_id=each.subtopology_id, partition=each.partition, offset=each.offset)
+        for each in sorted(offsets, key=lambda each: (each.subtopology_id, each.partition))
+    ]
 
 
 def _assignment(tasks: Mapping[Source, Iterable[int]]) -> Assignment:

@@ -6,7 +6,7 @@ are missing or have incompatible partition counts.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from minikafka.protocol.records.group.streams_group_metadata_value import (
     LastAssignmentConfig,
@@ -21,6 +21,7 @@ from minikafka.server.coordinators.group.streams.configured_topology import (
 )
 from minikafka.server.coordinators.group.streams.records import ACTIVE, STREAMS
 from minikafka.server.coordinators.group.streams.topology import Topology
+from minikafka.server.settings.kinds import parse_list
 
 if TYPE_CHECKING:
     from collections.abc import Hashable, Iterable
@@ -34,12 +35,39 @@ if TYPE_CHECKING:
 NOT_READY: Final = "NotReady"
 NOT_VALIDATED: Final = -1
 _STANDBY_REPLICAS: Final = "num.standby.replicas"
+_RACK_AWARE_TAGS: Final = "rack.aware.assignment.tags"
+
+
+class AssignmentConfigs(NamedTuple):
+    """The group configs that are stored with a group epoch. A change starts a new epoch."""
+
+    standby_count: int = 0
+    rack_aware_tags: tuple[str, ...] = ()
+
+    @classmethod
+    def from_record(cls, stored: Iterable[LastAssignmentConfig]) -> AssignmentConfigs:
+        texts = {each.key: each.value for each in stored}
+        tags = parse_list(texts.get(_RACK_AWARE_TAGS, ""))
+        return cls(int(texts.get(_STANDBY_REPLICAS, 0)), tuple(tags))
+
+    def to_record(self) -> list[LastAssignmentConfig]:
+        texts = {
+            _STANDBY_REPLICAS: str(self.standby_count),
+            _RACK_AWARE_TAGS: ",".join(self.rack_aware_tags),
+        }
+        return [LastAssignmentConfig(key=key, value=text) for key, text in texts.items() if text]
 
 
 class StreamsGroup(ModernGroup[ModernMember]):
     """A streams group, whose members run the tasks of a Kafka Streams topology."""
 
-    __slots__ = ("_configured", "standby_count", "topology", "validated_topology_epoch")
+    __slots__ = (
+        "_configured",
+        "_description_epochs",
+        "assignment_configs",
+        "topology",
+        "validated_topology_epoch",
+    )
 
     kind = STREAMS
     member_type = ModernMember
@@ -51,8 +79,10 @@ class StreamsGroup(ModernGroup[ModernMember]):
         """The epoch of the topology, or `NOT_VALIDATED` if the topology's topics were missing or
         invalid when the current group epoch began.
         """
-        self.standby_count = 0
-        """The value of `streams.num.standby.replicas` at the start of the group epoch."""
+        self.assignment_configs = AssignmentConfigs()
+        # Only Apache Kafka's plugin for topology descriptions (KIP-1331) uses these two epochs.
+        # They are kept in case the group moves back to such a broker.
+        self._description_epochs = (-1, -1)
         self._configured: tuple[int, ConfiguredTopology] | None = None
 
     @property
@@ -105,29 +135,28 @@ class StreamsGroup(ModernGroup[ModernMember]):
             self._configured, self.checked_version = None, NOT_CHECKED
         elif isinstance(value, StreamsGroupMetadataValue):
             self.validated_topology_epoch = value.validated_topology_epoch
-            configs = {each.key: each.value for each in value.last_assignment_configs or ()}
-            self.standby_count = int(configs.get(_STANDBY_REPLICAS, 0))
+            configs = value.last_assignment_configs or ()
+            self.assignment_configs = AssignmentConfigs.from_record(configs)
+            self._description_epochs = (
+                value.stored_description_topology_epoch,
+                value.failed_description_topology_epoch,
+            )
 
     def epoch_value(self, epoch: int, metadata_hash: int) -> StreamsGroupMetadataValue:
-        """Build the value of the record that starts a new epoch of the streams group. The topology
-        epoch and the number of standby replicas keep their current values.
+        """Build the value of the record that starts a new epoch of the streams group. All other
+        fields of that record keep their current values.
         """
-        return epoch_value(epoch, metadata_hash, self.validated_topology_epoch, self.standby_count)
+        stored_epoch, failed_epoch = self._description_epochs
+        return StreamsGroupMetadataValue(
+            epoch=epoch,
+            metadata_hash=metadata_hash,
+            validated_topology_epoch=self.validated_topology_epoch,
+            last_assignment_configs=self.assignment_configs.to_record(),
+            stored_description_topology_epoch=stored_epoch,
+            failed_description_topology_epoch=failed_epoch,
+        )
 
     def _keys(self) -> Iterable[Message]:
         types = STREAMS.records
         key_types = (types.target_epoch_key, types.epoch_key, StreamsGroupTopologyKey)
         return [key_type(group_id=self.group_id) for key_type in key_types]
-
-
-def epoch_value(
-    epoch: int, metadata_hash: int, validated_topology_epoch: int, standby_count: int
-) -> StreamsGroupMetadataValue:
-    return StreamsGroupMetadataValue(
-        epoch=epoch,
-        metadata_hash=metadata_hash,
-        validated_topology_epoch=validated_topology_epoch,
-        last_assignment_configs=[
-            LastAssignmentConfig(key=_STANDBY_REPLICAS, value=str(standby_count))
-        ],
-    )

@@ -1,11 +1,12 @@
 """StreamsGroupHeartbeat, with which stream threads join, stay in and leave a group (KIP-1071).
 
-Member epoch 0 joins the group and -1 leaves it. Tasks move between members in the same way as the
-partitions of a consumer group.
+Member epoch 0 joins the group, -1 leaves it, and -2 lets a static member leave temporarily. Tasks
+move between members in the same way as the partitions of a consumer group.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.protocol.messages.streams_group_heartbeat import (
@@ -21,7 +22,7 @@ from minikafka.protocol.records.group.streams_group_member_metadata_value import
 )
 from minikafka.protocol.records.group.streams_group_topology_key import StreamsGroupTopologyKey
 from minikafka.server.coordinators.group import records
-from minikafka.server.coordinators.group.modern import membership
+from minikafka.server.coordinators.group.modern import membership, static_members
 from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.server.coordinators.group.modern.heartbeat_validation import (
     JOIN_EPOCH,
@@ -46,6 +47,7 @@ from minikafka.server.coordinators.group.streams.records import (
     read_tasks,
     task_ids,
 )
+from minikafka.server.coordinators.group.streams.task_offsets import TaskOffsets
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -55,6 +57,9 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.classic.member import Client
     from minikafka.server.coordinators.group.modern.member import ModernMember, Partitions, Target
     from minikafka.server.coordinators.group.state import GroupsState
+
+_MISSING_TAGS_SINCE = 1
+_MAX_LISTED_CHARS = 1000
 
 
 class HeartbeatResult(NamedTuple):
@@ -77,24 +82,30 @@ def heartbeat(
     """Handle a StreamsGroupHeartbeat request.
 
     Raises UNKNOWN_MEMBER_ID, INVALID_REQUEST, GROUP_ID_NOT_FOUND, GROUP_MAX_SIZE_REACHED,
-    FENCED_MEMBER_EPOCH or STREAMS_INVALID_TOPOLOGY.
+    FENCED_INSTANCE_ID, UNRELEASED_INSTANCE_ID, FENCED_MEMBER_EPOCH or STREAMS_INVALID_TOPOLOGY.
     """
     check_request(request)
-    if request.member_epoch == LEAVE_EPOCH:
+    if request.member_epoch < JOIN_EPOCH:
         decision.answer(waiter, HeartbeatResult(_leave(state, request, decision)))
         return
     member_id = request.member_id
     owned = None
     if request.active_tasks is not None:
-        owned = read_tasks(request.active_tasks, request.standby_tasks or ())
+        owned = read_tasks(
+            request.active_tasks, request.standby_tasks or (), request.warmup_tasks or ()
+        )
     if request.member_epoch == JOIN_EPOCH:
         draft, new_topology = _admit(state, request, decision, now)
     else:
         draft, new_topology = GroupDraft(_known_group(state, request, owned), decision), None
     before = draft.group.members.get(member_id)
-    has_changed = draft.set_metadata(member_id, _metadata(request, client, before))
+    metadata = _metadata(request, client, before)
+    has_changed = draft.set_metadata(member_id, metadata)
+    if has_changed and before is not None and request.instance_id is not None:
+        has_changed = _assignor_input(metadata) != _assignor_input(before.metadata)
     if new_topology is not None:
         draft.set(StreamsGroupTopologyKey, new_topology.value)
+    _note_task_offsets(state, draft.group, request)
     assignment.begin_epoch_if_changed(state, draft, has_member_changed=has_changed)
     delayed_by = assignment.assign_if_due(state, draft, now)
     member = draft.group.members[member_id]
@@ -102,6 +113,8 @@ def heartbeat(
     membership.set_assignment(state, draft, member, reached, now)
     state.extend_modern_session(draft.group, member, now.monotonic_ms)
     response = _response(state, draft.group, request, before, delayed_by, owned)
+    if client.version >= _MISSING_TAGS_SINCE:
+        response.status = [*(response.status or ()), *_missing_tags(draft.group, member)]
     missing_topics = draft.group.configured(state.topics).missing_topics
     decision.answer(waiter, HeartbeatResult(response, missing_topics))
 
@@ -118,7 +131,7 @@ def _admit(
     classic = state.groups.get(group_id)
     is_new = group_id not in state.modern_groups and (classic is None or not classic.members)
     group = StreamsGroup(group_id) if is_new else state.require(StreamsGroup, group_id)
-    membership.require_capacity(state, group, request.member_id)
+    membership.require_capacity(state, group, request.member_id, request.instance_id)
     assert request.topology is not None, "a request to join a streams group must include a topology"
     requested = topology.from_request(request.topology)
     if group.topology is None:
@@ -130,7 +143,9 @@ def _admit(
     if not group.members:
         state.announcements.pop(group_id, None)
         assignment.begin_initial_delay(state, group_id, now)
-    return GroupDraft(group, decision), requested if group.topology is None else None
+    draft = GroupDraft(group, decision)
+    static_members.take_over(draft, request.member_id, request.instance_id)
+    return draft, requested if group.topology is None else None
 
 
 def _known_group(
@@ -140,12 +155,13 @@ def _known_group(
     return the group.
     """
     group = state.require(StreamsGroup, request.group_id)
-    check_epoch(group, group.member(request.member_id), request.member_epoch, owned)
+    member = group.check_member(request.member_id, request.instance_id)
+    check_epoch(group, member, request.member_epoch, owned)
     configured = group.configured(state.topics)
     if owned and configured.obstacle is None:
         # A member may report its assigned tasks even if a source topic was recreated with fewer
         # partitions.
-        given = set(group.members[request.member_id].assignment.held())
+        given = set(member.assignment.held())
         others = {key: [i for i in each if (key, i) not in given] for key, each in owned.items()}
         check_tasks(others, configured.task_counts)
     return group
@@ -155,10 +171,35 @@ def _leave(
     state: GroupsState, request: StreamsGroupHeartbeatRequest, decision: Decision
 ) -> StreamsGroupHeartbeatResponse:
     group = state.require(StreamsGroup, request.group_id)
-    member = group.member(request.member_id)
+    member = group.check_member(request.member_id, request.instance_id)
     _announcements(state, request)
-    membership.remove_members(state, GroupDraft(group, decision), [member.member_id])
-    return StreamsGroupHeartbeatResponse(member_id=member.member_id, member_epoch=LEAVE_EPOCH)
+    draft = GroupDraft(group, decision)
+    if request.member_epoch == LEAVE_EPOCH:
+        membership.remove_members(state, draft, [member.member_id])
+    else:
+        static_members.leave_temporarily(draft, member)
+    return StreamsGroupHeartbeatResponse(
+        member_id=member.member_id, member_epoch=request.member_epoch
+    )
+
+
+def _note_task_offsets(
+    state: GroupsState, group: StreamsGroup, request: StreamsGroupHeartbeatRequest
+) -> None:
+    offsets = state.task_offsets.setdefault(group.group_id, TaskOffsets())
+    if request.member_epoch == JOIN_EPOCH:
+        offsets.keep_only(group.members.keys() - {request.member_id})
+    offsets.update(request)
+
+
+def _assignor_input(metadata: StreamsGroupMemberMetadataValue) -> tuple[object, ...]:
+    """Return the parts of a member's metadata on which its assignment can depend.
+
+    A static member starts a new group epoch only if they change. Its host and its client id often
+    change with a restart.
+    """
+    tags = {tag.key: tag.value for tag in metadata.client_tags}
+    return metadata.topology_epoch, metadata.process_id, metadata.rack_id, tags
 
 
 def _announcements(state: GroupsState, request: StreamsGroupHeartbeatRequest) -> Announcements:
@@ -177,13 +218,15 @@ def _metadata(
     request: StreamsGroupHeartbeatRequest, client: Client, before: ModernMember | None
 ) -> StreamsGroupMemberMetadataValue:
     """Merge a StreamsGroupHeartbeat request into the member's stored metadata, and return the
-    result. Fields that are null in the request keep their previous values.
+    result. Fields that are null in the request keep their previous values, except that a member
+    that joins without an endpoint has none.
     """
     known = StreamsGroupMemberMetadataValue(rack_id=None) if before is None else before.metadata
     timeout_ms = request.rebalance_timeout_ms
     endpoint, tags = request.user_endpoint, request.client_tags
+    known_endpoint = None if request.member_epoch == JOIN_EPOCH else known.user_endpoint
     return StreamsGroupMemberMetadataValue(
-        instance_id=None,
+        instance_id=request.instance_id or known.instance_id or None,
         rack_id=request.rack_id or known.rack_id,
         client_id=client.client_id,
         client_host=client.host,
@@ -191,9 +234,7 @@ def _metadata(
         topology_epoch=known.topology_epoch if request.topology is None else request.topology.epoch,
         process_id=request.process_id or known.process_id,
         user_endpoint=(
-            known.user_endpoint
-            if endpoint is None
-            else Endpoint(host=endpoint.host, port=endpoint.port)
+            known_endpoint if endpoint is None else Endpoint(host=endpoint.host, port=endpoint.port)
         ),
         client_tags=(
             known.client_tags
@@ -216,12 +257,13 @@ def _response(
     announcements = _announcements(state, request)
     known = None if request.member_epoch == JOIN_EPOCH else before
     announcements.note(group, known, member)
+    config = partial(state.configs.number, group.group_id)
     response = StreamsGroupHeartbeatResponse(
         member_id=member.member_id,
         member_epoch=current.epoch,
-        heartbeat_interval_ms=state.configs.number(
-            group.group_id, group.kind.heartbeat_interval_key
-        ),
+        heartbeat_interval_ms=config(group.kind.heartbeat_interval_key),
+        task_offset_interval_ms=config("streams.task.offset.interval.ms"),
+        acceptable_recovery_lag=config("streams.acceptable.recovery.lag"),
         status=_statuses(state, group, member, delayed_by, announcements.shutdown_requester),
         endpoint_information_epoch=announcements.endpoint_epoch,
     )
@@ -279,3 +321,19 @@ def _statuses(
         )
         found.append((StatusCode.SHUTDOWN_APPLICATION, text))
     return [Status(status_code=int(code), status_detail=text) for code, text in found]
+
+
+def _missing_tags(group: StreamsGroup, member: ModernMember) -> list[Status]:
+    """Return a status that names the keys of `streams.rack.aware.assignment.tags` for which the
+    member has no client tag, if there are any.
+    """
+    present = {tag.key for tag in member.metadata.client_tags}
+    missing = [key for key in group.assignment_configs.rack_aware_tags if key not in present]
+    if not missing:
+        return []
+    text = (
+        "Missing required client tags for rack-aware standby assignment: "
+        f"[{', '.join(missing)[:_MAX_LISTED_CHARS]}]. Configure them via 'client.tag.<tagKey>' in your "
+        "Streams config."
+    )
+    return [Status(status_code=int(StatusCode.MISSING_CLIENT_TAGS), status_detail=text)]

@@ -1,4 +1,4 @@
-"""Rejects StreamsGroupHeartbeat requests that are invalid or use features that Kafka 4.3 lacks."""
+"""Rejects StreamsGroupHeartbeat requests that are invalid or use features that Kafka lacks."""
 
 from __future__ import annotations
 
@@ -7,37 +7,38 @@ from typing import TYPE_CHECKING
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.coordinators.group.modern.heartbeat_validation import (
     JOIN_EPOCH,
-    LEAVE_EPOCH,
     check_names,
     require,
 )
+from minikafka.server.coordinators.group.modern.member import LEAVE_GROUP_STATIC_EPOCH
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
 
     from minikafka.protocol.messages.streams_group_heartbeat import (
         StreamsGroupHeartbeatRequest,
+        TaskOffset,
         Topology,
     )
     from minikafka.server.coordinators.group.modern.member import Target
-
-_LEAVE_STATIC_EPOCH = -2
 
 
 def check_request(request: StreamsGroupHeartbeatRequest) -> None:
     """Raise INVALID_REQUEST or STREAMS_INVALID_TOPOLOGY if a StreamsGroupHeartbeat request is
     invalid or uses an unsupported feature.
     """
-    require(request.instance_id is None, "Static membership is not yet supported.")
-    require(request.task_offsets is None, "TaskOffsets are not supported yet.")
-    require(request.task_end_offsets is None, "TaskEndOffsets are not supported yet.")
-    require(not request.warmup_tasks, "WarmupTasks are not supported yet.")
     check_names(request.group_id, request.member_id, request.rack_id)
     epoch = request.member_epoch
-    require(epoch != _LEAVE_STATIC_EPOCH, "InstanceId can't be null.")
+    if request.instance_id is None:
+        require(epoch != LEAVE_GROUP_STATIC_EPOCH, "InstanceId can't be null.")
+    else:
+        require(bool(request.instance_id.strip()), "InstanceId can't be empty.")
     require(
-        epoch >= LEAVE_EPOCH, f"MemberEpoch is {epoch}, but must be greater than or equal to -2."
+        epoch >= LEAVE_GROUP_STATIC_EPOCH,
+        f"MemberEpoch is {epoch}, but must be greater than or equal to -2.",
     )
+    _check_offsets(request.task_offsets or ())
+    _check_offsets(request.task_end_offsets or ())
     lists = {
         "ActiveTasks": request.active_tasks,
         "StandbyTasks": request.standby_tasks,
@@ -53,6 +54,19 @@ def check_request(request: StreamsGroupHeartbeatRequest) -> None:
     for name, tasks in lists.items():
         require(tasks == [], f"{name} must be empty when (re-)joining.")
     _check_topology(request.topology)
+
+
+def _check_offsets(offsets: Iterable[TaskOffset]) -> None:
+    seen = set()
+    for each in offsets:
+        task = each.subtopology_id, each.partition
+        if task in seen:
+            raise KafkaError(
+                ErrorCode.INVALID_REQUEST,
+                f"Task offsets contain a duplicate entry for subtopology {each.subtopology_id} and "
+                f"partition {each.partition}.",
+            )
+        seen.add(task)
 
 
 def _check_topology(topology: Topology | None) -> None:

@@ -1,4 +1,4 @@
-"""The record types and config names of streams groups, which match those of Kafka 4.3.
+"""The record types and config names of streams groups, which match those of Kafka.
 
 A task is one partition of a subtopology. Assignments list tasks under the key (role, subtopology
 id).
@@ -45,6 +45,8 @@ T = TypeVar("T")
 
 ACTIVE: Final = "active"
 STANDBY: Final = "standby"
+WARMUP: Final = "warm-up"
+"""Members may report warm-up tasks, but the sticky assignor assigns none."""
 
 _TargetValue = target_value.StreamsGroupTargetAssignmentMemberValue
 _CurrentValue = current_value.StreamsGroupCurrentMemberAssignmentValue
@@ -66,12 +68,12 @@ def task_ids(ids_type: type[T], tasks: Mapping[Source, Iterable[int]], role: str
     ]
 
 
-def read_tasks(active: Iterable[Any], standby: Iterable[Any]) -> Target:
-    """Convert a message's lists of active and standby tasks to a dictionary that maps each (role,
-    subtopology id) pair to its partitions.
+def read_tasks(active: Iterable[Any], standby: Iterable[Any], warmup: Iterable[Any] = ()) -> Target:
+    """Convert a message's lists of tasks to a dictionary that maps each (role, subtopology id) pair
+    to its partitions.
     """
     tasks: Target = {}
-    for role, listed in ((ACTIVE, active), (STANDBY, standby)):
+    for role, listed in ((ACTIVE, active), (STANDBY, standby), (WARMUP, warmup)):
         for each in listed:
             tasks.setdefault((role, each.subtopology_id), []).extend(each.partitions)
     return tasks

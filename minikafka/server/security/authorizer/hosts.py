@@ -1,0 +1,56 @@
+"""Matches a client's address against the host of an ACL: `*`, an address, or a CIDR block."""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from ipaddress import IPv4Network, IPv6Address, IPv6Network, ip_address
+from typing import Final
+
+from minikafka.protocol.acls import WILDCARD
+
+_IPV4_BLOCK: Final = re.compile(r"[0-9]{1,3}(\.[0-9]{1,3}){3}/[0-9]{1,2}")
+_IPV6_BLOCK: Final = re.compile(r"[0-9a-fA-F:.]{2,45}/[0-9]{1,3}")
+
+
+class ClientAddress:
+    """The IP address of a client, as ACLs see it."""
+
+    __slots__ = ("_text",)
+
+    def __init__(self, address: str) -> None:
+        # An ACL names an address as Java formats it: with all eight IPv6 groups
+        # (`0:0:0:0:0:0:0:1`), and with an IPv4-mapped address as plain IPv4.
+        if ":" in address:
+            parsed = IPv6Address(address.partition("%")[0])
+            groups = (f"{int(group, 16):x}" for group in parsed.packed.hex(":", 2).split(":"))
+            address = str(parsed.ipv4_mapped or ":".join(groups))
+        self._text = address
+
+    def matches(self, host: str) -> bool:
+        """Return whether an ACL with this host applies to the client."""
+        if "/" not in host:
+            return host in (WILDCARD, self._text)
+        block = cidr_block(host)
+        try:
+            return block is not None and ip_address(self._text) in block
+        except ValueError:  # The request did not arrive over the network.
+            return False
+
+
+def cidr_block(host: str) -> IPv4Network | IPv6Network | None:
+    """Parse a host such as `10.0.0.0/8`. Return None if it is not a valid CIDR block.
+
+    As in Kafka, the bits after the prefix are ignored, and a number with leading zeros is decimal.
+    """
+    return _parse(host) if _IPV4_BLOCK.fullmatch(host) or _IPV6_BLOCK.fullmatch(host) else None
+
+
+@lru_cache(maxsize=4096)
+def _parse(block: str) -> IPv4Network | IPv6Network | None:
+    try:
+        if ":" in block:
+            return IPv6Network(block, strict=False)
+        return IPv4Network(re.sub(r"\b0+\B", "", block), strict=False)
+    except ValueError:
+        return None
