@@ -48,7 +48,7 @@ class InvalidRecordsError(KafkaError):
 
 
 class OversizedRecordError(InvalidRecordsError):
-    """A record in a compressed batch exceeds `max.decompressed.message.bytes` (`INVALID_RECORD`)."""
+    """A compressed record exceeds `max.decompressed.message.bytes` (`INVALID_RECORD`)."""
 
     def __init__(self, limit_bytes: int) -> None:
         super().__init__(

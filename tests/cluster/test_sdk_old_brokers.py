@@ -63,6 +63,7 @@ HIGHEST_VERSIONS = {
     "DescribeCluster": (None, None, 0, 1),
     "DescribeProducers": (None, None, 0, 0),
     "UnregisterBroker": (None, None, None, None),
+    "UnregisterController": (None, None, None, None),
     "DescribeTransactions": (None, None, None, 0),
     "ListTransactions": (None, None, None, 1),
     "ConsumerGroupHeartbeat": (None, None, None, 0),
@@ -236,6 +237,7 @@ NEWER_CALLS: list[tuple[tuple[int, int], str, Call]] = [
     (NEVER, "ListConfigResources", lambda admin, _: admin.list_config_resources()),
     (NEVER, "DescribeQuorum", lambda admin, _: admin.describe_quorum()),
     (NEVER, "UnregisterBroker", lambda admin, _: admin.unregister_broker(7)),
+    (NEVER, "UnregisterController", lambda admin, _: admin.unregister_controller(7)),
 ]
 
 

@@ -45,10 +45,10 @@ OWN = {
 }
 # These lists have one element per node, so only the first element is compared.
 AS_MANY_AS_NODES = {"brokers", "node_endpoints"}
-# These lists name what is served. minikafka's may be shorter, but its elements must be equal.
-AS_MUCH_AS_SERVED = {"api_keys", "finalized_features", "supported_features"}
-# These lists are in the order of a Java hash table.
-UNORDERED = {"configs"}
+# These lists are unordered, and have grown since Kafka 4.3. Other tests compare them with 4.4.
+GROWN = {"api_keys", "configs", "finalized_features", "supported_features"}
+# In those lists, these fields may be higher than in Kafka 4.3.
+RAISED = {"max_version", "max_version_level", "min_version_level"}
 
 # A single broker cannot give the same response for these lines, for the stated reasons.
 _OF_A_PRODUCER = "the request has a producer id of the recorded cluster, protected by a CRC"
@@ -200,22 +200,16 @@ def differences(expected: Any, ours: Any, path: str) -> Iterator[str]:
     elif name in OWN:
         if kind_of(expected) != kind_of(ours):
             yield f"{path}: {expected!r}, ours {ours!r}"
-    elif expected != ours:
+    elif (ours < expected) if name in RAISED else (ours != expected):
         yield f"{path}: {expected!r}, ours {ours!r}"
 
 
 def list_differences(expected: list[Any], ours: list[Any], path: str, name: str) -> Iterator[str]:
-    if name in UNORDERED or name in AS_MUCH_AS_SERVED:
-        named = {key_of(element): element for element in expected}
-        if name in UNORDERED:
-            missing = named.keys() - {key_of(element) for element in ours}
-            yield from (f"{path}: {key!r} is missing" for key in sorted(missing))
-        for element in ours:
-            theirs = named.get(key_of(element))
-            if theirs is None:
-                yield f"{path}: {element!r} is not in the recorded answer"
-            else:
-                yield from differences(theirs, element, f"{path}[{key_of(element)}]")
+    if name in GROWN:
+        named = {key_of(element): element for element in ours}
+        for element in expected:
+            key = key_of(element)
+            yield from differences(element, named.get(key), f"{path}[{key}]")
         return
     if name in AS_MANY_AS_NODES:
         expected, ours = expected[:1], ours[:1]

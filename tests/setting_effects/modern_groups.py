@@ -5,6 +5,7 @@ import asyncio
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import streams_group_heartbeat as streams
 from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from minikafka_client import BrokerError, ResourceType
 from setting_effects.cluster import GROUP
 from setting_effects.probe import probe
 
@@ -16,7 +17,7 @@ async def join_share_group(cluster, member_id):
     return await cluster.ask(request, 1)
 
 
-async def join_streams_group(cluster, member_id):
+async def join_streams_group(cluster, member_id, version=0):
     subtopology = streams.Subtopology(
         source_topics=[cluster.name],
         state_changelog_topics=[streams.TopicInfo(name=f"{cluster.name}-changelog")],
@@ -31,7 +32,7 @@ async def join_streams_group(cluster, member_id):
         standby_tasks=[],
         warmup_tasks=[],
     )
-    return await cluster.ask(request, 0)
+    return await cluster.ask(request, version)
 
 
 def membership_probe(kind, join):
@@ -83,3 +84,25 @@ async def first_tasks_and_their_standbys(cluster):
     await asyncio.sleep(1 + 2 * cluster.slack_s)
     tasks = [(len(each.active_tasks), len(each.standby_tasks)) for each in await join_both()]
     assert sorted(tasks) == [(0, 1), (1, 0)]
+
+
+@probe(
+    {
+        "group.streams.acceptable.recovery.lag": 5,
+        "group.streams.task.offset.interval.ms": 30_000,
+        "group.streams.rack.aware.assignment.tags": "zone",
+        "group.streams.min.task.offset.interval.ms": 20_000,
+        "group.streams.max.warmup.replicas": 3,
+    }
+)
+async def task_offsets_and_client_tags(cluster):
+    await cluster.coordinator(GROUP)
+    response = await join_streams_group(cluster, "a", version=1)
+    assert (response.acceptable_recovery_lag, response.task_offset_interval_ms) == (5, 30_000)
+    assert any("[zone]" in each.status_detail for each in response.status)
+    for key, value in (("task.offset.interval.ms", "19999"), ("num.warmup.replicas", "4")):
+        try:
+            await cluster.admin.alter_configs(ResourceType.GROUP, "g", {f"streams.{key}": value})
+        except BrokerError:
+            continue
+        raise AssertionError(f"streams.{key}={value} was accepted")

@@ -155,3 +155,10 @@ async def overdue_compaction(cluster):
     for value, age_s in ((b"outdated", 50), (b"value", 30), (b"value", 0)):
         await cluster.produce(value, key=b"key", age_s=age_s)
     await cluster.until(lambda: b"outdated" not in cluster.log(), CLEANER_BACKOFF_S + 1)
+
+
+@probe({"max.decompressed.message.bytes": 6000})
+async def limit_of_compressed_records(cluster):
+    await cluster.create_topic()
+    assert await cluster.produce(bytes(5900), codec=1) == ErrorCode.NONE
+    assert await cluster.produce(bytes(6000), codec=1) == ErrorCode.INVALID_RECORD

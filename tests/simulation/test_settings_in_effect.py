@@ -61,6 +61,7 @@ NON_DEFAULT_VALUES = {
     "max.connections": "1018",
     "max.connections.per.ip": "1019",
     "max.connections.per.ip.overrides": "10.9.9.9:3",
+    "max.decompressed.message.bytes": "1022",
     "message.max.bytes": "1020",
     "min.insync.replicas": "2",
     "num.replica.fetchers": "2",

@@ -35,7 +35,7 @@ async def test_unknown_version_gets_a_v0_response_with_the_supported_range(
     cluster: Any,
 ) -> None:
     raw = await cluster.ask_raw(bytes.fromhex("0012 007f 0000004d ffff 00"))
-    assert raw.hex() == "0000004d002300000001001200000004"
+    assert raw.hex() == "0000004d002300000001001200000005"
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ async def test_features_that_start_at_level_0_are_hidden_from_version_3(cluster:
     new = await cluster.ask(named(), 4)
     assert [f.name for f in old.supported_features] == ["metadata.version"]
     ranges = {f.name: (f.min_version, f.max_version) for f in new.supported_features}
-    assert ranges["metadata.version"] == (7, 30)
+    assert ranges["metadata.version"] == (7, 33)
     assert ranges["eligible.leader.replicas.version"] == (0, 1)
 
 
@@ -68,3 +68,17 @@ async def test_finalized_features_and_their_epoch_come_from_the_image(cluster: A
     ]
     assert finalised == [("metadata.version", 30, 30)]
     assert answer.finalized_features_epoch == cluster.image.offset
+
+
+async def test_version_5_checks_the_expected_cluster_and_node(cluster: Any) -> None:
+    async def code(cluster_id: str | None, node_id: int, **listener: str) -> int:
+        request = named()
+        request.cluster_id, request.node_id = cluster_id, node_id
+        return int((await cluster.ask(request, 5, **listener)).error_code)
+
+    own, node = cluster.services.cluster_id, cluster.services.settings.node_id
+    assert await code(None, -1) == await code(own, node) == ErrorCode.NONE
+    assert await code("other", node) == await code(own, node + 1) == ErrorCode.REBOOTSTRAP_REQUIRED
+    assert await code(own, -1) == await code(None, node) == ErrorCode.INVALID_REQUEST
+    assert await code("other", node, listener="CONTROLLER") == ErrorCode.NONE
+    assert await code(own, -1, listener="CONTROLLER") == ErrorCode.INVALID_REQUEST

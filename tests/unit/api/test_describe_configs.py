@@ -60,7 +60,7 @@ async def test_topic_override_is_listed_with_its_synonyms(cluster: Any, version:
 async def test_empty_key_list_selects_all_keys(cluster: Any, keys: list[str] | None) -> None:
     cluster.add_topic("a")
     (result,) = await describe(cluster, (TOPIC, "a", keys))
-    assert len(result.configs) == 33
+    assert len(result.configs) == 37
     assert all(config.synonyms == [] for config in result.configs)
 
 

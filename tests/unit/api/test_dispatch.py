@@ -199,7 +199,7 @@ async def test_unusual_but_valid_headers_are_accepted(cluster: Any, header: str)
     assert await cluster.ask_raw(HEAD + bytes.fromhex(header) + NO_TOPICS)
 
 
-@pytest.mark.parametrize("key", [-1, 4, 5, 6, 7, 93, 32767, -32768])
+@pytest.mark.parametrize("key", [-1, 4, 5, 6, 7, 95, 32767, -32768])
 async def test_unknown_api_key_closes_the_connection(cluster: Any, key: int) -> None:
     with pytest.raises(ProtocolError, match="not served"):
         await cluster.ask_raw(key.to_bytes(2, "big", signed=True) + bytes(20))

@@ -291,3 +291,13 @@ async def test_last_stable_offset_after_deleting_transactional_records(producer:
     assert log.last_stable_offset(4) == 4
     assert await producer.end() == 0
     assert log.last_stable_offset(5) == 5
+
+
+async def test_producer_whose_epochs_are_used_up_is_fenced_by_the_marker(cluster: Any) -> None:
+    """The coordinator has replaced the producer id, so only the partition still knows it."""
+    producer = Producer(cluster)
+    assert await producer.send(0, version=12, epoch=32766) == [ErrorCode.NONE]
+    assert await producer.end(32767, commit=False, version=2) == ErrorCode.NONE
+    unknown = KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
+    producer.verifier.refused = {("orders", 0): unknown}
+    assert await producer.send(1, version=12, epoch=32766) == [ErrorCode.INVALID_PRODUCER_EPOCH]

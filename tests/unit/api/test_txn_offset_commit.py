@@ -2,6 +2,7 @@
 
 import asyncio
 from typing import Any
+from uuid import UUID
 
 import pytest
 from unit.api.test_transactional_produce import Verifier
@@ -242,3 +243,34 @@ async def test_a_commit_does_not_bring_back_the_offsets_of_a_deleted_topic(ready
         list(context.remove_deleted_topics())
     await end(ready, producer, version=5)
     assert await fetch(ready, stable=True) == (-1, 0)
+
+
+async def test_version_6_identifies_topics_by_id(ready: Any) -> None:
+    producer = await new_producer(ready)
+    known, unknown = ready.image.topics["t"].topic_id, UUID(int=12345)
+    partitions = [
+        TxnOffsetCommitRequestPartition(partition_index=index, committed_offset=7)
+        for index in (0, 9)
+    ]
+    request = TxnOffsetCommitRequest(
+        transactional_id=ID,
+        group_id="g",
+        producer_id=producer[0],
+        producer_epoch=producer[1],
+        topics=[
+            TxnOffsetCommitRequestTopic(topic_id=each, partitions=partitions)
+            for each in (unknown, known)
+        ],
+    )
+
+    async def codes() -> dict[UUID, list[int]]:
+        topics = (await ready.ask(request, 6)).topics
+        return {topic.topic_id: [each.error_code for each in topic.partitions] for topic in topics}
+
+    assert await codes() == {
+        known: [ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION],
+        unknown: [ErrorCode.UNKNOWN_TOPIC_ID] * 2,
+    }
+    assert await fetch(ready, stable=True) == (-1, UNSTABLE)
+    request.group_id, request.generation_id_or_member_epoch = "missing", 1
+    assert (await codes())[known][0] == ErrorCode.GROUP_ID_NOT_FOUND

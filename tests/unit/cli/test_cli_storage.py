@@ -22,6 +22,7 @@ DIRECTORY = "JEXY6aqzQY-32P5TStzaFg"
 ELR = "eligible.leader.replicas.version"
 GROUPS, TRANSACTIONS = {"group.version": 1}, {"transaction.version": 2}
 SINCE_4_2 = {"share.version": 1, "streams.version": 1}
+SINCE_4_4 = SINCE_4_2 | {"share.version": 2}
 OLD = ["--release-version", "3.9-IV0"]
 OTHERS = f"1@h1:19093:{DIRECTORY},2@h2:19094:MvDxzVmcRsaTz33bUuRU6A"
 
@@ -68,13 +69,13 @@ def test_static_voter_is_formatted(tmp_path: Path, capfd: pytest.CaptureFixture[
     assert node.format() == 0
     printed = capfd.readouterr().out
     assert (
-        f"Formatting metadata directory {node.paths[0]} with metadata.version 4.3-IV0." in printed
+        f"Formatting metadata directory {node.paths[0]} with metadata.version 4.4-IV2." in printed
     )
-    assert f"Formatting data directory {node.paths[1]} with metadata.version 4.3-IV0." in printed
+    assert f"Formatting data directory {node.paths[1]} with metadata.version 4.4-IV2." in printed
     metas = [node.meta(0), node.meta(1)]
     assert [(meta.node_id, meta.cluster_id) for meta in metas] == [(1, CLUSTER)] * 2
     assert metas[0].directory_id != metas[1].directory_id
-    assert node.levels()["metadata.version"] == 30
+    assert node.levels()["metadata.version"] == 33
     assert node.voters() is None
     assert node.info() == 0
     assert f"Found metadata: {{cluster.id={CLUSTER}, directory.id=" in capfd.readouterr().out
@@ -164,7 +165,8 @@ def test_static_voters_and_broker_only_nodes_are_formatted(tmp_path: Path) -> No
 @pytest.mark.parametrize(
     ("words", "levels"),
     [
-        ([], {"metadata.version": 30, ELR: 1, **GROUPS, **SINCE_4_2, **TRANSACTIONS}),
+        ([], {"metadata.version": 33, ELR: 1, **GROUPS, **SINCE_4_4, **TRANSACTIONS}),
+        (["-r", "4.3"], {"metadata.version": 30, ELR: 1, **GROUPS, **SINCE_4_2, **TRANSACTIONS}),
         (["--release-version", "4.0-IV3"], {"metadata.version": 25, **GROUPS, **TRANSACTIONS}),
         (["--release-version", "4.0-IV1"], {"metadata.version": 23, **GROUPS}),
         (
@@ -178,7 +180,7 @@ def test_static_voters_and_broker_only_nodes_are_formatted(tmp_path: Path) -> No
         ),
         (
             ["--feature", f"{ELR}=0"],
-            {"metadata.version": 30, **GROUPS, **SINCE_4_2, **TRANSACTIONS},
+            {"metadata.version": 33, **GROUPS, **SINCE_4_4, **TRANSACTIONS},
         ),
     ],
 )

@@ -36,7 +36,7 @@ def test_the_broker_epoch_is_the_offset_of_the_registration(make_bench: Any) -> 
     broker = bench.image.brokers[1]
     assert broker.fenced
     assert broker.endpoint("PLAINTEXT").port == 9001
-    assert broker.features["metadata.version"] == (7, 30)
+    assert broker.features["metadata.version"] == (7, 33)
     assert broker.log_dirs == [UUID(int=1001)]
 
 

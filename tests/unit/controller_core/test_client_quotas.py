@@ -159,7 +159,13 @@ def test_duplicate_entity_is_rejected(bench: Any) -> None:
             {"user": "u"},
             "request_percentage",
             float("nan"),
-            "Quota request_percentage must be greater than 0",
+            "Quota request_percentage must be a finite number",
+        ),
+        (
+            {"user": "u"},
+            "request_percentage",
+            float("inf"),
+            "Quota request_percentage must be a finite number",
         ),
     ],
 )

@@ -325,10 +325,10 @@ def test_bootstrap_records_of_a_new_cluster(make_bench: Any) -> None:
     ]
     assert bench.log[0].name == "Bootstrap records"
     assert bench.image.features == {
-        "metadata.version": 30,
+        "metadata.version": 33,
         "eligible.leader.replicas.version": 1,
         "group.version": 1,
-        "share.version": 1,
+        "share.version": 2,
         "streams.version": 1,
         "transaction.version": 2,
     }
@@ -348,4 +348,4 @@ def test_open_transaction_is_aborted_on_activation(make_bench: Any) -> None:
         "AbortTransactionRecord",
         "BeginTransactionRecord",
     ]
-    assert bench.image.features["metadata.version"] == 30
+    assert bench.image.features["metadata.version"] == 33

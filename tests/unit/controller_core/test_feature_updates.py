@@ -87,7 +87,7 @@ def test_disabling_elr_refills_an_empty_isr(bench: Any) -> None:
 
 def test_unchanged_level_writes_no_record(bench: Any) -> None:
     before = len(bench.log)
-    answer = update(bench, ("metadata.version", 30, UP), (ELR, 1, SAFE), version=1)
+    answer = update(bench, ("metadata.version", 33, UP), (ELR, 1, SAFE), version=1)
     assert [(r.feature, r.error_code) for r in answer.results] == [
         ("metadata.version", ErrorCode.NONE),
         (ELR, ErrorCode.NONE),
@@ -117,8 +117,8 @@ def test_version_0_allows_a_downgrade_by_a_flag(bench: Any) -> None:
         ("nope", 1, UP, "Local controller 1 does not support this feature."),
         ("nope", 0, UP, "Feature nope not found."),
         ("metadata.version", -1, UP, "A feature version cannot be less than 0."),
-        ("metadata.version", 31, UP, "Local controller 1 only supports versions 7-30"),
-        ("metadata.version", 6, UNSAFE, "Local controller 1 only supports versions 7-30"),
+        ("metadata.version", 34, UP, "Local controller 1 only supports versions 7-33"),
+        ("metadata.version", 6, UNSAFE, "Local controller 1 only supports versions 7-33"),
         (
             "metadata.version",
             29,
@@ -168,13 +168,16 @@ def test_unsupported_level_is_rejected(bench: Any, name: str) -> None:
 
 def test_lossy_metadata_downgrade_is_rejected(bench: Any) -> None:
     assert refusal(bench, ("metadata.version", 29, SAFE)) == (
-        "Unsupported metadata.version downgrade from 30 to 29. Refusing to perform the requested "
+        "Unsupported metadata.version downgrade from 33 to 29. Refusing to perform the requested "
         "downgrade because it might delete metadata information."
     )
     assert refusal(bench, ("metadata.version", 29, UNSAFE)) == (
-        "Unsupported metadata.version downgrade from 30 to 29. Unsafe metadata downgrade is not "
+        "Unsupported metadata.version downgrade from 33 to 29. Unsafe metadata downgrade is not "
         "supported in this version."
     )
+    assert "from 33 to 32" in refusal(bench, ("metadata.version", 32, SAFE))
+    bench.image.features["metadata.version"] = 32
+    assert "from 32 to 31" in refusal(bench, ("metadata.version", 31, SAFE))
     bench.image.features["metadata.version"] = 29
     update(bench, ("metadata.version", 25, SAFE))
     assert bench.image.features["metadata.version"] == 25

@@ -102,8 +102,8 @@ def test_invalid_request_is_rejected(
 
 @pytest.mark.parametrize("count", [10_002, 2**31 - 1])
 def test_more_than_ten_thousand_new_partitions_are_rejected(orders: Any, count: int) -> None:
-    result = grow(orders, count)
-    assert (result.error_code, result.error_message) == (ErrorCode.UNKNOWN_SERVER_ERROR, None)
+    with pytest.raises(KafkaError, match="POLICY_VIOLATION"):
+        grow(orders, count)
     assert len(orders.image.topics["orders"].partitions) == 1
 
 

@@ -78,7 +78,7 @@ def test_creation_writes_topic_config_and_partition_records(bench: Any) -> None:
 def test_response_lists_every_config_with_its_source(bench: Any) -> None:
     (result,) = create(bench, topic("orders", configs={"retention.ms": "1000"}))
     configs = {config.name: config for config in result.configs or []}
-    assert len(configs) == 33
+    assert len(configs) == 37
     assert (configs["retention.ms"].value, configs["retention.ms"].config_source) == ("1000", 1)
     assert configs["cleanup.policy"].config_source == 5
     # Formatting with eligible leader replicas made the minimum a cluster-wide config.

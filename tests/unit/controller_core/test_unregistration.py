@@ -1,4 +1,4 @@
-"""Tests UnregisterBroker, which removes a broker from the metadata and from every ISR."""
+"""Tests UnregisterBroker and UnregisterController, which remove a node from the metadata."""
 
 from __future__ import annotations
 
@@ -8,12 +8,14 @@ import pytest
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
+from minikafka.protocol.messages.controller_registration import ControllerRegistrationRequest
 from minikafka.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
     CreatableTopic,
     CreateTopicsRequest,
 )
 from minikafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
+from minikafka.protocol.messages.unregister_controller import UnregisterControllerRequest
 
 
 def unregister(bench: Any, broker_id: int) -> None:
@@ -55,3 +57,19 @@ def test_unknown_broker_is_rejected(bench: Any) -> None:
         unregister(bench, 55)
     assert refused.value.code is ErrorCode.BROKER_ID_NOT_REGISTERED
     assert refused.value.message == "Broker ID 55 is not currently registered"
+
+
+def test_only_another_registered_controller_can_be_unregistered(bench: Any) -> None:
+    def refusal(controller_id: int) -> ErrorCode:
+        with pytest.raises(KafkaError) as refused:
+            bench.decide(UnregisterControllerRequest(controller_id=controller_id), 0)
+        return refused.value.code
+
+    for controller_id in (1, 2):
+        bench.take(bench.decide(ControllerRegistrationRequest(controller_id=controller_id), 0))
+    assert refusal(1) is ErrorCode.INVALID_REQUEST
+    bench.take(bench.decide(UnregisterControllerRequest(controller_id=2), 0))
+    assert list(bench.image.controllers) == [1]
+    assert refusal(2) is ErrorCode.CONTROLLER_ID_NOT_REGISTERED
+    bench.image.features["metadata.version"] = 32
+    assert refusal(2) is ErrorCode.UNSUPPORTED_VERSION

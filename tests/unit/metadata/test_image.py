@@ -379,8 +379,8 @@ def test_snapshot_records_reproduce_the_image() -> None:
 
 def test_features_of_a_newer_kafka_are_unsupported() -> None:
     assert unsupported_features({"metadata.version": 30, "transaction.version": 2}) == []
-    finalised = {"metadata.version": 31, "brand.new": 1}
-    assert unsupported_features(finalised) == [("metadata.version", 31), ("brand.new", 1)]
+    finalised = {"metadata.version": 34, "brand.new": 1}
+    assert unsupported_features(finalised) == [("metadata.version", 34), ("brand.new", 1)]
 
 
 @pytest.mark.parametrize("name", ["a", "A.b_c-9", "x" * 249, "...", "__consumer_offsets"])

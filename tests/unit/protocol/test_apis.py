@@ -22,7 +22,7 @@ from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
 
 
 def test_api_keys_are_contiguous_except_for_removed_ones() -> None:
-    assert [key.value for key in ApiKey] == [*range(4), *range(8, 93)]
+    assert [key.value for key in ApiKey] == [*range(4), *range(8, 95)]
     with pytest.raises(ValueError, match="4"):
         ApiKey(4)
 

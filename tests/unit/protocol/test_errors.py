@@ -15,7 +15,7 @@ from minikafka.protocol.errors import (
 
 
 def test_every_code_has_a_message() -> None:
-    assert {code.value for code in ErrorCode} == set(DEFAULT_MESSAGES) == set(range(-1, 134))
+    assert {code.value for code in ErrorCode} == set(DEFAULT_MESSAGES) == set(range(-1, 137))
 
 
 def test_retriable_and_metadata_refreshing_errors() -> None:

@@ -29,7 +29,7 @@ def test_an_unknown_version_of_a_known_api_has_a_readable_header() -> None:
     assert (header.request_api_version, header.correlation_id) == (99, 3)
 
 
-@pytest.mark.parametrize("key", [-1, 4, 7, 93, 200])
+@pytest.mark.parametrize("key", [-1, 4, 7, 95, 200])
 def test_an_unknown_api_is_unsupported(key: int) -> None:
     with pytest.raises(UnsupportedVersion, match=str(key)):
         split_request(key.to_bytes(2, "big", signed=True) + bytes(20))

@@ -211,10 +211,10 @@ def test_bootstrap_records(tmp_path: Path) -> None:
     prepare(tmp_path)
     records = read_bootstrap(LocalDisk(), str(tmp_path))
     assert [(r.name, r.feature_level) for r in records] == [  # type: ignore[attr-defined]
-        ("metadata.version", 30),
+        ("metadata.version", 33),
         ("eligible.leader.replicas.version", 1),
         ("group.version", 1),
-        ("share.version", 1),
+        ("share.version", 2),
         ("streams.version", 1),
         ("transaction.version", 2),
     ]

@@ -39,3 +39,14 @@ def test_later_gzip_members_may_have_any_size():
     assert decompress(Codec.GZIP, data + b"trailing", 1 << 20) == b"".join(parts)
     with pytest.raises(CorruptRecordError, match="truncated"):
         decompress(Codec.GZIP, data[:-1], 1 << 20)
+
+
+def test_record_size_limit_applies_only_to_compressed_batches():
+    """Apache Kafka 4.4 has the same boundary: the record's length field may equal the limit."""
+    rules = ProduceRules(max_record_bytes=107)
+    fits, too_large = ([record(), record(1, key=b"k", value=bytes(size))] for size in (99, 100))
+    validate(memoryview(bytearray(gzipped(fits))), rules, WALL_MS)
+    validate(memoryview(bytearray(batch(too_large))), rules, WALL_MS)
+    with pytest.raises(InvalidRecordsError) as caught:
+        validate(memoryview(bytearray(gzipped(too_large))), rules, WALL_MS)
+    assert caught.value.code == ErrorCode.INVALID_RECORD

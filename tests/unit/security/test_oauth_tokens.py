@@ -329,3 +329,38 @@ async def test_requests_to_the_provider_have_a_user_agent(scope: Scope, provider
     provider.answers.put_nowait((200, key_set("ec")))
     await validating_listener(scope, provider.url)
     assert b"\r\nUser-Agent: minikafka/" in await provider.requests.get()
+
+
+@pytest.mark.parametrize(
+    ("expected", "flag", "other_claim"),
+    [
+        ("sasl.oauthbearer.expected.audience", "sasl.oauthbearer.allow.unverified.audience", "aud"),
+        (
+            OWN + "sasl.oauthbearer.expected.issuer",
+            "sasl.oauthbearer.allow.unverified.issuer",
+            "iss",
+        ),
+    ],
+)
+async def test_unverified_claim_fails_at_startup_only_if_explicitly_forbidden(
+    scope: Scope,
+    tmp_path: Path,
+    caplog: pytest.LogCaptureFixture,
+    expected: str,
+    flag: str,
+    other_claim: str,
+) -> None:
+    file = tmp_path / "keys"
+    file.write_bytes(key_set("rsa", "ec"))
+    url, foreign = f"file:{file}", token(**{other_claim: "other"})
+    verifying = await validating_listener(scope, url, {flag: "true"})
+    assert verifying.user_of(foreign) is None
+    await validating_listener(scope, url, {flag: "false"})
+    assert "does not verify" not in caplog.text
+    await validating_listener(scope, url, {expected: ""})
+    assert f"{flag}=true" in caplog.text
+    allowing = await validating_listener(scope, url, {expected: "", flag: "true"})
+    assert allowing.user_of(foreign) is not None
+    for prefix in ("", "listener.name.client.", OWN):
+        with pytest.raises(SecurityConfigError, match=f"{flag} is false"):
+            await validating_listener(scope, url, {expected: "", prefix + flag: "false"})

@@ -50,6 +50,7 @@ class World:
             random=source,
             new_uuid=partial(random_uuid, source),
         )
+        self.controller.image.features["metadata.version"] = 32
         self.now_s = 0.0
         self.authorizer = StandardAuthorizer(
             settings,
@@ -204,3 +205,36 @@ def test_denials_cannot_flood_the_log(caplog):
     world.now_s += WINDOW_S
     world.caller().denial(Permission.READ_TOPIC, "0")
     assert caplog.messages[-1] == "'User:alice' from 192.0.2.1 is denied READ on TOPIC '0'"
+
+
+@pytest.mark.parametrize(
+    ("block", "address", "matches"),
+    [
+        ("192.0.2.0/24", "192.0.2.0", True),
+        ("192.0.2.0/24", "192.0.2.255", True),
+        ("192.0.2.0/24", "192.0.3.0", False),
+        ("192.0.2.77/24", "::ffff:192.0.2.1", True),
+        ("010.000.0.0/08", "10.1.2.3", True),
+        ("0.0.0.0/0", "203.0.113.9", True),
+        ("0.0.0.0/0", "2001:db8::1", False),
+        ("::0/126", "::1", True),
+        ("::/0", "8000::1", True),
+        ("fe80::/10", "fe80::1%eth0", True),
+        ("::ffff:10.0.0.0/64", "192.0.2.1", False),
+    ],
+)
+def test_cidr_blocks_allow_and_deny(block, address, matches):
+    allowing = World(acl("ALLOW alice WRITE shop", host=block)).caller(host=address)
+    assert allowing.may(Permission.WRITE_TOPIC, "shop") == matches
+    assert allowing.may_on_any(Permission.WRITE_TOPIC) == matches
+    denying = World("ALLOW alice WRITE shop", acl("DENY alice WRITE shop", host=block))
+    assert denying.caller(host=address).may(Permission.WRITE_TOPIC, "shop") != matches
+
+
+def test_cidr_blocks_must_be_valid_and_need_a_recent_metadata_version():
+    world = World()
+    hosts = ["", "/", "10.0.0.0/33", "10.0.0/8", "10.0.0.0/255.0.0.0", "::/129", "host/8"]
+    codes = world.create(*(acl("ALLOW a READ b", host=host) for host in hosts))
+    assert codes == [ErrorCode.INVALID_REQUEST] * len(hosts)
+    world.controller.image.features["metadata.version"] = 31
+    assert world.create(acl("DENY a READ b", host="10.0.0.0/8")) == [ErrorCode.UNSUPPORTED_VERSION]

@@ -1,4 +1,4 @@
-"""Compares every setting and the values that it accepts with results recorded from Kafka 4.3.
+"""Compares every setting and the values that it accepts with results recorded from Kafka 4.4.
 
 The package `long_runs.setting_comparison` contains the recording and can regenerate it.
 """
@@ -133,7 +133,7 @@ def test_topic_group_and_client_metrics_configs_match_kafka(kind: str) -> None:
     theirs = {
         key: (of["type"].lower(), of["default"])
         for key, of in KEYS_BY_KIND[kind].items()
-        if not of["internal"]
+        if kind == "group" or not of["internal"]
     }
     assert ours == theirs
     differences = [

@@ -63,7 +63,8 @@ class KeySource(Protocol):
 class JwtValidator(NamedTuple):
     """Validates signed JWTs, like Kafka's OAuthBearerValidatorCallbackHandler.
 
-    If `audiences` is empty, a token must not name an audience, unless `allows_any_audience` is true.
+    If `audiences` is empty, a token must not name an audience, unless `allows_any_audience` is
+    true.
     """
 
     source: KeySource

@@ -342,8 +342,8 @@ class LogSettings(Declared):
         at_most=2147483639,
         dynamic="cluster-wide",
         doc="The size of the largest record, after decompression, that the broker accepts in a "
-        "compressed batch. With a value below the default, the broker decompresses every batch that "
-        "it receives. Compaction and lookups by timestamp fail at a stored record that is larger.",
+        "compressed batch. With a value below the default, the broker decompresses every batch "
+        "that it receives. Compaction and lookups by timestamp fail at a larger stored record.",
     )
     message_max_bytes = setting(
         "message.max.bytes",

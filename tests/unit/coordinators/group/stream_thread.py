@@ -103,7 +103,7 @@ class Thread:
                 **fields,
             }
         )
-        client = Client("c", "/192.0.2.1", 0)
+        client = Client("c", "/192.0.2.1", 1)
         result = self.bench.ask(
             lambda *rest: heartbeat(self.bench.shard.state, request, client, *rest)
         )

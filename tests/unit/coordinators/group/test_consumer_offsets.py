@@ -134,7 +134,7 @@ def test_transactional_commits_are_validated_by_member_epoch(bench: Any) -> None
     a = ConsumerMember(bench, "a")
     a.beat()
 
-    def transact(member_id: str, epoch: int) -> Any:
+    def transact(member_id: str, epoch: int, version: int = 5) -> Any:
         partition = TxnOffsetCommitRequestPartition(partition_index=0, committed_offset=7)
         request = TxnOffsetCommitRequest(
             group_id="g",
@@ -144,13 +144,14 @@ def test_transactional_commits_are_validated_by_member_epoch(bench: Any) -> None
         )
         response = bench.ask(
             lambda waiter, decision, now: bench.shard.commit_in_transaction(
-                request, waiter, decision, now
+                request, version, waiter, decision, now
             )
         )
         return response.code if isinstance(response, KafkaError) else 0
 
     asked = [("a", a.epoch), ("", -1), ("a", a.epoch + 1), ("b", a.epoch)]
     assert [transact(*each) for each in asked] == [0, 0, ErrorCode.ILLEGAL_GENERATION, UNKNOWN]
+    assert transact("a", a.epoch + 1, version=6) == ErrorCode.STALE_MEMBER_EPOCH
 
 
 @pytest.mark.parametrize(

@@ -184,10 +184,14 @@ def test_migration_policy_controls_upgrade_and_downgrade(policy: str) -> None:
     bench = make_bench(policy)
     old, new = stable_classic(bench), ConsumerMember(bench, "n")
     assert (new.beat() is NOT_FOUND) == (not upgrades)
-    # A classic member may join a consumer group under every policy.
     bench = make_bench(policy)
     new, old = ConsumerMember(bench, "n"), ClassicMember(bench)
     new.beat()
+    if policy == "disabled":
+        refusal = old.join()
+        code = refusal.code if isinstance(refusal, Exception) else refusal.error_code
+        assert code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+        return
     assert not old.join().error_code
     follow(bench, [new], [old])
     new.beat(member_epoch=-1)

@@ -1,4 +1,4 @@
-"""Tests that streams groups (KIP-1071) behave as in Kafka 4.3, apart from its known bugs."""
+"""Tests that streams groups (KIP-1071) behave as in Kafka 4.4, apart from its known bugs."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
     Endpoint,
     Subtopology,
     TaskIds,
+    TaskOffset,
     Topology,
 )
 from minikafka.server.coordinators.group.streams.configured_topology import StatusCode
@@ -173,8 +174,8 @@ _STRAY = Subtopology(source_topics=["t"], copartition_groups=[CopartitionGroup(s
 @pytest.mark.parametrize(
     ("code", "fields"),
     [
-        (ErrorCode.INVALID_REQUEST, {"instance_id": "pod"}),
-        (ErrorCode.INVALID_REQUEST, {"task_offsets": []}),
+        (ErrorCode.INVALID_REQUEST, {"instance_id": " "}),
+        (ErrorCode.INVALID_REQUEST, {"task_offsets": [TaskOffset(), TaskOffset(offset=1)]}),
         (ErrorCode.INVALID_REQUEST, {"topology": None}),
         (ErrorCode.INVALID_REQUEST, {"rebalance_timeout_ms": -1}),
         (ErrorCode.INVALID_REQUEST, {"member_id": " "}),

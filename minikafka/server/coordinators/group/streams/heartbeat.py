@@ -331,9 +331,9 @@ def _missing_tags(group: StreamsGroup, member: ModernMember) -> list[Status]:
     missing = [key for key in group.assignment_configs.rack_aware_tags if key not in present]
     if not missing:
         return []
+    keys = ", ".join(missing)[:_MAX_LISTED_CHARS]
     text = (
-        "Missing required client tags for rack-aware standby assignment: "
-        f"[{', '.join(missing)[:_MAX_LISTED_CHARS]}]. Configure them via 'client.tag.<tagKey>' in your "
-        "Streams config."
+        f"Missing required client tags for rack-aware standby assignment: [{keys}]. Configure them "
+        "via 'client.tag.<tagKey>' in your Streams config."
     )
     return [Status(status_code=int(StatusCode.MISSING_CLIENT_TAGS), status_detail=text)]
