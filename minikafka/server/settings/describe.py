@@ -90,7 +90,9 @@ class _BrokerSources:
         ]
         for name in names:
             given = find_setting(name)
-            if given is not None and given.default_text is not None:
+            # Kafka shows no default for an internal key, unless it is a default for groups.
+            is_shown = given is not None and (not given.internal or name.startswith("group."))
+            if given is not None and is_shown and given.default_text is not None:
                 found.append((name, given.default_text, Source.DEFAULT))
         first = next((i for i, synonym in enumerate(found) if synonym[0] == key), len(found))
         return tuple(found[first:])

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.kinds import parse_list
 
 _BOUNDED = {
     "consumer": ("heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"),
@@ -29,6 +30,7 @@ def require_group_limits(given: Mapping[str, str], value: Callable[[str], Any]) 
     `given` contains the keys that were set, and `value` returns the value of any key. Group types
     that have only default values are skipped.
     """
+    require_distinct_tags(given, "group.streams.rack.aware.assignment.tags")
     for kind, bounded in _BOUNDED.items():
         prefix = f"group.{kind}."
         if any(key.startswith(prefix) for key in given):
@@ -39,6 +41,15 @@ def require_group_limits(given: Mapping[str, str], value: Callable[[str], Any]) 
                     raise SettingError(
                         smaller, str(low), f"must be {word} {larger}, which is {high}"
                     )
+
+
+def require_distinct_tags(given: Mapping[str, str], key: str) -> None:
+    """Raise SettingError if the list of client tags in the setting `key` has a duplicate."""
+    text = given.get(key, "")
+    if text.strip() and len(parse_list(text)) <= text.count(","):  # Parsing drops duplicates.
+        raise SettingError(
+            key, text, "distinct keys", f"{key} must not contain duplicate tag keys."
+        )
 
 
 def _ordered(prefix: str, bounded: Iterable[str]) -> Iterable[tuple[str, str, bool]]:

@@ -193,8 +193,7 @@ def test_append_and_subtract_start_from_the_default(orders: Any) -> None:
             "g",
             ("consumer.session.timeout.ms", SET, "1"),
             ErrorCode.INVALID_CONFIG,
-            "consumer.session.timeout.ms must be greater than or equal to "
-            "group.consumer.min.session.timeout.ms",
+            "consumer.session.timeout.ms must be in the range 45000 to 60000 inclusive.",
         ),
         (
             16,

@@ -56,7 +56,9 @@ HARMLESS = {
     "They enable features that minikafka never offers.": """
         unstable.* transaction.two.phase.commit.enable telemetry.max.bytes remote.*
         *local.retention.* follower.fetch.last.tiered.offset.enable group.share.assignors
-        group.share.persister.class.name""",
+        group.share.persister.class.name log.remote.copy.lag.* group.share.dlq.manager.class.name
+        group.streams.assignors group.streams.num.warmup.replicas
+        group.streams.topology.description.plugin.class *.assignor.offload.enable""",
     "They configure metrics.": "*metrics.* metric.reporters controller.performance.*",
     "They tune threads, buffers and timers.": """
         *.threads *.threads.per.data.dir *.buffer.* *.linger.ms *.purge.interval.requests

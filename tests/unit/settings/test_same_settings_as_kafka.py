@@ -39,6 +39,18 @@ REJECTED_ONLY_BY_US = {
     "config.providers": {"x,,y"},
 }
 
+#: The values that Kafka rejects and minikafka accepts, by key.
+ACCEPTED_ONLY_BY_US = {
+    # minikafka loads no class, and warns that the setting has no effect.
+    "group.streams.topology.description.plugin.class": {"", "com.example.Absent"},
+    # Kafka drops duplicates only at startup. minikafka also drops them in a dynamic update.
+    "metric.reporters": {"x,x"},
+    "sasl.enabled.mechanisms": {"x,x"},
+    "sasl.kerberos.principal.to.local.rules": {"x,x"},
+    "ssl.cipher.suites": {"x,x"},
+    "ssl.enabled.protocols": {"x,x"},
+}
+
 #: Combinations that contain one of these settings may get a different result than in Kafka.
 KNOWN_DIFFERENCES = {
     ("listeners", "PLAINTEXT://:-1,CONTROLLER://:9093"),  # no port
@@ -90,6 +102,7 @@ def test_every_value_is_accepted_or_rejected_as_by_kafka(when: str) -> None:
         for value, reasons in values.items()
         if is_accepted(key, value, when) != (reasons[index] is None)
         and value not in REJECTED_ONLY_BY_US.get(key, ())
+        and value not in ACCEPTED_ONLY_BY_US.get(key, ())
     ]
     assert differences == []
 

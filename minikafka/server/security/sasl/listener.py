@@ -37,6 +37,11 @@ _SIGNED_TOKEN_KEYS: Final = (
     "sasl.oauthbearer.expected.audience",
     "sasl.oauthbearer.expected.issuer",
 )
+ALLOW_UNVERIFIED: Final = {
+    "audience": "sasl.oauthbearer.allow.unverified.audience",
+    "issuer": "sasl.oauthbearer.allow.unverified.issuer",
+}
+"""For each claim, the setting that says whether a listener may do without an expected value."""
 
 
 class SaslListener:
@@ -97,8 +102,9 @@ def unverified_claims(config: MechanismConfig) -> list[str]:
     """Return which of "audience" and "issuer" a validator of signed tokens has no value for."""
     if config.mechanism != "OAUTHBEARER" or accepts_unsigned_tokens(config):
         return []
-    claims = ("audience", "issuer")
-    return [each for each in claims if not config.value(f"sasl.oauthbearer.expected.{each}")]
+    return [
+        each for each in ALLOW_UNVERIFIED if not config.value(f"sasl.oauthbearer.expected.{each}")
+    ]
 
 
 def _require_expected_claims(config: MechanismConfig) -> None:
@@ -108,7 +114,7 @@ def _require_expected_claims(config: MechanismConfig) -> None:
     earlier versions keep working.
     """
     for claim in unverified_claims(config):
-        flag = f"sasl.oauthbearer.allow.unverified.{claim}"
+        flag = ALLOW_UNVERIFIED[claim]
         if config.is_set(flag) and not config.value(flag):
             raise config.error(
                 f"{flag} is false, but sasl.oauthbearer.expected.{claim} is not set. Set the "

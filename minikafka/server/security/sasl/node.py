@@ -15,6 +15,7 @@ from minikafka.server.security.sasl.configuration import (
     require_supported,
 )
 from minikafka.server.security.sasl.listener import (
+    ALLOW_UNVERIFIED,
     SaslListener,
     accepts_unsigned_tokens,
     ignored_options,
@@ -122,7 +123,7 @@ class NodeSasl:
             )
         for config in self._configs(settings, name):
             for claim in unverified_claims(config):
-                flag = f"sasl.oauthbearer.allow.unverified.{claim}"
+                flag = ALLOW_UNVERIFIED[claim]
                 logger.warning(
                     "the listener %s does not verify the %s of tokens, because "
                     "sasl.oauthbearer.expected.%s is not set%s",

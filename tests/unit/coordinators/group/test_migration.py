@@ -188,9 +188,7 @@ def test_migration_policy_controls_upgrade_and_downgrade(policy: str) -> None:
     new, old = ConsumerMember(bench, "n"), ClassicMember(bench)
     new.beat()
     if policy == "disabled":
-        refusal = old.join()
-        code = refusal.code if isinstance(refusal, Exception) else refusal.error_code
-        assert code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+        assert old.join() == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
         return
     assert not old.join().error_code
     follow(bench, [new], [old])
