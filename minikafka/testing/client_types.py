@@ -380,6 +380,7 @@ class BlockingAdmin:
     abort_transaction = _blocking(Admin.abort_transaction)
     describe_cluster = _blocking(Admin.describe_cluster)
     unregister_broker = _blocking(Admin.unregister_broker)
+    unregister_controller = _blocking(Admin.unregister_controller)
     describe_log_dirs = _blocking(Admin.describe_log_dirs)
     describe_quorum = _blocking(Admin.describe_quorum)
     add_raft_voter = _blocking(Admin.add_raft_voter)

@@ -246,7 +246,7 @@ def test_cluster_actions_describe_the_broker(tools: Tools, shared_broker: Runnin
         (0, shared_broker.port)
     ]
     features = {each["feature"]: each for each in tools.json("cluster", "features")}
-    assert features["metadata.version"]["finalized"] == 30
+    assert features["metadata.version"]["finalized"] == 33
     assert [each["nodeId"] for each in tools.json("cluster", "quorum")["voters"]] == [0]
     (directory,) = tools.json("cluster", "log-dirs")
     assert directory["path"] == str(shared_broker.log_dir)

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 from harness.cluster import RunningCluster
 from harness.commands import Commands
+from harness.waiting import wait_until
 
 from minikafka_client import Consumer, Producer
 
@@ -337,6 +338,12 @@ def remove_and_add_a_voter(cli: Operator) -> None:
         assert node.node_id not in voters()
         assert cli.json("cluster", "add-voter", *arguments)["directoryId"] == node.directory_id
         assert voters() == [1, 2, 3]
+
+    def is_unregistered() -> bool:
+        return cli.answering("y", "cluster", "unregister-controller", node.node_id).code == 0
+
+    assert cli.json("cluster", "unregister-controller", node.node_id)["unregistered"]
+    wait_until(is_unregistered)  # The controller is running, so it registers again.
 
 
 def with_a_broker_down(cli: Operator) -> None:

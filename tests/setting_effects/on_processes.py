@@ -82,6 +82,7 @@ CLUSTERS = {
     "housekeeping": [
         deployment.older_synonyms,
         modern_groups.first_tasks_and_their_standbys,
+        modern_groups.task_offsets_and_client_tags,
         deployment.values_from_a_provider,
         housekeeping.disabled_cleaner,
         housekeeping.idle_logs_are_flushed,

@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from typing import Any, Protocol
 
+from minikafka.server.settings.topic import TopicSettings
+
 
 class LogState(Protocol):
     """The attributes of a partition's log that its appender, reader and flush tracker need.
@@ -12,6 +14,7 @@ class LogState(Protocol):
 
     topic: str
     partition: int
+    settings: TopicSettings
     log_start_offset: int
     log_end_offset: int
     recovery_point: int

@@ -1,15 +1,18 @@
 """Finds records by timestamp, for ListOffsets.
 
 These lookups have to decode batches. A batch header only has the largest timestamp in the batch,
-but ListOffsets needs the offset of the exact record.
+but ListOffsets needs the offset of the exact record. A lookup raises `OversizedRecordError` if it
+reaches a compressed batch with a record of more than `max_record_bytes`.
 """
 
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from minikafka.records.batch import BatchHeader, has_valid_crc
+from minikafka.records.batch import HEADER_BYTES, BatchHeader, has_valid_crc
+from minikafka.records.compression import decompress
 from minikafka.records.errors import CorruptRecordError
-from minikafka.records.record import decode_records
+from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, decode_records
+from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.indexes import TimeEntry
 from minikafka.server.log.segment import Segment, matches_time_entry
@@ -25,7 +28,7 @@ class RecordPosition(NamedTuple):
 
 
 def first_at_or_after(
-    segments: Sequence[Segment], timestamp: int, start_offset: int
+    segments: Sequence[Segment], timestamp: int, start_offset: int, max_record_bytes: int
 ) -> RecordPosition | None:
     """Return the first record at or after `start_offset` whose timestamp is at least `timestamp`
     (ms).
@@ -33,13 +36,13 @@ def first_at_or_after(
     for segment in segments:
         segment.load_timestamps()
         if segment.largest.timestamp >= timestamp:
-            found = _search(segment, timestamp, start_offset)
+            found = _search(segment, timestamp, start_offset, max_record_bytes)
             if found is not None:
                 return found
     return None
 
 
-def latest(segments: Sequence[Segment]) -> RecordPosition | None:
+def latest(segments: Sequence[Segment], max_record_bytes: int) -> RecordPosition | None:
     """Return the first record that has the largest timestamp in the log, or None if no record has a
     timestamp.
     """
@@ -53,11 +56,13 @@ def latest(segments: Sequence[Segment]) -> RecordPosition | None:
     timestamp, last_offset = newest.largest
     for at, header in newest.headers(newest.find(last_offset)[0]):
         if header.max_timestamp == timestamp:
-            return _search_batch(newest, at, header, timestamp, 0)
+            return _search_batch(newest, at, header, timestamp, 0, max_record_bytes)
     return None
 
 
-def _search(segment: Segment, timestamp: int, start_offset: int) -> RecordPosition | None:
+def _search(
+    segment: Segment, timestamp: int, start_offset: int, max_record_bytes: int
+) -> RecordPosition | None:
     known, relative = segment.time_index.lookup(timestamp)
     entry = TimeEntry(known, segment.base_offset + relative)
     if (known, relative) != (-1, 0) and not matches_time_entry(segment, entry):
@@ -68,20 +73,28 @@ def _search(segment: Segment, timestamp: int, start_offset: int) -> RecordPositi
     _, position = segment.index.lookup(relative_start)
     for at, header in segment.headers(position):
         if header.max_timestamp >= timestamp and header.last_offset >= start_offset:
-            found = _search_batch(segment, at, header, timestamp, start_offset)
+            found = _search_batch(segment, at, header, timestamp, start_offset, max_record_bytes)
             if found is not None:
                 return found
     return None
 
 
 def _search_batch(
-    segment: Segment, position: int, header: BatchHeader, timestamp: int, start_offset: int
+    segment: Segment,
+    position: int,
+    header: BatchHeader,
+    timestamp: int,
+    start_offset: int,
+    max_record_bytes: int,
 ) -> RecordPosition | None:
     batch = segment.file.pread(header.size_bytes, position)
     if not has_valid_crc(batch):
         reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
         raise CorruptLogError(segment.files.path(LOG_SUFFIX), position, reason)
     try:
+        if header.codec and max_record_bytes < ANY_RECORD_SIZE:
+            data = decompress(header.codec, batch[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES)
+            require_record_sizes(data, header.record_count, max_record_bytes)
         records = decode_records(batch)
     except CorruptRecordError:
         if not header.codec:

@@ -215,14 +215,16 @@ class LogReader:
         """Return the first record below `max_offset` whose timestamp is at least `timestamp`
         (ms).
         """
-        found = first_at_or_after(self._segments.all, timestamp, self._log.log_start_offset)
+        start_offset = self._log.log_start_offset
+        limit_bytes = self._log.settings.max_decompressed_message_bytes
+        found = first_at_or_after(self._segments.all, timestamp, start_offset, limit_bytes)
         return found if found is not None and found.offset < max_offset else None
 
     def max_timestamp_entry(self) -> RecordPosition | None:
         """Return the first record that has the log's largest timestamp, or None if no record has a
         timestamp.
         """
-        return latest(self._segments.all)
+        return latest(self._segments.all, self._log.settings.max_decompressed_message_bytes)
 
 
 def _without_cut_batch(segment: Segment, position: int, size: int, min_bytes: int) -> int:

@@ -1,7 +1,7 @@
 """Resolves a group's effective configs from its own overrides and the broker's defaults."""
 
 from collections.abc import Mapping
-from typing import NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from minikafka.server.settings.broker import BrokerSettings, DynamicConfigs
 from minikafka.server.settings.resources import group_value, limits
@@ -62,6 +62,10 @@ class GroupConfigs:
         if highest is not None:
             value = min(value, broker.value(highest))
         return value if lowest is None else max(value, int(broker.value(lowest)))
+
+    def value(self, group_id: str, key: str) -> Any:
+        """Return the value of a group's config that has no limits and no dynamic default."""
+        return group_value(key, self._source.group_configs(group_id), self._broker)
 
     def delivery(self, group_id: str) -> DeliveryConfig:
         """Return the effective configs that control how records are delivered to a share group,

@@ -14,11 +14,14 @@ from typing import Any, Final
 
 from minikafka.server.settings.broker import BrokerSettings, find_setting
 from minikafka.server.settings.declare import Setting, SettingError, SettingRequestError
+from minikafka.server.settings.group_limits import require_distinct_tags
 from minikafka.server.settings.keys.accepted import read_table
 
 _GROUP_TABLE: Final = """\
 consumer.assignment.interval.ms: int = 1000, 0..
     The shortest time between two computations of the target assignment of this consumer group.
+consumer.assignor.offload.enable: boolean = true, internal
+    Whether Kafka computes the assignments of this consumer group in a background thread.
 consumer.heartbeat.interval.ms: int = 5000, 1..
     How often the members of this consumer group send heartbeats.
 consumer.session.timeout.ms: int = 45000, 1..
@@ -26,6 +29,8 @@ consumer.session.timeout.ms: int = 45000, 1..
     long.
 share.assignment.interval.ms: int = 1000, 0..
     The shortest time between two computations of the target assignment of this share group.
+share.assignor.offload.enable: boolean = true, internal
+    Whether Kafka computes the assignments of this share group in a background thread.
 share.auto.offset.reset: string = latest
     Where a share group starts when it reads a partition for the first time. The value is
     "earliest", "latest", or "by_duration:" followed by an ISO 8601 duration. For example,
@@ -48,8 +53,15 @@ share.renew.acknowledge.enable: boolean = true
     Whether a member of this share group can renew its lock on a record to get more processing time.
 share.session.timeout.ms: int = 45000, 1..
     The coordinator removes a member of this share group that has sent no heartbeat for this long.
+streams.acceptable.recovery.lag: long = 10000, 0.., internal
+    The largest lag, in offsets, at which a member of this streams group regards a task's state as
+    caught up.
 streams.assignment.interval.ms: int = 1000, 0..
     The shortest time between two computations of the target assignment of this streams group.
+streams.assignor.name: string = null, sticky
+    The assignor that distributes the tasks of this streams group. The only choice is "sticky".
+streams.assignor.offload.enable: boolean = true, internal
+    Whether Kafka computes the assignments of this streams group in a background thread.
 streams.heartbeat.interval.ms: int = 5000, 1..
     How often the members of this streams group send heartbeats.
 streams.initial.rebalance.delay.ms: int = 3000, 0..
@@ -57,8 +69,15 @@ streams.initial.rebalance.delay.ms: int = 3000, 0..
     group.
 streams.num.standby.replicas: int = 0, 0..
     The number of standby copies of each task in this streams group.
+streams.num.warmup.replicas: int = 2, 0.., internal
+    The maximum number of warm-up tasks in this streams group. As in Kafka 4.4, none are assigned.
+streams.rack.aware.assignment.tags: list =
+    The keys of the client tags that the members of this streams group should send. The coordinator
+    reports missing tags to the member, but assigns it tasks anyway.
 streams.session.timeout.ms: int = 45000, 1..
     The coordinator removes a member of this streams group that has sent no heartbeat for this long.
+streams.task.offset.interval.ms: int = 60000, 1.., internal
+    How often the members of this streams group report the changelog offsets of their tasks.
 """
 
 _METRICS_TABLE: Final = """\
@@ -119,8 +138,9 @@ def group_settings() -> dict[str, Setting[Any]]:
     declared = {declaration.key: declaration for declaration in read_table(_GROUP_TABLE)}
     declared["share.auto.offset.reset"].check = offset_reset_reason
     for key, declaration in declared.items():
-        declaration.acted_upon = True
+        declaration.acted_upon = not key.endswith((".offload.enable", ".warmup.replicas"))
         declaration.synonyms = (f"group.{key}",) if find_setting(f"group.{key}") else (key,)
+    declared["streams.assignor.name"].synonyms = ("group.streams.assignors",)
     return declared
 
 
@@ -160,16 +180,24 @@ def validate_group_configs(configs: Mapping[str, str], broker: BrokerSettings) -
                 key, configs[key], "a known key", f"Unknown group config name: {key}"
             )
     for key, text in configs.items():
-        value = group_settings()[key].parse(text)
-        low, high = limits(key)
-        if low is not None and value < broker.value(low):
-            raise _out_of_limits(key, text, f"greater than or equal to {low}")
-        if high is not None and value > broker.value(high):
-            raise _out_of_limits(key, text, f"less than or equal to {high}")
+        _require_within_limits(key, text, broker)
+    require_distinct_tags(configs, "streams.rack.aware.assignment.tags")
     for kind in ("consumer", "share", "streams"):
         session, heartbeat = f"{kind}.session.timeout.ms", f"{kind}.heartbeat.interval.ms"
         if group_value(session, configs, broker) <= group_value(heartbeat, configs, broker):
             raise _out_of_limits(session, configs.get(session), f"greater than {heartbeat}")
+
+
+def _require_within_limits(key: str, text: str, broker: BrokerSettings) -> None:
+    value = group_settings()[key].parse(text)
+    low, high = (None if name is None else broker.value(name) for name in limits(key))
+    if (low is None or value >= low) and (high is None or value <= high):
+        return
+    if low is None:
+        raise _out_of_limits(key, text, f"less than or equal to {high}")
+    if high is None:
+        raise _out_of_limits(key, text, f"greater than or equal to {low}")
+    raise _out_of_limits(key, text, f"in the range {low} to {high} inclusive.")
 
 
 def _out_of_limits(key: str, value: str | None, allowed: str) -> SettingError:

@@ -10,7 +10,12 @@ from typing import Any, Final
 
 from minikafka import __version__
 from minikafka.cli.commands.cluster.health import show_health
-from minikafka.cli.commands.cluster.membership import add_voter, remove_voter, retire
+from minikafka.cli.commands.cluster.membership import (
+    add_voter,
+    remove_voter,
+    retire,
+    unregister_controller,
+)
 from minikafka.cli.connecting.administration import (
     SurveyAction,
     key_values,
@@ -239,4 +244,5 @@ _ACTIONS: Final[dict[str, SurveyAction]] = {
     "retire": retire,
     "add-voter": add_voter,
     "remove-voter": remove_voter,
+    "unregister-controller": unregister_controller,
 }

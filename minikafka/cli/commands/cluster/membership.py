@@ -1,4 +1,4 @@
-"""Implements the `retire`, `add-voter` and `remove-voter` actions of `minikafka cluster`."""
+"""Implements the actions of `minikafka cluster` that add and remove brokers and controllers."""
 
 from __future__ import annotations
 
@@ -74,12 +74,7 @@ async def retire(survey: Survey, options: Namespace) -> None:
             f"Broker {node} holds no replicas. Stop the broker, then run this command again to "
             "unregister it."
         )
-    quorum = (await cluster_overview(survey.for_optional_data())).quorum
-    if quorum is not None and any(voter.replica_id == node for voter in quorum.voters):
-        print_message(
-            f"Node {node} is also a voter. To remove it from the quorum, run `minikafka cluster "
-            f"remove-voter {node}`."
-        )
+    await _mention_voter(survey, node)
 
 
 async def add_voter(survey: Survey, options: Namespace) -> None:
@@ -139,4 +134,28 @@ async def remove_voter(survey: Survey, options: Namespace) -> None:
     if options.json:
         print_json(
             {"nodeId": node, "directoryId": uuid_text(voter.directory_id), "voters": staying}
+        )
+
+
+async def unregister_controller(survey: Survey, options: Namespace) -> None:
+    """Remove a controller's registration, so that it no longer limits the feature levels."""
+    node = options.node
+    await confirm(
+        f"This unregisters controller {node}. Feature levels can then be raised beyond those that "
+        "it supports.",
+        yes=options.yes,
+    )
+    await survey.admin.unregister_controller(node)
+    if options.json:
+        print_json({"nodeId": node, "unregistered": True})
+    print_message(f"Controller {node} is unregistered. If it is running, it will register again.")
+    await _mention_voter(survey, node)
+
+
+async def _mention_voter(survey: Survey, node: int) -> None:
+    quorum = (await cluster_overview(survey.for_optional_data())).quorum
+    if quorum is not None and any(voter.replica_id == node for voter in quorum.voters):
+        print_message(
+            f"Node {node} is also a voter. To remove it from the quorum, run `minikafka cluster "
+            f"remove-voter {node}`."
         )

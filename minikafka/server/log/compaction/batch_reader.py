@@ -5,6 +5,7 @@ from collections.abc import Generator
 from minikafka.records.batch import HEADER_BYTES, BatchHeader, compute_crc
 from minikafka.records.compression import decompress
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
+from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
 from minikafka.server.log.batches import NoBatchError
 from minikafka.server.log.segment import Segment
 
@@ -25,12 +26,16 @@ def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generato
     return batch
 
 
-def records_of(header: BatchHeader, batch: bytes) -> tuple[bytes, int]:
+def records_of(
+    header: BatchHeader, batch: bytes, max_record_bytes: int = ANY_RECORD_SIZE
+) -> tuple[bytes, int]:
     """Return the uncompressed data of a batch and the position of its first record in that data.
 
     An uncompressed batch is not copied. Raises `CorruptRecordError` or `MissingExtraError` if
-    decompression fails.
+    decompression fails, and `OversizedRecordError` if a decompressed record is too large.
     """
     if not header.codec or not header.record_count:
         return batch, HEADER_BYTES
-    return decompress(header.codec, memoryview(batch)[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES), 0
+    data = decompress(header.codec, memoryview(batch)[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES)
+    require_record_sizes(data, header.record_count, max_record_bytes)
+    return data, 0

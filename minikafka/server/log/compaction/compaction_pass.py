@@ -95,7 +95,8 @@ async def compact(
 
     Raises `LogChangedError` if the log is closed, truncated or loses its first segment during the
     pass. Raises `CorruptLogError` for unreadable data, `MissingExtraError` if a codec is not
-    installed, and `OSError` for disk failures.
+    installed, `OversizedRecordError` if a record in the uncompacted part exceeds
+    `max.decompressed.message.bytes`, and `OSError` for disk failures.
     """
     work = Compaction(disk, log, span, offsets, wall_ms)
 
@@ -198,7 +199,7 @@ class Compaction:
         progress.
         """
         offsets = self._offsets
-        data, at = records_of(header, batch)
+        data, at = records_of(header, batch, self._log.settings.max_decompressed_message_bytes)
         for _ in offsets.put_records(data, at, record_offsets(header)):
             if offsets.is_full and offsets.latest_offset >= 0:
                 return

@@ -95,8 +95,12 @@ class ProducerStates:
 
         Pass the guard to `check_guard` after the coordinator has confirmed the transaction. Return
         None if the transaction is already open in this partition and needs no verification.
+
+        None is also returned for an old epoch, which `check_guard` rejects. The coordinator may no
+        longer know the id of such a producer, and would not report that it was fenced.
         """
-        if self.is_in_transaction(producer_id, epoch):
+        entry = self.entries.get(producer_id)
+        if self.is_in_transaction(producer_id, epoch) or (entry and epoch < entry.epoch):
             return None
         state = self._verifications.get(producer_id)
         if state is None:

@@ -184,6 +184,17 @@ class TopicKeys(Declared):
         doc="A log becomes eligible for compaction when it has uncompacted records that are "
         "older than this many milliseconds.",
     )
+    max_decompressed_message_bytes = setting(
+        "max.decompressed.message.bytes",
+        2147483639,
+        kind=INT,
+        at_least=1,
+        at_most=2147483639,
+        synonyms=("max.decompressed.message.bytes",),
+        doc="The size of the largest record, after decompression, that the broker accepts in a "
+        "compressed batch. With a value below the default, the broker decompresses every batch "
+        "that it receives. Compaction and lookups by timestamp fail at a larger stored record.",
+    )
     max_message_bytes = setting(
         "max.message.bytes",
         1048588,
@@ -255,6 +266,25 @@ class TopicKeys(Declared):
         synonyms=("log.preallocate",),
         doc="Whether the broker allocates the full size of a segment file when it creates the "
         "file.",
+    )
+    remote_copy_lag_bytes = setting(
+        "remote.copy.lag.bytes",
+        -1,
+        kind=LONG,
+        at_least=-1,
+        synonyms=("log.remote.copy.lag.bytes",),
+        acted_upon=False,
+        doc="How many newer bytes a partition must have before a segment is copied to tiered "
+        "storage.",
+    )
+    remote_copy_lag_ms = setting(
+        "remote.copy.lag.ms",
+        0,
+        kind=LONG,
+        at_least=-1,
+        synonyms=("log.remote.copy.lag.ms",),
+        acted_upon=False,
+        doc="How old a segment must be before it is copied to tiered storage.",
     )
     remote_log_copy_disable = setting(
         "remote.log.copy.disable",
