@@ -193,8 +193,7 @@ def test_append_and_subtract_start_from_the_default(orders: Any) -> None:
             "g",
             ("consumer.session.timeout.ms", SET, "1"),
             ErrorCode.INVALID_CONFIG,
-            "consumer.session.timeout.ms must be greater than or equal to "
-            "group.consumer.min.session.timeout.ms",
+            "consumer.session.timeout.ms must be in the range 45000 to 60000 inclusive.",
         ),
         (
             16,
@@ -325,10 +324,10 @@ def test_bootstrap_records_of_a_new_cluster(make_bench: Any) -> None:
     ]
     assert bench.log[0].name == "Bootstrap records"
     assert bench.image.features == {
-        "metadata.version": 30,
+        "metadata.version": 33,
         "eligible.leader.replicas.version": 1,
         "group.version": 1,
-        "share.version": 1,
+        "share.version": 2,
         "streams.version": 1,
         "transaction.version": 2,
     }
@@ -348,4 +347,4 @@ def test_open_transaction_is_aborted_on_activation(make_bench: Any) -> None:
         "AbortTransactionRecord",
         "BeginTransactionRecord",
     ]
-    assert bench.image.features["metadata.version"] == 30
+    assert bench.image.features["metadata.version"] == 33

@@ -1,4 +1,4 @@
-"""Compares every setting and the values that it accepts with results recorded from Kafka 4.3.
+"""Compares every setting and the values that it accepts with results recorded from Kafka 4.4.
 
 The package `long_runs.setting_comparison` contains the recording and can regenerate it.
 """
@@ -37,6 +37,18 @@ REJECTED_ONLY_BY_US = {
     "replica.selector.class": {"", " ", "x", "X:1", "none"},
     # Kafka checks the list only at its next startup.
     "config.providers": {"x,,y"},
+}
+
+#: The values that Kafka rejects and minikafka accepts, by key.
+ACCEPTED_ONLY_BY_US = {
+    # minikafka loads no class, and warns that the setting has no effect.
+    "group.streams.topology.description.plugin.class": {"", "com.example.Absent"},
+    # Kafka drops duplicates only at startup. minikafka also drops them in a dynamic update.
+    "metric.reporters": {"x,x"},
+    "sasl.enabled.mechanisms": {"x,x"},
+    "sasl.kerberos.principal.to.local.rules": {"x,x"},
+    "ssl.cipher.suites": {"x,x"},
+    "ssl.enabled.protocols": {"x,x"},
 }
 
 #: Combinations that contain one of these settings may get a different result than in Kafka.
@@ -90,6 +102,7 @@ def test_every_value_is_accepted_or_rejected_as_by_kafka(when: str) -> None:
         for value, reasons in values.items()
         if is_accepted(key, value, when) != (reasons[index] is None)
         and value not in REJECTED_ONLY_BY_US.get(key, ())
+        and value not in ACCEPTED_ONLY_BY_US.get(key, ())
     ]
     assert differences == []
 
@@ -133,7 +146,7 @@ def test_topic_group_and_client_metrics_configs_match_kafka(kind: str) -> None:
     theirs = {
         key: (of["type"].lower(), of["default"])
         for key, of in KEYS_BY_KIND[kind].items()
-        if not of["internal"]
+        if kind == "group" or not of["internal"]
     }
     assert ours == theirs
     differences = [

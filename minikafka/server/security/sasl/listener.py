@@ -37,6 +37,11 @@ _SIGNED_TOKEN_KEYS: Final = (
     "sasl.oauthbearer.expected.audience",
     "sasl.oauthbearer.expected.issuer",
 )
+ALLOW_UNVERIFIED: Final = {
+    "audience": "sasl.oauthbearer.allow.unverified.audience",
+    "issuer": "sasl.oauthbearer.allow.unverified.issuer",
+}
+"""For each claim, the setting that says whether a listener may do without an expected value."""
 
 
 class SaslListener:
@@ -77,6 +82,7 @@ def offer(
     if config.mechanism == "PLAIN":
         new_server = _plain(config.options)
     elif config.mechanism == "OAUTHBEARER":
+        _require_expected_claims(config)
         validator = jwt_validator(config) if handler == JWT_VALIDATOR else _unsecured(config)
         new_server = partial(OAuthBearerServer, validator)
     else:
@@ -90,6 +96,30 @@ def accepts_unsigned_tokens(config: MechanismConfig) -> bool:
     """
     handler = config.own_text("sasl.server.callback.handler.class")
     return config.mechanism == "OAUTHBEARER" and handler != JWT_VALIDATOR
+
+
+def unverified_claims(config: MechanismConfig) -> list[str]:
+    """Return which of "audience" and "issuer" a validator of signed tokens has no value for."""
+    if config.mechanism != "OAUTHBEARER" or accepts_unsigned_tokens(config):
+        return []
+    return [
+        each for each in ALLOW_UNVERIFIED if not config.value(f"sasl.oauthbearer.expected.{each}")
+    ]
+
+
+def _require_expected_claims(config: MechanismConfig) -> None:
+    """Raise `SecurityConfigError` if a claim is not verified and the settings forbid that.
+
+    Kafka 4.4 forbids it by default. Here only an explicit `false` does, so that configurations of
+    earlier versions keep working.
+    """
+    for claim in unverified_claims(config):
+        flag = ALLOW_UNVERIFIED[claim]
+        if config.is_set(flag) and not config.value(flag):
+            raise config.error(
+                f"{flag} is false, but sasl.oauthbearer.expected.{claim} is not set. Set the "
+                f"expected {claim}, or set {flag}=true"
+            )
 
 
 def ignored_options(config: MechanismConfig) -> list[str]:

@@ -1,4 +1,4 @@
-"""Tests that streams groups (KIP-1071) behave as in Kafka 4.3, apart from its known bugs."""
+"""Tests that streams groups (KIP-1071) behave as in Kafka 4.4, apart from its known bugs."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
     Endpoint,
     Subtopology,
     TaskIds,
+    TaskOffset,
     Topology,
 )
 from minikafka.server.coordinators.group.streams.configured_topology import StatusCode
@@ -59,12 +60,12 @@ def commit(bench: Bench, index: int, member_id: str = "", epoch: int = -1) -> tu
     staged = txn_offset_commit.TxnOffsetCommitRequest(
         group_id="g",
         member_id=member_id,
-        generation_id=epoch,
+        generation_id_or_member_epoch=epoch,
         topics=[txn_offset_commit.TxnOffsetCommitRequestTopic(name="t", partitions=[partition])],
     )
     answers = (
         bench.ask(lambda *rest: bench.shard.commit(plain, 9, *rest)),
-        bench.ask(lambda *rest: bench.shard.commit_in_transaction(staged, *rest)),
+        bench.ask(lambda *rest: bench.shard.commit_in_transaction(staged, 5, *rest)),
     )
     first, second = (each.code if isinstance(each, KafkaError) else 0 for each in answers)
     return first, second
@@ -173,8 +174,8 @@ _STRAY = Subtopology(source_topics=["t"], copartition_groups=[CopartitionGroup(s
 @pytest.mark.parametrize(
     ("code", "fields"),
     [
-        (ErrorCode.INVALID_REQUEST, {"instance_id": "pod"}),
-        (ErrorCode.INVALID_REQUEST, {"task_offsets": []}),
+        (ErrorCode.INVALID_REQUEST, {"instance_id": " "}),
+        (ErrorCode.INVALID_REQUEST, {"task_offsets": [TaskOffset(), TaskOffset(offset=1)]}),
         (ErrorCode.INVALID_REQUEST, {"topology": None}),
         (ErrorCode.INVALID_REQUEST, {"rebalance_timeout_ms": -1}),
         (ErrorCode.INVALID_REQUEST, {"member_id": " "}),
