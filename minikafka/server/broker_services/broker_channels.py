@@ -3,7 +3,7 @@
 A request to this broker itself is passed directly to its handler, in the same event loop iteration.
 For each other broker there is one connection, which the first request opens. The connection is
 closed when that broker registers again or is fenced, because a machine that loses power does not
-close its connections.
+close its connections. Produce requests, which carry dead letters, have a second connection.
 
 `BatchedRequests` combines the work of many transactions or share partitions into one request per
 broker.
@@ -60,7 +60,7 @@ class BrokerChannels:
         self._image = image
         self._builder = builder
         self._scope = scope
-        self._connections: dict[int, _Connection] = {}
+        self._connections: dict[tuple[int, bool], _Connection] = {}
 
     def is_own(self, broker_id: int) -> bool:
         return broker_id == self._settings.node_id
@@ -73,12 +73,25 @@ class BrokerChannels:
         if self.is_own(broker_id):
             self.serve_own(request, on_response)
             return
-        connection = self._connections.get(broker_id)
-        if connection is None:
-            connection = _Connection(broker_id, self._settings, self._image, self._builder)
-            self._connections[broker_id] = connection
+        connection = self._connection(broker_id, for_produce=False)
         name = f"send a request to broker {broker_id}"
         self._scope.spawn(_deliver(connection.call(request), on_response), name)
+
+    async def produce(self, broker_id: int, request: Message) -> Message:
+        """Send a Produce request over the network, even to this broker. Raises `ChannelError`.
+
+        The request has a separate connection, because a slow topic or a client quota must not delay
+        transaction markers and share state.
+        """
+        return await self._connection(broker_id, for_produce=True).call(request)
+
+    def _connection(self, broker_id: int, *, for_produce: bool) -> _Connection:
+        key = broker_id, for_produce
+        if key not in self._connections:
+            self._connections[key] = _Connection(
+                broker_id, self._settings, self._image, self._builder
+            )
+        return self._connections[key]
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
         """Close the connections to brokers that were fenced, removed or restarted."""

@@ -199,11 +199,4 @@ class BrokerServices(NodeServices):
         """
         from minikafka.server.broker_services.share.managers import ShareManagers
 
-        return ShareManagers(
-            self.settings,
-            self._parts,
-            self.share_coordinators,
-            self.channels,
-            self.auto_topic_creation,
-            self.random,
-        )
+        return ShareManagers(self, self._parts)

@@ -30,6 +30,9 @@ class DeliveryConfig(NamedTuple):
     """Where the group starts reading: "earliest", "latest", or "by_duration:" followed by an ISO
     8601 duration.
     """
+    dead_letter_topic: str = ""
+    """The topic for records that are rejected or reach the delivery limit, or "" (KIP-1191)."""
+    dead_letter_copies: bool = False
 
 
 class GroupConfigs:
@@ -81,5 +84,7 @@ class GroupConfigs:
             group_value("share.renew.acknowledge.enable", own, broker),
             group_value("share.isolation.level", own, broker) == "read_committed",
             group_value("share.auto.offset.reset", own, broker),
+            group_value("errors.deadletterqueue.topic.name", own, broker),
+            group_value("errors.deadletterqueue.copy.record.enable", own, broker),
         )
         return config

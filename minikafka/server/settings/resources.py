@@ -24,6 +24,11 @@ consumer.heartbeat.interval.ms: int = 5000, 1..
 consumer.session.timeout.ms: int = 45000, 1..
     The coordinator removes a member of this consumer group that has sent no heartbeat for this
     long.
+errors.deadletterqueue.copy.record.enable: boolean = false
+    Whether the dead letters of this share group contain the key and the value of the failed record.
+errors.deadletterqueue.topic.name: string =
+    The topic to which the broker writes a dead letter for each record that this share group rejects
+    or that reaches the delivery limit. If the name is empty, the broker writes no dead letters.
 share.assignment.interval.ms: int = 1000, 0..
     The shortest time between two computations of the target assignment of this share group.
 share.auto.offset.reset: string = latest
@@ -98,6 +103,10 @@ def offset_reset_reason(word: str) -> str | None:
     return "must be earliest, latest or by_duration:PnDTnHnMn.nS"
 
 
+def _dead_letter_topic_reason(name: str) -> str | None:
+    return "must not start with '__', which marks internal topics" if name[:2] == "__" else None
+
+
 def offset_reset_duration_ms(word: str) -> int:
     """Return the duration in a valid `share.auto.offset.reset` value such as `by_duration:PT1H`, in
     milliseconds.
@@ -118,6 +127,7 @@ def group_settings() -> dict[str, Setting[Any]]:
     """
     declared = {declaration.key: declaration for declaration in read_table(_GROUP_TABLE)}
     declared["share.auto.offset.reset"].check = offset_reset_reason
+    declared["errors.deadletterqueue.topic.name"].check = _dead_letter_topic_reason
     for key, declaration in declared.items():
         declaration.acted_upon = True
         declaration.synonyms = (f"group.{key}",) if find_setting(f"group.{key}") else (key,)

@@ -2,5 +2,6 @@
 
 `persister` sends requests to the share coordinators. `partition_manager` owns the share sessions
 and one `led_partition` for each share partition in use. `delayed_share_fetch` waits for records,
-and `group_states` creates and deletes share state for the group coordinator.
+and `group_states` creates and deletes share state for the group coordinator. `dead_letters` writes
+failed records to a group's dead-letter topic.
 """

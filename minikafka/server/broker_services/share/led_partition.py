@@ -3,7 +3,7 @@
 The leader loads the share partition's state, stores changes to that state and expires acquisition
 locks. Each share partition has at most one request in flight to the share coordinator. Writes
 therefore arrive in order, and changes made during one write go into the next write. A failed write
-is retried instead of rolled back (ADR 36).
+is retried instead of rolled back (ADR 36). Dead letters are written in the background (ADR 61).
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
+    from minikafka.server.broker_services.share.dead_letters.writer import DeadLetterWriter
     from minikafka.server.broker_services.share.persister import Persister
     from minikafka.server.coordinators.share.state import SharePartitionKey
     from minikafka.server.replication.partition import Partition
@@ -63,6 +64,7 @@ class LeaderParts(NamedTuple):
     replicas: ReplicaManager
     purgatory: Purgatory
     persister: Persister
+    dead_letters: DeadLetterWriter
     configs: GroupConfigs
     loop: asyncio.AbstractEventLoop
     age_clock: AgeClock
@@ -98,6 +100,7 @@ class LedSharePartition:
         self._verified_at = 0.0
         self._unwritten: list[OnWritten] = []
         self._lock_timer: AgeTimer | None = None
+        self._dead_letter_task: asyncio.Task[None] | None = None
         parts.led[key] = self
         replica.watchers[self] = None
 
@@ -147,7 +150,8 @@ class LedSharePartition:
             if self._end_at_first_fetch is None:
                 self._end_at_first_fetch = self.replica.high_watermark
         else:
-            state.follow_log_start(self.replica.log.log_start_offset)
+            if (log_start := self.replica.log.log_start_offset) > state.in_flight.start_offset:
+                state.follow_log_start(log_start, self._config())
             if not self.is_busy and self._parts.loop.time() - self._verified_at > _VERIFY_AFTER_S:
                 self._must_verify = True
             if self._seen_leader_epoch != self.replica.leader_epoch:
@@ -190,7 +194,7 @@ class LedSharePartition:
         if state is None:
             raise KafkaError(ErrorCode.INVALID_RECORD_STATE, "No record is in flight.")
         config, now_ms = self._config(), self._parts.age_clock.now_ms()
-        state.follow_log_start(self.replica.log.log_start_offset)
+        state.follow_log_start(self.replica.log.log_start_offset, config)
         state.acknowledge(member_id, batches, config, now_ms)
         self._watch_locks(now_ms + config.record_lock_duration_ms)
         if state.is_written:
@@ -201,7 +205,10 @@ class LedSharePartition:
         self._proceed()
 
     def _config(self) -> DeliveryConfig:
-        return self._parts.configs.delivery(self.key.group_id)
+        config = self._parts.configs.delivery(self.key.group_id)
+        if config.dead_letter_topic and not self._parts.dead_letters.is_enabled:
+            return config._replace(dead_letter_topic="")
+        return config
 
     def _wake(self) -> None:
         self._parts.purgatory.wake(self.watchers)
@@ -228,8 +235,8 @@ class LedSharePartition:
             self._proceed()
 
     def _store_releases(self) -> None:
-        """If releasing records left unstored changes, check the share partition's epochs with the
-        share coordinator before the next write.
+        """If releasing or archiving records left unstored changes, check the share partition's
+        epochs with the share coordinator before the next write.
 
         The member that held the records may have left long ago. Since then, the group may have been
         deleted and recreated with a lower state epoch.
@@ -237,20 +244,31 @@ class LedSharePartition:
         if self.state is not None and not self.state.is_written:
             self._must_verify = True
 
+    def _archive_failed(self, state: SharePartition, count: int) -> None:
+        """Archive `count` records whose dead letters have been written or given up on."""
+        state.archive_failed(count)
+        self._store_releases()
+        self._wake()
+        self._proceed()
+
     # -- the share coordinator --------------------------------------------------------------------
 
     def _proceed(self) -> None:
         """Send the next request that loads, verifies or stores this share partition's state, unless
-        a request is already in progress.
+        a request is already in progress. Also start writing the dead letters that are due.
 
         If no request is needed, close the share partition if no share session uses it and no
-        records are acquired.
+        records are acquired or archiving.
         """
-        while self.state is not None and self.state.given_up:
-            logger.warning(_ARCHIVED, *self._names, *_described(self.state.given_up.pop(0)))
+        state, persister, task = self.state, self._parts.persister, self._dead_letter_task
+        while state is not None and state.given_up:
+            logger.warning(_ARCHIVED, *self._names, *_described(state.given_up.pop(0)))
+        if state is not None and state.failed and (task is None or task.done()):
+            self._dead_letter_task = self._parts.dead_letters.start(
+                self.key.group_id, self.replica, state.failed, partial(self._archive_failed, state)
+            )
         if self.is_busy or self.error is not None:
             return
-        state, persister = self.state, self._parts.persister
         self.is_busy = True
         if state is None and self._end_at_first_fetch is not None and self.watchers:
             self._leader_epoch = self.replica.leader_epoch
@@ -260,26 +278,12 @@ class LedSharePartition:
         elif state is not None and not state.is_written:
             update = state.unwritten()
             done = partial(self._answered, self._written, state, update, len(self._unwritten))
-            persister.write(self.key, self._request(update), done)
+            request = _write_request(self.key, self._state_epoch, self._leader_epoch, update)
+            persister.write(self.key, request, done)
         else:
             self.is_busy = False
-            if not self.watchers and (state is None or not state.held()):
+            if not self.watchers and (state is None or not (state.failed or state.held())):
                 self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
-
-    def _request(self, update: StateUpdate) -> write.PartitionData:
-        return write.PartitionData(
-            partition=self.key.partition,
-            state_epoch=self._state_epoch,
-            leader_epoch=self._leader_epoch,
-            start_offset=update.start_offset,
-            delivery_complete_count=update.delivery_complete_count,
-            state_batches=[
-                write.StateBatch(
-                    first_offset=first, last_offset=last, delivery_state=state, delivery_count=count
-                )
-                for first, last, state, count in update.batches
-            ],
-        )
 
     def _answered(self, take: Callable[..., None], *arguments: Any) -> None:
         """Handle the share coordinator's result for this share partition, which is the last item of
@@ -334,7 +338,7 @@ class LedSharePartition:
         self.state = SharePartition(
             start_offset, result.start_offset, state_batches(result.state_batches)
         )
-        self.state.follow_log_start(self.replica.log.log_start_offset)
+        self.state.follow_log_start(self.replica.log.log_start_offset, self._config())
         self._end_at_first_fetch = None
         self._wake()
 
@@ -418,6 +422,9 @@ class LedSharePartition:
         if self._lock_timer is not None:
             self._lock_timer.cancel()
             self._lock_timer = None
+        if self._dead_letter_task is not None:
+            self._dead_letter_task.cancel()  # The next load resumes the stored archiving records.
+            self._dead_letter_task = None
         self._wake()
         if self._unwritten:
             callbacks, self._unwritten = self._unwritten, []
@@ -436,6 +443,24 @@ class LedSharePartition:
             # This is deferred, because the purgatory may be iterating over the watchers.
             self._parts.loop.call_soon(self.replica.watchers.pop, self, None)
             self._unload(error)
+
+
+def _write_request(
+    key: SharePartitionKey, state_epoch: int, leader_epoch: int, update: StateUpdate
+) -> write.PartitionData:
+    return write.PartitionData(
+        partition=key.partition,
+        state_epoch=state_epoch,
+        leader_epoch=leader_epoch,
+        start_offset=update.start_offset,
+        delivery_complete_count=update.delivery_complete_count,
+        state_batches=[
+            write.StateBatch(
+                first_offset=first, last_offset=last, delivery_state=state, delivery_count=count
+            )
+            for first, last, state, count in update.batches
+        ],
+    )
 
 
 def _described(records: RecordRange) -> tuple[str, int]:

@@ -2,23 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
+from minikafka.server.broker_services.share.dead_letters.writer import DeadLetterWriter
 from minikafka.server.broker_services.share.led_partition import LeaderParts
 from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
 from minikafka.server.broker_services.share.persister import Persister
 from minikafka.server.settings.group_configs import GroupConfigs
 
 if TYPE_CHECKING:
-    from random import Random
-
-    from minikafka.server.broker_services.auto_creation import AutoTopicCreationManager
-    from minikafka.server.broker_services.broker_channels import BrokerChannels
+    from minikafka.server.broker_services.node_services import BrokerServices
     from minikafka.server.coordinators.runtime.interfaces import BrokerParts
-    from minikafka.server.coordinators.share_service import ShareCoordinators
-    from minikafka.server.replication.purgatory import Purgatory
-    from minikafka.server.replication.replica_manager import ReplicaManager
-    from minikafka.server.settings.broker import BrokerSettings
 
 
 class ShareManagers:
@@ -28,26 +22,26 @@ class ShareManagers:
     sessions and share partitions.
     """
 
-    def __init__(
-        self,
-        settings: BrokerSettings,
-        broker: BrokerParts,
-        coordinators: ShareCoordinators,
-        channels: BrokerChannels,
-        auto_creation: AutoTopicCreationManager,
-        random: Random,
-    ) -> None:
-        self.persister = Persister(broker, coordinators, channels, auto_creation, random)
+    def __init__(self, services: BrokerServices, broker: BrokerParts) -> None:
+        self.persister = Persister(
+            broker,
+            services.share_coordinators,
+            services.channels,
+            services.auto_topic_creation,
+            services.random,
+        )
+        configs = GroupConfigs(services.settings, services.image)
         parts = LeaderParts(
-            replicas=cast("ReplicaManager", broker.replicas),
-            purgatory=cast("Purgatory", broker.purgatory),
+            replicas=services.replicas,
+            purgatory=services.purgatory,
             persister=self.persister,
-            configs=GroupConfigs(settings, broker.image),
-            loop=broker.loop,
-            age_clock=broker.age_clock,
-            wall_clock=broker.wall_clock,
+            dead_letters=DeadLetterWriter(services, configs),
+            configs=configs,
+            loop=services.loop,
+            age_clock=services.age_clock,
+            wall_clock=services.wall_clock,
             led={},
         )
         self.partitions = SharePartitionManager(
-            parts, broker.image, settings.group_share_max_share_sessions
+            parts, services.image, services.settings.group_share_max_share_sessions
         )

@@ -54,7 +54,7 @@ class ShareCoordinatorShard:
 
     It stores the delivery state of share partitions. Its request methods raise
     UNKNOWN_TOPIC_OR_PARTITION for an unknown partition and INVALID_REQUEST for a negative partition
-    index.
+    index or epoch.
     """
 
     __slots__ = ("_image", "_next_offset", "_settings", "states")
@@ -176,8 +176,9 @@ class ShareCoordinatorShard:
         A repeated request with that start offset and the current state epoch is ignored. Raises
         FENCED_STATE_EPOCH if the request's state epoch is stale.
         """
+        _require_epoch("state", data.state_epoch)
         before = self.summary(key)
-        if data.state_epoch != UNKNOWN and data.state_epoch < before.state_epoch:
+        if data.state_epoch < before.state_epoch:
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
         is_repeated = key in self.states and data.state_epoch == before.state_epoch
         if is_repeated and data.start_offset == UNKNOWN:
@@ -186,7 +187,7 @@ class ShareCoordinatorShard:
             return
         state = replace(
             before,
-            state_epoch=max(data.state_epoch, before.state_epoch),
+            state_epoch=data.state_epoch,
             start_offset=data.start_offset,
             delivery_complete_count=UNKNOWN if data.start_offset == UNKNOWN else 0,
             created_ms=now.wall_ms,
@@ -203,6 +204,7 @@ class ShareCoordinatorShard:
         Raises INVALID_REQUEST if the state is not initialized, and FENCED_LEADER_EPOCH if
         `leader_epoch` is stale.
         """
+        _require_epoch("leader", leader_epoch)
         state = self._initialized(key, "Read")
         if leader_epoch < state.leader_epoch:
             raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
@@ -223,10 +225,12 @@ class ShareCoordinatorShard:
 
         Raises INVALID_REQUEST, FENCED_LEADER_EPOCH or FENCED_STATE_EPOCH.
         """
+        _require_epoch("leader", data.leader_epoch)
+        _require_epoch("state", data.state_epoch)
         state = self._initialized(key, "Write")
-        if data.leader_epoch != UNKNOWN and data.leader_epoch < state.leader_epoch:
+        if data.leader_epoch < state.leader_epoch:
             raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
-        if data.state_epoch != UNKNOWN and data.state_epoch < state.state_epoch:
+        if data.state_epoch < state.state_epoch:
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
         start_offset, complete_count = data.start_offset, data.delivery_complete_count
         if start_offset == UNKNOWN:
@@ -235,7 +239,8 @@ class ShareCoordinatorShard:
             # A later write has already moved the start offset, and finished records must stay
             # finished.
             start_offset, complete_count = state.start_offset, state.delivery_complete_count
-        batches = combine(state_batches(data.state_batches), start_offset)
+        # As in Kafka, the log also shows the changes that have moved the start offset.
+        batches = combine(state_batches(data.state_batches), state.start_offset)
         update = Update(state.leader_epoch, start_offset, complete_count, batches)
         decision.records.append(self._record(key, state, update, now))
 
@@ -270,6 +275,13 @@ class ShareCoordinatorShard:
         if state.update_count < limit:
             return records.update_record(key, state.snapshot_epoch, update)
         return _next_snapshot(key, records.updated(state, update), now)
+
+
+def _require_epoch(kind: str, epoch: int) -> None:
+    if epoch < 0:
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST, f"The {kind} epoch cannot be a negative number."
+        )
 
 
 def _next_snapshot(

@@ -51,7 +51,7 @@ class StateBatch(NamedTuple):
     first_offset: int
     last_offset: int
     delivery_state: int
-    """The delivery state: 0 is available, 2 is acknowledged and 4 is archived."""
+    """The delivery state: 0 is available, 2 is acknowledged, 3 is archiving and 4 is archived."""
     delivery_count: int
 
 

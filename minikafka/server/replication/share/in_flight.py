@@ -17,12 +17,14 @@ if TYPE_CHECKING:
 class RecordState(IntEnum):
     """The delivery state of a record, numbered as in `__share_group_state`.
 
-    The `ACQUIRED` state is never stored in that topic.
+    The `ACQUIRED` state is never stored in that topic. An `ARCHIVING` record is never delivered
+    again, but is not finished until its dead letter has been written (KIP-1191).
     """
 
     AVAILABLE = 0
     ACQUIRED = 1
     ACKNOWLEDGED = 2
+    ARCHIVING = 3
     ARCHIVED = 4
 
 

@@ -5,6 +5,10 @@
         └──release, or────────┘                    ▲
            lock timeout ───at the delivery limit───┘
 
+If the group has a dead-letter topic (KIP-1191), a record that is rejected or reaches the delivery
+limit first becomes *archiving*. Once that state is stored, the caller writes the record's dead
+letter and then archives the record.
+
 Acquisitions are kept only in memory. Every other change is queued for the share coordinator until
 the caller confirms that it was written. Times are in milliseconds, and the caller may use any clock
 consistently.
@@ -17,6 +21,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.replication.share.acknowledgements import AcknowledgeType, runs
+from minikafka.server.replication.share.dead_letters import EXHAUSTED, REJECTED, FailedRecords
 from minikafka.server.replication.share.in_flight import (
     FINISHED,
     Delivery,
@@ -37,6 +42,7 @@ Acquired = tuple[int, int, int]
 """A range of acquired records: (first offset, last offset, delivery count)."""
 
 _AVAILABLE, _ACQUIRED, _ARCHIVED = RecordState.AVAILABLE, RecordState.ACQUIRED, RecordState.ARCHIVED
+_ARCHIVING: Final = RecordState.ARCHIVING
 _NEVER_ACQUIRED: Final = Delivery(_AVAILABLE)
 _MAX_INT32: Final = 2**31 - 1
 
@@ -84,13 +90,13 @@ class AcquireRequest(NamedTuple):
 class StateUpdate(NamedTuple):
     """A change of a share partition's state that is to be written to the share coordinator.
 
-    `change_count` is the number of queued record state changes that the update includes.
+    `archiving_count` is the number of `batches` whose records then need dead letters.
     """
 
     start_offset: int
     delivery_complete_count: int
     batches: list[StateBatch]
-    change_count: int
+    archiving_count: int
 
 
 class SharePartition:
@@ -98,10 +104,18 @@ class SharePartition:
 
     `in_flight` tracks the state of each record, and `written_start_offset` is the start offset that
     the share coordinator last stored. `given_up` collects the offset ranges that were archived
-    because they reached the delivery count limit, until the caller removes them.
+    because they reached the delivery count limit, until the caller removes them. `failed` lists the
+    records whose dead letters are due, because they are stored as archiving.
     """
 
-    __slots__ = ("_changes", "given_up", "in_flight", "written_start_offset")
+    __slots__ = (
+        "_archiving",
+        "_changes",
+        "failed",
+        "given_up",
+        "in_flight",
+        "written_start_offset",
+    )
 
     def __init__(
         self, start_offset: int, written_start_offset: int, stored: Iterable[StateBatch] = ()
@@ -112,12 +126,17 @@ class SharePartition:
         """
         self.written_start_offset = written_start_offset
         self.given_up: list[RecordRange] = []
+        self.failed: list[FailedRecords] = []
+        self._archiving: list[FailedRecords] = []
         self._changes: list[StateBatch] = []
         in_flight = self.in_flight = InFlightRecords(start_offset)
         for first, last, state, count in sorted(stored):
             in_flight.extend(first - 1, _NEVER_ACQUIRED)
             if state in FINISHED:
                 in_flight.extend(last, Delivery(RecordState(state), count))
+            elif state == _ARCHIVING and last >= in_flight.end_offset:
+                self.failed.append(FailedRecords(in_flight.end_offset, last, count, None))
+                in_flight.extend(last, Delivery(_ARCHIVING, count))
             else:
                 in_flight.extend(last, Delivery(_AVAILABLE, count, range(first, last + 1)))
         in_flight.advance()
@@ -216,12 +235,17 @@ class SharePartition:
             self.in_flight.change(first, last, archive)
             self.in_flight.advance()
 
-    def follow_log_start(self, log_start_offset: int) -> None:
-        """Advance the share partition's start offset to the log start offset. Deleted records are
-        dropped even if a member has acquired them.
+    def follow_log_start(self, log_start_offset: int, config: DeliveryConfig) -> None:
+        """Drop the records below the log start offset, except for those that may need a dead letter.
+
+        These are the archiving records and, if the group has a dead-letter topic, the acquired ones.
         """
-        if log_start_offset > self.in_flight.start_offset:
-            self.in_flight.advance(log_start_offset)
+        in_flight = self.in_flight
+        if log_start_offset > in_flight.start_offset:
+            kept = (_ARCHIVING, _ACQUIRED) if config.dead_letter_topic else (_ARCHIVING,)
+            firsts = [each.first_offset for each in in_flight.ranges if each.delivery.state in kept]
+            in_flight.advance(min([log_start_offset, *firsts]))
+            self._archive_available(in_flight.start_offset, log_start_offset - 1)
 
     # -- acknowledging ----------------------------------------------------------------------------
 
@@ -276,6 +300,8 @@ class SharePartition:
             return self._released(config, records)
         if kind == AcknowledgeType.RENEW:
             return records.delivery._replace(lock_ends_ms=now_ms + config.record_lock_duration_ms)
+        if kind == AcknowledgeType.REJECT:
+            return self._fail(records, REJECTED, config)
         return self._note(records, _ARCHIVED)
 
     # -- locks ------------------------------------------------------------------------------------
@@ -309,10 +335,30 @@ class SharePartition:
         self.in_flight.advance()
 
     def _released(self, config: DeliveryConfig, records: RecordRange) -> Delivery:
-        is_last = records.delivery.delivery_count >= config.delivery_count_limit
-        if is_last:
-            self.given_up.append(records)
-        return self._note(records, _ARCHIVED if is_last else _AVAILABLE)
+        if records.delivery.delivery_count < config.delivery_count_limit:
+            return self._note(records, _AVAILABLE)
+        self.given_up.append(records)
+        return self._fail(records, EXHAUSTED, config)
+
+    # -- dead letters -----------------------------------------------------------------------------
+
+    def _fail(self, records: RecordRange, reason: str, config: DeliveryConfig) -> Delivery:
+        if not config.dead_letter_topic:
+            return self._note(records, _ARCHIVED)
+        first, last, delivery = records
+        self._archiving.append(FailedRecords(first, last, delivery.delivery_count, reason))
+        return self._note(records, _ARCHIVING)
+
+    def archive_failed(self, count: int) -> None:
+        """Archive the first `count` records of `failed`, and remove them from that list."""
+        while count > 0:
+            records = self.failed.pop(0)
+            last = min(records.last_offset, records.first_offset + count - 1)
+            if last < records.last_offset:
+                self.failed.insert(0, records._replace(first_offset=last + 1))
+            self.in_flight.change(records.first_offset, last, partial(self._note, state=_ARCHIVED))
+            count -= last - records.first_offset + 1
+        self.in_flight.advance()
 
     # -- persistence ------------------------------------------------------------------------------
 
@@ -333,22 +379,22 @@ class SharePartition:
     def unwritten(self) -> StateUpdate:
         """Return the update to send to the share coordinator: the current start offset and the
         record state changes that it has not stored yet.
+
+        As in Kafka, the update includes the changes that have moved the start offset.
         """
         start, ranges = self.in_flight.start_offset, self.in_flight.ranges
         complete = sum(each.size for each in ranges if each.delivery.state in FINISHED)
-        batches = [
-            (max(first, start), last, state, count)
-            for first, last, state, count in self._changes
-            if last >= start
-        ]
-        return StateUpdate(start, min(complete, _MAX_INT32), batches, len(self._changes))
+        return StateUpdate(start, min(complete, _MAX_INT32), [*self._changes], len(self._archiving))
 
     def written(self, update: StateUpdate) -> None:
         """Record that the share coordinator has stored `update`, and remove the changes in it from
         the queue of unsaved changes.
         """
         self.written_start_offset = update.start_offset
-        del self._changes[: update.change_count]
+        del self._changes[: len(update.batches)]
+        if update.archiving_count:
+            self.failed += self._archiving[: update.archiving_count]
+            del self._archiving[: update.archiving_count]
 
 
 def _lock(member_id: str, ends_ms: int, acquired: list[Acquired], records: RecordRange) -> Delivery:

@@ -3,7 +3,7 @@ delivery limits.
 """
 
 from minikafka.server.settings.declare import Declared, setting
-from minikafka.server.settings.kinds import INT
+from minikafka.server.settings.kinds import BOOLEAN, INT, STRING
 
 
 class ShareGroupSettings(Declared):
@@ -163,4 +163,20 @@ class ShareGroupSettings(Declared):
         at_least=1,
         at_most=1000,
         doc="The maximum number of members in a share group.",
+    )
+    errors_deadletterqueue_auto_create_topics_enable = setting(
+        "errors.deadletterqueue.auto.create.topics.enable",
+        False,
+        kind=BOOLEAN,
+        dynamic="cluster-wide",
+        doc="Whether the broker creates a share group's dead-letter topic if the topic does not "
+        "exist when a dead letter is due. This does not depend on auto.create.topics.enable.",
+    )
+    errors_deadletterqueue_topic_name_prefix = setting(
+        "errors.deadletterqueue.topic.name.prefix",
+        "dlq.",
+        kind=STRING,
+        dynamic="cluster-wide",
+        doc="The broker writes a share group's dead letters only to a topic whose name begins with "
+        "this text. An empty prefix allows every name.",
     )

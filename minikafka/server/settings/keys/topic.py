@@ -105,6 +105,12 @@ class TopicKeys(Declared):
         synonyms=("log.cleaner.delete.retention.ms",),
         doc="How long compaction keeps tombstones and transaction markers.",
     )
+    errors_deadletterqueue_group_enable = setting(
+        "errors.deadletterqueue.group.enable",
+        False,
+        kind=BOOLEAN,
+        doc="Whether the broker may write the dead letters of share groups to the topic.",
+    )
     file_delete_delay_ms = setting(
         "file.delete.delay.ms",
         60000,

@@ -1,0 +1,75 @@
+"""Reads the keys and values of failed records from the log, to copy them into dead letters."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Final
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.records.batch import read_header
+from minikafka.records.record import decode_records
+from minikafka.records.validation import DECOMPRESSED_LIMIT_BYTES, MAX_EXPANDED_HEADERS
+from minikafka.server.replication.share.dead_letters import NO_COPY
+
+if TYPE_CHECKING:
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.share.dead_letters import KeyAndValue
+
+logger = logging.getLogger("minikafka.share")
+
+_UNREADABLE: Final = "%s, offsets %d to %d: dead letters get no key and value: %s"
+
+
+class Originals:
+    """Reads records of a partition by offset, and keeps only the last batch in memory.
+
+    `max_bytes` limits the decompressed size of a batch.
+    """
+
+    def __init__(self, replica: Partition, max_bytes: int) -> None:
+        self._replica = replica
+        self._max_bytes = min(max_bytes, DECOMPRESSED_LIMIT_BYTES)
+        self._offsets = range(0)
+        self._records: dict[int, KeyAndValue] = {}
+
+    def copy_of(self, offset: int) -> KeyAndValue:
+        """Return a record's key and value, or `NO_COPY` if it was deleted or cannot be decoded.
+
+        Raises `OSError` if the disk fails, and NOT_LEADER_OR_FOLLOWER if the log is no longer the
+        leader's.
+        """
+        if offset not in self._offsets:
+            self._load(offset)
+        return self._records.get(offset, NO_COPY)
+
+    def _load(self, offset: int) -> None:
+        self._offsets, self._records = range(0), {}
+        if (batch := self._read_batch(offset)) is None:
+            return
+        header = read_header(batch)
+        self._offsets = range(min(offset, header.base_offset), header.next_offset)
+        if header.is_control:
+            return
+        try:
+            records = decode_records(batch, self._max_bytes, limit_count=MAX_EXPANDED_HEADERS)
+        except KafkaError as error:  # The batch is too large, is corrupt or needs a missing codec.
+            name = self._replica.name
+            logger.warning(_UNREADABLE, name, header.base_offset, header.last_offset, error.message)
+            return
+        start = self._replica.log.log_start_offset
+        self._records = {r.offset: (r.key, r.value) for r in records if r.offset >= start}
+
+    def _read_batch(self, offset: int) -> bytes | None:
+        if not self._replica.is_leader:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        log = self._replica.log
+        if not log.log_start_offset <= offset < log.log_end_offset:
+            return None
+        # A new leader's high watermark may still be below records that were delivered.
+        region = log.read(offset, 1, max_offset=log.log_end_offset, min_one_batch=True).region
+        if region is None:
+            return None
+        try:
+            return region.read(0, region.size)
+        finally:
+            region.release()

@@ -1,0 +1,193 @@
+"""Writes the dead letters of the share partitions that this broker leads.
+
+A temporary failure is retried for as long as it lasts. Only offset ranges wait in the meantime,
+because each attempt builds its batch from the log. After a permanent failure the writer logs an
+error and gives up on the affected dead letters, as Kafka does.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import defaultdict
+from typing import TYPE_CHECKING, Final
+
+from minikafka.channel.backoff import Backoff
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.slices import result_in_slices
+from minikafka.runtime.tasks import let_loop_poll
+from minikafka.server.broker_services.share.dead_letters.originals import Originals
+from minikafka.server.broker_services.share.dead_letters.topics import DeadLetterTopics
+from minikafka.server.metadata.features import SHARE_VERSION
+from minikafka.server.replication.share.dead_letters import (
+    MAX_LETTERS_PER_BATCH,
+    NO_COPY,
+    BatchLimits,
+    Source,
+    build_dead_letters,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from minikafka.server.broker_services.node_services import BrokerServices
+    from minikafka.server.broker_services.share.dead_letters.topics import Destination
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.share.dead_letters import DeadLetterBatch, FailedRecords
+    from minikafka.server.settings.group_configs import DeliveryConfig, GroupConfigs
+
+logger = logging.getLogger("minikafka.share")
+
+_SHARE_VERSION_OF_DEAD_LETTERS: Final = 2
+_BATCHES_PER_LEADER: Final = 8
+"""The number of batches that may be in memory for one broker, however many partitions need it."""
+_BACKOFF_MS: Final = (20, 1000)
+_WARN_AFTER_S: Final = 1.0
+_WARN_EVERY_S: Final = 60.0
+_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
+_DELAYED: Final = (
+    "share group %s: %s: %d dead letter(s) cannot be written to %s yet, and will be retried: %s"
+)
+_LOST: Final = (
+    "share group %s: %s, offsets %d to %d: archived without a dead letter, because the dead-letter "
+    "topic %s cannot be written: %s"
+)
+
+
+class DeadLetterWriter:
+    """Writes dead letters in the background, with one task for each share partition that has some."""
+
+    def __init__(self, services: BrokerServices, configs: GroupConfigs) -> None:
+        self._services = services
+        self._configs = configs
+        self._topics = DeadLetterTopics(services)
+        self._slots: dict[int, asyncio.Semaphore] = defaultdict(
+            lambda: asyncio.Semaphore(_BATCHES_PER_LEADER)
+        )
+
+    @property
+    def is_enabled(self) -> bool:
+        """Whether the cluster's `share.version` allows records to become dead letters."""
+        return self._services.image.features.get(SHARE_VERSION, 0) >= _SHARE_VERSION_OF_DEAD_LETTERS
+
+    def start(
+        self,
+        group_id: str,
+        replica: Partition,
+        failed: Sequence[FailedRecords],
+        archive: Callable[[int], None],
+    ) -> asyncio.Task[None] | None:
+        """Start a task that writes dead letters until the growing list `failed` is empty.
+
+        The task calls `archive` with the number of records that it is done with, and `archive` must
+        remove them from the front of the list. Return None if the broker is shutting down.
+        """
+        if not self._services.share_coordinators.is_open:
+            return None
+        work = self._write_all(group_id, replica, failed, archive)
+        return self._services.scope.spawn(work, "write dead letters")
+
+    async def _write_all(
+        self,
+        group_id: str,
+        replica: Partition,
+        failed: Sequence[FailedRecords],
+        archive: Callable[[int], None],
+    ) -> None:
+        while failed:
+            archive(await self._write_with_retries(group_id, replica, failed))
+            await let_loop_poll()  # `archive` may have cancelled this task.
+
+    async def _write_with_retries(
+        self, group_id: str, replica: Partition, failed: Sequence[FailedRecords]
+    ) -> int:
+        """Write or give up on the first dead letters, and return their number.
+
+        Each attempt reads the configs again, so an operator can end the retries by changing them.
+        """
+        now, backoff = self._services.loop.time, Backoff(self._services.random, *_BACKOFF_MS)
+        warn_at = now() + _WARN_AFTER_S
+        while (config := self._configs.delivery(group_id)).dead_letter_topic:
+            topic = config.dead_letter_topic
+            source = Source(replica.topic, replica.index, group_id, config.delivery_count_limit)
+            try:
+                destination = await self._topics.destination(topic, replica.index)
+                async with self._slots[destination.leader]:
+                    return await self._write(source, replica, failed, destination, config)
+            except KafkaError as error:
+                if not error.code.retriable:
+                    return _give_up(source, failed, _count(failed), topic, error)
+                if now() >= warn_at:
+                    warn_at = now() + _WARN_EVERY_S
+                    logger.warning(_DELAYED, group_id, replica.name, _count(failed), topic, error)
+            await asyncio.sleep(backoff.next_delay_s())
+        return _count(failed)
+
+    async def _write(
+        self,
+        source: Source,
+        replica: Partition,
+        failed: Sequence[FailedRecords],
+        destination: Destination,
+        config: DeliveryConfig,
+    ) -> int:
+        """Write or give up on one batch, and return the number of its dead letters.
+
+        Raises `KafkaError` after a temporary failure.
+        """
+        settings, copies = destination.settings, config.dead_letter_copies
+        max_bytes = min(settings.max_message_bytes, settings.segment_bytes)
+        limits = BatchLimits(max_bytes, MAX_LETTERS_PER_BATCH, "compact" in settings.cleanup_policy)
+        while True:
+            batch = await self._build(source, replica, failed, limits, copies=copies)
+            try:
+                await self._topics.append(destination, batch.data)
+            except KafkaError as error:
+                if error.code.retriable:
+                    raise
+                # The topic's leader may have a lower default size limit than this broker.
+                if error.code in _TOO_LARGE and batch.letter_count > 1:
+                    limits = limits._replace(max_count=batch.letter_count // 2)
+                elif error.code in _TOO_LARGE and batch.has_copies:
+                    limits, copies = limits._replace(max_count=1), False
+                else:
+                    return _give_up(source, failed, batch.letter_count, destination.topic, error)
+            else:
+                return batch.letter_count
+
+    async def _build(
+        self,
+        source: Source,
+        replica: Partition,
+        failed: Sequence[FailedRecords],
+        limits: BatchLimits,
+        *,
+        copies: bool,
+    ) -> DeadLetterBatch:
+        copy_of = Originals(replica, limits.max_bytes).copy_of if copies else lambda _: NO_COPY
+        wall_ms = self._services.wall_clock.now_ms()
+        try:
+            return await result_in_slices(
+                build_dead_letters(source, failed, copy_of, limits, wall_ms)
+            )
+        except OSError as error:
+            self._services.replicas.storage_failed(replica, error)
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
+
+
+def _count(failed: Sequence[FailedRecords]) -> int:
+    return sum(each.last_offset - each.first_offset + 1 for each in failed)
+
+
+def _give_up(
+    source: Source, failed: Sequence[FailedRecords], count: int, topic: str, error: KafkaError
+) -> int:
+    """Log that the first `count` failed records get no dead letter, and return `count`."""
+    name, left = f"{source.topic}-{source.partition}", count
+    for first, last, _, _ in failed:
+        if left > 0:
+            logger.error(
+                _LOST, source.group_id, name, first, min(last, first + left - 1), topic, error
+            )
+        left -= last - first + 1
+    return count
