@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import time
 from collections.abc import Mapping
 from random import Random
 from typing import Any
@@ -20,7 +21,17 @@ from minikafka.operations.dead_letters import (
     open_scan,
     plan_resend,
 )
-from minikafka_client import Admin, Producer, Retry, Service, ShareService
+from minikafka_client import (
+    Admin,
+    NewTopic,
+    Producer,
+    ResourceType,
+    Retry,
+    Service,
+    ShareConsumer,
+    ShareService,
+    TopicPartition,
+)
 
 
 class Topics:
@@ -94,6 +105,79 @@ def test_records_return_unchanged_even_after_failing_twice(
     found = asyncio.run(committed_records(shared_broker, topics.original))
     returned = [(each.partition, each.key, each.value, tuple(each.headers)) for each in found]
     assert sorted(returned, key=repr) == sorted(3 * originals, key=repr)
+
+
+async def rejected_by_a_share_group(broker: RunningBroker, *, copy: bool) -> Topics:
+    """Return topics with the broker's dead letters for three records of partition 1."""
+    original = await new_topic(broker, 2)
+    topics = Topics(broker, original, f"dlq.{original}")
+    async with Admin(broker.bootstrap) as admin, Producer(broker.bootstrap) as producer:
+        enabled = {"errors.deadletterqueue.group.enable": "true"}
+        await admin.create_topic(NewTopic(topics.dead, 1, configs=enabled))
+        configs = {"topic.name": topics.dead, "copy.record.enable": str(copy)}
+        configs = {f"errors.deadletterqueue.{key}": value for key, value in configs.items()}
+        await admin.alter_configs(ResourceType.GROUP, original, configs)
+        await producer.send(original, b"0", partition=1, headers={"own": b"h"})
+        await producer.send(original, None, key=b"tombstone", partition=1)
+        await producer.send(
+            original, b"2", partition=1, timestamp_ms=time.time_ns() // 10**6 + 10**6
+        )
+    options: dict[str, Any] = {"group": original, "start": "earliest"}
+    async with ShareConsumer(broker.bootstrap, original, **options) as consumer:
+        async for record in consumer.records():
+            consumer.reject(record)
+            if record.offset == 2:
+                break
+    await eventually(lambda: committed_values(broker, topics.dead), lambda found: len(found) == 3)
+    return topics
+
+
+@pytest.mark.parametrize("copy", [False, True])
+def test_a_brokers_dead_letters_are_resent_from_their_originals(
+    shared_broker: RunningBroker, copy: bool
+) -> None:
+    topics = asyncio.run(rejected_by_a_share_group(shared_broker, copy=copy))
+    listed = topics.run("list", "--cause", "rejected", "--group", topics.original)[0]
+    assert [(each["origin"]["offset"], each["attempts"]) for each in listed] == [
+        (0, 1),
+        (1, 1),
+        (2, 1),
+    ]
+    topics.run("resend", "--all")
+    found = asyncio.run(committed_records(shared_broker, topics.original))
+    records = [(each.partition, each.key, each.value, each.headers) for each in found]
+    assert records[3:] == records[:3]
+
+    async def delete_the_first() -> None:
+        async with Admin(shared_broker.bootstrap) as admin:
+            await admin.delete_records({TopicPartition(topics.original, 1): 1})
+
+    asyncio.run(delete_the_first())
+    if not copy:
+        assert "0:0 cannot be resent" in topics.run("resend", "0:0", "0:2", code=1)[1]
+    outcome, _ = topics.run("resend", "--all", code=0 if copy else 1)
+    assert (outcome["withoutOriginal"], outcome["withoutHeaders"]) == (int(not copy), int(copy))
+    assert topics.resent()[5:] == [b"0", None, b"2"][not copy :]
+
+
+def test_records_of_a_recreated_topic_are_not_mistaken_for_originals(
+    shared_broker: RunningBroker,
+) -> None:
+    topics = asyncio.run(rejected_by_a_share_group(shared_broker, copy=False))
+    later_ms = topics.run("list")[0][-1]["timestamp"] + 1
+
+    async def recreate() -> None:
+        async with (
+            Admin(shared_broker.bootstrap) as admin,
+            Producer(shared_broker.bootstrap) as new,
+        ):
+            await admin.delete_topic(topics.original)
+            await admin.create_topic(NewTopic(topics.original, 2))
+            await new.send(topics.original, b"other", partition=1, timestamp_ms=later_ms)
+
+    asyncio.run(recreate())
+    assert topics.run("resend", "--all", code=1)[0]["withoutOriginal"] == 3
+    assert topics.resent() == [b"other"]
 
 
 def test_filters_and_positions_select_dead_letters(topics: Topics) -> None:

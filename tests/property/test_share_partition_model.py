@@ -140,7 +140,7 @@ class World:
 
     def delete_records(self):
         offset = min(SIZE, self.partition.in_flight.start_offset + self.random.randrange(4))
-        self.partition.follow_log_start(offset)
+        self.partition.follow_log_start(offset, self.config)
         self.records[:offset] = [Record(True) for _ in range(offset)]
 
     def write(self):

@@ -72,6 +72,7 @@ CLUSTERS = {
         logs.producer_expiration,
         coordinators.assignment_interval,
         modern_groups.share_assignment_interval,
+        share_leader.dead_letter_topics,
         modern_groups.streams_assignment_interval,
         coordinators.unverified_transactions,
         connections.connections_per_address,

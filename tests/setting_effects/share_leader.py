@@ -1,8 +1,10 @@
 """Probes for the share group settings that a partition's leader reads."""
 
-from harness.share_worker import ACCEPT, SETTINGS, Queue
+from harness.share_worker import ACCEPT, REJECT, SETTINGS, Queue
+from harness.waiting import eventually
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka_client import Admin, ResourceType
 from setting_effects.probe import probe
 
 
@@ -27,3 +29,24 @@ async def share_partitions(cluster):
         with cluster.takes(0.25):
             await other.fetch()
         assert other.response.error_code == ErrorCode.SHARE_SESSION_LIMIT_REACHED
+
+
+@probe(
+    {
+        "errors.deadletterqueue.auto.create.topics.enable": "true",
+        "errors.deadletterqueue.topic.name.prefix": "dead.",
+    },
+    given=SETTINGS,
+)
+async def dead_letter_topics(cluster):
+    bootstrap, topic = f"{cluster.nodes[1].host}:{cluster.nodes[1].port}", f"dead.{cluster.name}"
+    async with Queue(bootstrap, cluster.name) as queue, Admin(bootstrap) as admin:
+        named = {"errors.deadletterqueue.topic.name": topic}
+        await admin.alter_configs(ResourceType.GROUP, queue.name, named)
+        await queue.create()
+        await queue.put(1)
+        worker = await queue.worker()
+        await worker.take()
+        assert await worker.acknowledge((0, 0, REJECT)) == ErrorCode.NONE
+        await eventually(queue.finished)
+        assert topic in await admin.list_topics()

@@ -7,6 +7,10 @@ from typing import Any
 from simulation.mutant import Mutant, Plant
 from simulation.transaction_mutants import assign_what_others_own, replace, wrap
 
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.broker_services.share.dead_letters import writer
+from minikafka.server.broker_services.share.dead_letters.originals import Originals
+from minikafka.server.broker_services.share.dead_letters.topics import DeadLetterTopics
 from minikafka.server.broker_services.share.led_partition import LedSharePartition
 from minikafka.server.coordinators.group.assignors import sticky
 from minikafka.server.coordinators.group.share import partition_states
@@ -17,6 +21,7 @@ from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinat
 from minikafka.server.replication.share.log_batches import LogBatches
 from minikafka.server.replication.share.share_partition import SharePartition
 from minikafka.sim.cluster.cluster import AVAILABLE
+from minikafka.sim.queues.dead_letter_checker import NONE_LOST, TRUTHFUL
 from minikafka.sim.queues.parameters import FAULTS
 from minikafka.sim.queues.queue_checker import GENUINE, LIMITED, NONE_SKIPPED, NOT_AGAIN, ONE_HOLDER
 from minikafka.sim.queues.scenario import run_queues
@@ -89,6 +94,45 @@ def prune_everything(original: Any, shard: Any) -> Any:
     return shard._next_offset
 
 
+@wrap(SharePartition, "_released")
+def archive_exhausted_records_directly(
+    original: Any, partition: Any, config: Any, held: Any
+) -> Any:
+    return original(partition, config._replace(dead_letter_topic=""), held)
+
+
+@wrap(SharePartition, "__init__")
+def load_archiving_as_archived(
+    original: Any, partition: Any, start: int, written: int, stored: Any
+) -> None:
+    original(partition, start, written, [(a, z, 4 if s == 3 else s, n) for a, z, s, n in stored])
+
+
+@wrap(DeadLetterTopics, "append")
+async def drop_dead_letters_after_a_failure(original: Any, *arguments: Any) -> None:
+    try:
+        await original(*arguments)
+    except KafkaError as error:
+        raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR) from error
+
+
+@wrap(writer.DeadLetterWriter, "_write")
+async def archive_more_than_one_batch(original: Any, *arguments: Any) -> int:
+    due = writer._count(arguments[3])
+    await original(*arguments)
+    return due
+
+
+@wrap(writer, "_give_up")
+def give_up_silently(original: Any, source: Any, failed: Any, count: int, *_: Any) -> int:
+    return count
+
+
+@wrap(Originals, "copy_of")
+def copy_the_next_record(original: Any, originals: Any, offset: int) -> Any:
+    return original(originals, offset + 1)
+
+
 @wrap(StreamsGroup, "claims")
 def claim_active_tasks_only(original: Any, group: Any, *what: Any) -> Any:
     return original(group, *what)[1:]
@@ -135,6 +179,20 @@ MUTANTS = {
     ),
     "snapshots pruned": mutant(prune_everything, AVAILABLE, faults=("clean stop",)),
     "aborted records delivered": mutant(replace(LogBatches, "aborted", ()), GENUINE, faults=()),
+    "no dead letter at the delivery limit": mutant(
+        archive_exhausted_records_directly, NONE_LOST, faults=()
+    ),
+    "dead letters not resumed by the next leader": mutant(
+        load_archiving_as_archived, NONE_LOST, nodes="3", faults=("kill", "isolate")
+    ),
+    "dead letters not retried": mutant(
+        drop_dead_letters_after_a_failure, NONE_LOST, nodes="3", faults=("kill", "isolate")
+    ),
+    "only the first batch of dead letters written": mutant(
+        archive_more_than_one_batch, NONE_LOST, faults=()
+    ),
+    "refused dead letters not logged": mutant(give_up_silently, NONE_LOST, faults=()),
+    "dead letter copies another record": mutant(copy_the_next_record, TRUTHFUL, faults=()),
     "the SDK's commit does not wait": mutant(
         lambda patch: patch.setattr(ShareRuntime, "commit", _return_immediately),
         NOT_AGAIN,

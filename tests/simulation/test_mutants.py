@@ -34,6 +34,7 @@ FOUND_SOON = (
     "queues: added partitions begin at their end",
     "queues: latest applied at each load",
     "queues: aborted records delivered",
+    "queues: no dead letter at the delivery limit",
     "queues: the SDK's commit does not wait",
     "queues: task assigned before it is revoked",
     "queues: standby beside its active task",

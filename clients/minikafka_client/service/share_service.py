@@ -152,7 +152,8 @@ class ShareService(ServiceLoop, Generic[K, V]):
     def _warn_about_losses(self) -> None:
         if self._processor.dead_letters is None:
             text = (
-                "group %s has no dead-letter topic, so jobs that keep failing will be dropped: "
+                "group %s has no dead-letter topic in this service, so jobs that keep failing will "
+                "be dropped unless the group config errors.deadletterqueue.topic.name is set: "
                 "pass dead_letter_topic= to keep them"
             )
             logger.warning(text, self._group)

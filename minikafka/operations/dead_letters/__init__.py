@@ -4,7 +4,8 @@
 
 A scan fixes its offset ranges when it is opened and can be read several times. A resend reads it
 once to count and once to send, so memory does not grow with the topic. A record that fails again
-during the resend lies beyond those ranges, so it is not resent in a loop.
+during the resend lies beyond those ranges, so it is not resent in a loop. For a broker's dead
+letter, both passes also read the original record.
 """
 
 from minikafka.operations.dead_letters.formats import DeadLetter, Origin, parse_dead_letter

@@ -1,5 +1,8 @@
 """Reads the origin and the cause of a dead letter from its headers.
 
+The SDK's services add `dead-letter.*` headers to the failed record. A broker writes a new record
+with `__dlq.errors.*` headers (KIP-1191).
+
 Any client can write to a dead-letter topic, so a header that is missing or malformed counts as
 unknown. `parse_dead_letter` is the only function that knows the names of the headers.
 """
@@ -12,6 +15,7 @@ from typing import Final, NamedTuple
 from minikafka_client import ConsumerRecord
 
 _PREFIX: Final = "dead-letter."
+_BROKER_PREFIX: Final = "__dlq.errors."
 _TOPIC_NAME: Final = re.compile(r"[a-zA-Z0-9._-]{1,249}")
 _NUMBER: Final = re.compile(r"[0-9]{1,19}")
 
@@ -30,7 +34,8 @@ class DeadLetter(NamedTuple):
 
     `record` is the record as it is stored. `key` and `headers` are those of the original record.
     `origin` is None if the record names no original topic. Then it is either not a dead letter, or
-    was too large for the added headers.
+    was too large for the added headers. If `is_from_broker` is true, the dead letter lacks the
+    original's headers, and possibly its key and value.
     """
 
     record: ConsumerRecord
@@ -41,6 +46,7 @@ class DeadLetter(NamedTuple):
     attempts: int | None
     error_class: str | None
     error_message: str | None
+    is_from_broker: bool = False
 
     @property
     def position(self) -> str:
@@ -50,8 +56,10 @@ class DeadLetter(NamedTuple):
     @property
     def has_content(self) -> bool:
         """Whether the key and the value are the original's. They are not if the worker could not
-        read the original's batch.
+        read the original's batch, or if a broker has not copied them.
         """
+        if self.is_from_broker:
+            return self.key is not None or self.record.value is not None
         return self.error_class != "UnreadableBatch"
 
     @property
@@ -61,28 +69,54 @@ class DeadLetter(NamedTuple):
 
 
 def parse_dead_letter(record: ConsumerRecord) -> DeadLetter:
-    """Interpret the `dead-letter.*` headers that `Service` and `ShareService` add to a record."""
-    facts = {
-        name.removeprefix(_PREFIX): value.decode(errors="replace")
-        for name, value in record.headers
-        if name.startswith(_PREFIX) and value is not None
-    }
-    origin, key = None, record.key
-    if _TOPIC_NAME.fullmatch(topic := facts.get("topic", "")):
-        numbers = (_number(facts.get(name)) for name in ("partition", "offset", "timestamp"))
-        origin = Origin(topic, *numbers)
-        # A service makes up this key for a record without one, if the topic is compacted.
-        if key == f"{topic}-{origin.partition}@{origin.offset}".encode():
-            key = None
+    """Interpret the headers that a broker, a `Service` or a `ShareService` gives a dead letter."""
+    facts = _facts(record, _PREFIX)
+    # A record with both kinds of headers is a broker's dead letter on which a service has failed.
+    if not facts and (facts := _facts(record, _BROKER_PREFIX)):
+        return DeadLetter(
+            record=record,
+            key=record.key,
+            headers=_other_headers(record, _BROKER_PREFIX),
+            origin=_origin(facts),
+            group=facts.get("group"),
+            attempts=_number(facts.get("delivery.count")),
+            error_class=None,
+            error_message=facts.get("message"),
+            is_from_broker=True,
+        )
+    origin, key = _origin(facts), record.key
+    # A service makes up this key for a record without one, if the topic is compacted.
+    if origin and key == f"{origin.topic}-{origin.partition}@{origin.offset}".encode():
+        key = None
     return DeadLetter(
         record=record,
         key=key,
-        headers=tuple(each for each in record.headers if not each[0].startswith(_PREFIX)),
+        headers=_other_headers(record, _PREFIX),
         origin=origin,
         group=facts.get("group"),
         attempts=_number(facts.get("attempts")),
         error_class=facts.get("error.class"),
         error_message=facts.get("error.message"),
+    )
+
+
+def _facts(record: ConsumerRecord, prefix: str) -> dict[str, str]:
+    return {
+        name.removeprefix(prefix): value.decode(errors="replace")
+        for name, value in record.headers
+        if name.startswith(prefix) and value is not None
+    }
+
+
+def _other_headers(record: ConsumerRecord, prefix: str) -> tuple[tuple[str, bytes | None], ...]:
+    return tuple(each for each in record.headers if not each[0].startswith(prefix))
+
+
+def _origin(facts: dict[str, str]) -> Origin | None:
+    if not _TOPIC_NAME.fullmatch(topic := facts.get("topic", "")):
+        return None
+    return Origin(
+        topic, *(_number(facts.get(name)) for name in ("partition", "offset", "timestamp"))
     )
 
 

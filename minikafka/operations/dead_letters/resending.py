@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter, OrderedDict
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Container, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 from zlib import crc32
 
 from minikafka.operations.dead_letters.formats import DeadLetter
+from minikafka.operations.dead_letters.originals import Originals, open_originals, size_bytes
 from minikafka.operations.dead_letters.scanning import Scan
 from minikafka.operations.errors import OperationError
 from minikafka.operations.topics import Topics, describe_topics
@@ -37,6 +38,9 @@ class ResendPlan:
     dead letters of one original record. `without_origin` counts the records that name no original
     topic, and `undeliverable` the dead letters whose topic does not exist or may not be described.
     `without_content` counts the dead letters that hold only the location of an unreadable record.
+    `without_original` counts a broker's dead letters whose original record is gone or cannot be
+    read. `without_headers` counts those that are sent from their own copy of the key and the value,
+    because the original is gone.
     """
 
     to_topic: str | None = None
@@ -45,6 +49,8 @@ class ResendPlan:
     without_origin: int = 0
     without_content: int = 0
     undeliverable: int = 0
+    without_original: int = 0
+    without_headers: int = 0
     topics: Topics = field(default_factory=dict)
 
 
@@ -52,8 +58,8 @@ async def plan_resend(scan: Scan, to_topic: str | None = None) -> ResendPlan:
     """Count the selected dead letters by destination, without changing anything.
 
     A destination that does not exist is recorded as a failure in the scan's survey, and is never
-    created. Raises OperationError if a record that was selected by its offset is missing or has no
-    destination.
+    created. The first original records that are gone are recorded there too. Raises OperationError
+    if a record that was selected by its offset is missing, or has no destination or original.
     """
     plan = ResendPlan(to_topic)
     async with contextlib.aclosing(_routed(scan, plan)) as routed:
@@ -79,7 +85,7 @@ async def _routed(scan: Scan, plan: ResendPlan) -> AsyncGenerator[tuple[DeadLett
     """
     recent: OrderedDict[object, None] = OrderedDict()
     named = {each[:2] for each in scan.selection.ranges if each.first == each.last}
-    async with contextlib.aclosing(scan.letters()) as letters:
+    async with contextlib.aclosing(_restored(scan, plan, named)) as letters:
         async for letter in letters:
             record, origin = letter.record, letter.origin
             if origin is None:
@@ -93,7 +99,7 @@ async def _routed(scan: Scan, plan: ResendPlan) -> AsyncGenerator[tuple[DeadLett
                 else:
                     yield letter, plan.to_topic
                 continue
-            if not letter.has_content:
+            if not letter.has_content and not letter.is_from_broker:
                 plan.without_content += 1  # Resending it would write a tombstone.
                 continue
             # A recreated topic uses the same offsets again, so the contents are compared too.
@@ -105,6 +111,47 @@ async def _routed(scan: Scan, plan: ResendPlan) -> AsyncGenerator[tuple[DeadLett
             if len(recent) > _REMEMBERED_ORIGINS:
                 recent.popitem(last=False)
             yield letter, plan.to_topic or origin.topic
+
+
+async def _restored(
+    scan: Scan, plan: ResendPlan, named: Container[tuple[int, int]]
+) -> AsyncGenerator[DeadLetter]:
+    """Yield the selected dead letters, and fill those of a broker from their original records.
+
+    A dead letter with nothing to send is left out. It raises OperationError if its position is in
+    `named`.
+    """
+    originals: Originals | None = None
+    async with contextlib.AsyncExitStack() as stack:
+        async for letter in await stack.enter_async_context(contextlib.aclosing(scan.letters())):
+            if not (letter.is_from_broker and letter.origin):
+                yield letter
+                continue
+            if originals is None:
+                originals = await stack.enter_async_context(
+                    open_originals(scan.survey, scan.client)
+                )
+            try:
+                restored = await _restore(letter, originals, plan)
+            except OperationError as error:
+                if (letter.record.partition, letter.record.offset) in named:
+                    raise OperationError(f"{letter.position} cannot be resent: {error}") from error
+                plan.without_original += 1
+                if plan.without_original <= _FAILURES_NAMED:
+                    scan.survey.record_gap(letter.position, str(error))
+            else:
+                yield restored
+
+
+async def _restore(letter: DeadLetter, originals: Originals, plan: ResendPlan) -> DeadLetter:
+    if (restored := await originals.restore(letter)) is not None:
+        return restored
+    if not letter.has_content:
+        raise OperationError(
+            "the original record is gone or was not committed, and the dead letter has no copy"
+        )
+    plan.without_headers += 1
+    return letter
 
 
 class Resender:
@@ -131,7 +178,7 @@ class Resender:
         recorded in the scan's survey. Raises ClientError if a topic stays unavailable.
         """
         chunk: list[tuple[DeadLetter, str]] = []
-        size_bytes = 0
+        chunk_bytes = 0
         routed = _routed(self._scan, ResendPlan(self._plan.to_topic))
         try:
             async with contextlib.aclosing(routed):
@@ -139,10 +186,10 @@ class Resender:
                     if topic not in self._plan.topics:
                         continue
                     chunk.append((letter, topic))
-                    size_bytes += _size_bytes(letter)
-                    if len(chunk) >= _CHUNK_RECORDS or size_bytes >= _CHUNK_BYTES:
+                    chunk_bytes += size_bytes(letter.record)
+                    if len(chunk) >= _CHUNK_RECORDS or chunk_bytes >= _CHUNK_BYTES:
                         await self._send_chunk(chunk)
-                        chunk, size_bytes = [], 0
+                        chunk, chunk_bytes = [], 0
             await self._send_chunk(chunk)
         finally:
             for producer in self._producers.values():
@@ -207,9 +254,3 @@ class Resender:
             )
             await self._producers[compression].start()
         return self._producers[compression]
-
-
-def _size_bytes(letter: DeadLetter) -> int:
-    record = letter.record
-    headers = sum(len(name) + len(value or b"") for name, value in record.headers)
-    return len(record.key or b"") + len(record.value or b"") + headers

@@ -4,48 +4,37 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
-from typing import Any, Final
+from typing import Any
 
 from minikafka.operations.dead_letters.formats import DeadLetter, parse_dead_letter
+from minikafka.operations.dead_letters.reading import RangeReader, open_reader
 from minikafka.operations.dead_letters.selection import OffsetRange, Selection
 from minikafka.operations.errors import OperationError
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import offsets_at, partition_name
 from minikafka.wording import some_of
-from minikafka_client import (
-    EARLIEST,
-    LATEST,
-    BrokerError,
-    ClientError,
-    Consumer,
-    ConsumerRecord,
-    Timeout,
-    TopicPartition,
-)
-
-_POLL_MS: Final = 50
-"""How long to wait for a batch before checking the position. A range can end with offsets that are
-never delivered, such as those of transaction markers.
-"""
+from minikafka_client import EARLIEST, LATEST, BrokerError, ClientError, TopicPartition
 
 
 class Scan:
     """The selected records of a dead-letter topic, as of the time when the scan was opened.
 
     Records of aborted transactions are left out. A partition that cannot be read is recorded as a
-    failure in `survey`.
+    failure in `survey`. `client` holds the options with which the scan connects.
     """
 
     def __init__(
         self,
         survey: Survey,
-        consumer: Consumer,
+        reader: RangeReader,
         selection: Selection,
         offsets: Mapping[TopicPartition, Sequence[range]],
+        client: Mapping[str, Any],
     ) -> None:
         self.survey = survey
         self.selection = selection
-        self._consumer = consumer
+        self.client = client
+        self._reader = reader
         self._offsets = {each: [*parts] for each, parts in offsets.items()}
         self._unseen = {each for each in selection.ranges if each.first == each.last}
 
@@ -58,7 +47,7 @@ class Scan:
             for index, part in enumerate(parts):
                 reached = part.start
                 try:
-                    async with aclosing(self._records(topic_partition, part)) as records:
+                    async with aclosing(self._reader.records(topic_partition, part)) as records:
                         async for record in records:
                             reached = record.offset + 1
                             self._unseen.discard(
@@ -79,21 +68,6 @@ class Scan:
             names = some_of([str(each) for each in sorted(self._unseen)])
             raise OperationError(f"no record was found at {names}")
 
-    async def _records(
-        self, topic_partition: TopicPartition, offsets: range
-    ) -> AsyncGenerator[ConsumerRecord]:
-        consumer, idle_s = self._consumer, 0.0
-        consumer.assign({topic_partition: offsets.start})
-        while await consumer.position(topic_partition) < offsets.stop:
-            if (batch := await consumer.next_batch(_POLL_MS)) is not None:
-                idle_s = 0.0
-                for record in batch.records():
-                    if record.offset in offsets:
-                        yield record
-            elif await self.survey.should_give_up(idle_s := idle_s + _POLL_MS / 1000):
-                stall = consumer.stalls().get(topic_partition)
-                raise Timeout("no records were received in time" if stall is None else stall.reason)
-
 
 @asynccontextmanager
 async def open_scan(
@@ -106,15 +80,8 @@ async def open_scan(
     partition does not.
     """
     offsets = await _selected_offsets(survey, topic, selection)
-    async with Consumer(
-        **client,
-        start="earliest",
-        isolation_level="read_committed",
-        # A fetch that waits at the end of one partition delays the first fetch of the next.
-        fetch_max_wait_ms=10,
-        allow_auto_create_topics=False,
-    ) as consumer:
-        yield Scan(survey, consumer, selection, offsets)
+    async with open_reader(survey, client) as reader:
+        yield Scan(survey, reader, selection, offsets, client)
 
 
 async def _selected_offsets(

@@ -3,5 +3,6 @@
 `scenario` runs one simulation. `feeder` writes records, called jobs, which are consumed by the
 SDK's clients (`sdk_workers`) and by workers that use the protocol directly so that they can
 misbehave (`worker`). `leader_probes` reports deliveries and acknowledgements to `queue_checker`.
-`task_checker` checks the tasks that are assigned to the members in `stream_thread`.
+`dead_letter_checker` checks the group's dead letters. `task_checker` checks the tasks that are
+assigned to the members in `stream_thread`.
 """

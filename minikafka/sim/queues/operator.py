@@ -10,22 +10,30 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages import alter_share_group_offsets as alter
 from minikafka.protocol.messages import delete_records
 from minikafka.protocol.messages import incremental_alter_configs as configs
-from minikafka.server.metadata.image import GROUP_RESOURCE
+from minikafka.server.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.parameters import Random
 from minikafka.sim.queues.context import QueueContext
 from minikafka.sim.queues.parameters import (
+    AUTO_CREATED,
+    COMPACTED,
+    DEAD_LETTERS,
     EVENTS,
     EVENTS_PARTITIONS,
     GROUP,
     HEARTBEAT_S,
     JOBS,
     JOBS_PARTITIONS,
+    MISSING,
+    NOT_ENABLED,
 )
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 from minikafka.sim.transactions.operator import Operator
 
 _ALTER_ATTEMPTS: Final = 15
+_DEAD_LETTER_PARTITIONS: Final = 2
+_DEAD_LETTER_BATCH_BYTES: Final = 1000
+"""A size limit that splits a range of more than four dead letters into several batches."""
 
 
 class QueueOperator:
@@ -45,22 +53,29 @@ class QueueOperator:
         }
 
     async def set_up(self) -> None:
-        """Set the share group's configs, and then create the topics that the simulated clients use.
+        """Set up the share group and its dead-letter topic, and then create the clients' topics.
 
         In this order, every broker that knows the topics also knows the configs.
         """
         workload = self._context.workload
         isolation = "read_committed" if workload.read_committed else "read_uncommitted"
-        own = [
-            configs.AlterableConfig(name="share.auto.offset.reset", value=workload.start),
-            configs.AlterableConfig(name="share.isolation.level", value=isolation),
-        ]
-        resource = configs.AlterConfigsResource(
-            resource_type=GROUP_RESOURCE, resource_name=GROUP, configs=own
-        )
-        request = configs.IncrementalAlterConfigsRequest(resources=[resource])
+        own = {"share.auto.offset.reset": workload.start, "share.isolation.level": isolation}
+        if (kind := workload.dead_letter_topic) is not None:
+            own["errors.deadletterqueue.topic.name"] = DEAD_LETTERS
+            own["errors.deadletterqueue.copy.record.enable"] = str(workload.copies)
         with closing(self._client()) as client:
-            await client.call(Call(None, request, 1, lambda done: done.responses[0].error_code))
+            await client.call(_altering(GROUP_RESOURCE, GROUP, own))
+            if kind == AUTO_CREATED:
+                creation = {"errors.deadletterqueue.auto.create.topics.enable": "true"}
+                await client.call(_altering(BROKER_RESOURCE, "", creation))
+            elif kind not in (None, MISSING):
+                await self._of_cluster.create_topics({DEAD_LETTERS: (_DEAD_LETTER_PARTITIONS, -1)})
+                of_topic = {
+                    "errors.deadletterqueue.group.enable": str(kind != NOT_ENABLED),
+                    "cleanup.policy": "compact" if kind == COMPACTED else "delete",
+                    "max.message.bytes": str(_DEAD_LETTER_BATCH_BYTES),
+                }
+                await client.call(_altering(TOPIC_RESOURCE, DEAD_LETTERS, of_topic))
         await self._of_cluster.create_topics(
             {JOBS: (JOBS_PARTITIONS, -1), EVENTS: (EVENTS_PARTITIONS, 1)}
         )
@@ -109,6 +124,15 @@ class QueueOperator:
 
     def _client(self) -> ProtocolClient:
         return ProtocolClient(self._context.cluster, "operator")
+
+
+def _altering(resource_type: int, name: str, values: dict[str, str]) -> Call:
+    own = [configs.AlterableConfig(name=key, value=value) for key, value in values.items()]
+    resource = configs.AlterConfigsResource(
+        resource_type=resource_type, resource_name=name, configs=own
+    )
+    request = configs.IncrementalAlterConfigsRequest(resources=[resource])
+    return Call(None, request, 1, lambda done: done.responses[0].error_code)
 
 
 def _error_of_alteration(response: Any) -> int:

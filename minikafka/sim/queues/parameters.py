@@ -14,6 +14,7 @@ from minikafka.sim.transactions.parameters import short_timeout_cluster
 JOBS: Final = "jobs"
 JOBS_PARTITIONS: Final = 2
 GROUP: Final = "workers"
+DEAD_LETTERS: Final = "dlq.jobs"
 EVENTS: Final = "events"
 EVENTS_PARTITIONS: Final = 2
 APPLICATION: Final = "counter"
@@ -28,6 +29,17 @@ The record lock duration `LOCK_S` also has Kafka's lowest value.
 """
 
 RAW, CONSUMER, SERVICE = "raw", "ShareConsumer", "ShareService"
+
+READY, AUTO_CREATED, NOT_ENABLED, MISSING, COMPACTED = (
+    "ready",
+    "auto-created",
+    "not enabled",
+    "missing",
+    "compacted",
+)
+USABLE: Final = (READY, AUTO_CREATED)
+"""The kinds of dead-letter topic that accept dead letters. Jobs have no key for a compacted one."""
+_DEAD_LETTER_TOPICS: Final = (None, None, *(3 * USABLE), NOT_ENABLED, MISSING, COMPACTED)
 
 _WEIGHTS: Final = {
     **dict.fromkeys(clusters.FAULTS, 1),
@@ -51,6 +63,9 @@ BRANCHES: Final = (
     "lock freed with its session",
     "stale acknowledgement refused",
     "record archived at its limit",
+    "dead letter written",
+    "dead letter repeated",
+    "dead letter refused",
     "marker acknowledged as a gap",
     "aborted record kept back",
     "unfinished record deleted",
@@ -77,7 +92,8 @@ class WorkloadParameters(NamedTuple):
     `workers` has the client type of each share consumer, and `threads` has the process id of each
     streams group member. A client dies, hangs or loses its connections about every
     `client_fault_interval_s` seconds. A batch has up to `batch_size` records, and processing always
-    fails for the fraction `poison_share` of the records.
+    fails for the fraction `poison_share` of the records. `dead_letter_topic` is the kind of the
+    group's dead-letter topic, or None if it has none, and `copies` puts the values into it.
     """
 
     workers: tuple[str, ...]
@@ -89,6 +105,8 @@ class WorkloadParameters(NamedTuple):
     batch_size: int
     poison_share: float
     client_fault_interval_s: float
+    dead_letter_topic: str | None
+    copies: bool
 
 
 def random_workload(random: Random) -> WorkloadParameters:
@@ -103,6 +121,8 @@ def random_workload(random: Random) -> WorkloadParameters:
         batch_size=80 if random() < 0.1 else int(between(random, 2, 12)),
         poison_share=0.04 * random(),
         client_fault_interval_s=between(random, 0.7, 5.0),
+        dead_letter_topic=_DEAD_LETTER_TOPICS[int(random() * len(_DEAD_LETTER_TOPICS))],
+        copies=random() < 0.5,
     )
 
 

@@ -99,6 +99,7 @@ class _Partition:
     alterations: set[int] = field(default_factory=set)
     processed: set[int] = field(default_factory=set)
     answered: set[int] = field(default_factory=set)
+    rejected: set[int] = field(default_factory=set)
     markers: set[int] = field(default_factory=set)
     aborted: set[int] = field(default_factory=set)
     undecided: dict[int, list[int]] = field(default_factory=lambda: defaultdict(list))
@@ -130,6 +131,10 @@ class QueueChecker:
 
     def indexes(self) -> list[int]:
         return sorted(self._cluster.metadata.image.topics[JOBS].partitions)
+
+    def was_rejected(self, index: int, offset: int) -> bool:
+        """Return whether a worker that has held a record has rejected it."""
+        return offset in self._partition(index).rejected
 
     def describe_unfinished(self) -> str:
         """Describe the partitions that the share group has not consumed to the end, or return an
@@ -219,6 +224,8 @@ class QueueChecker:
         for offset, lock in self._locks_of(leader, member_id, types):
             if types[offset] != AcknowledgeType.RENEW:
                 lock.ends_s = 0.0
+            if types[offset] == AcknowledgeType.REJECT:
+                partition.rejected.add(offset)
             if types[offset] in _FINAL:
                 current.settled.add(offset)
                 if offset not in partition.processed and offset not in partition.markers:

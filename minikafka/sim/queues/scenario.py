@@ -11,6 +11,7 @@ from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOu
 from minikafka.sim.cluster.schedule import Fault, draw_schedule
 from minikafka.sim.loop import simulation
 from minikafka.sim.queues.context import ClientMain, QueueContext, keep_running
+from minikafka.sim.queues.dead_letter_checker import DeadLetterChecker
 from minikafka.sim.queues.feeder import Feeder
 from minikafka.sim.queues.leader_probes import probe_leaders
 from minikafka.sim.queues.operator import QueueOperator
@@ -98,8 +99,9 @@ def run_queues(
         cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES))
         cluster.findings.log_event(str(workload))
         queue, tasks = QueueChecker(cluster, workload), TaskChecker(cluster, workload)
-        cluster.partitions.on_commit += [queue.on_commit, tasks.on_commit]
-        with probe_leaders(queue, cluster.findings):
+        dead_letters = DeadLetterChecker(cluster, workload, queue)
+        cluster.partitions.on_commit += [queue.on_commit, tasks.on_commit, dead_letters.on_commit]
+        with probe_leaders(queue, cluster.findings), dead_letters.reading_logs():
             context = QueueContext(cluster, workload, queue, tasks)
             cluster.play(_run(context, schedule), until_violated=until_violated)
         return cluster.outcome(seed, schedule, queue.answered_count, 0)

@@ -10,8 +10,8 @@ from minikafka.cli.connecting.arguments import add_admin_connection, add_yes
 def parser() -> ArgumentParser:
     found = ArgumentParser(
         "minikafka dead-letters",
-        description="List the records that services have given up on, and send them back to their "
-        "original topics.",
+        description="List the records that services or share groups have given up on, and send "
+        "them back to their original topics.",
     )
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 

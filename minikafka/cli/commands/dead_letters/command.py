@@ -133,10 +133,16 @@ def _print_skipped(plan: ResendPlan) -> None:
         (plan.duplicates, "dead letter", "that only repeated another one"),
         (plan.without_origin, "record", "without dead-letter headers"),
         (plan.without_content, "dead letter", "with only the location of an unreadable record"),
+        (plan.without_original, "dead letter", "whose original record is not available"),
         (plan.undeliverable, "dead letter", "for unavailable topics (--to selects another topic)"),
     ):
         if count:
             print_message(f"Skipping {counted(count, noun)} {reason}.")
+    if plan.without_headers:
+        print_message(
+            f"Using the copied key and value of {counted(plan.without_headers, 'dead letter')}. "
+            "The original records and their headers are gone."
+        )
 
 
 def _summary(plan: ResendPlan, topic: str, verb: str) -> str:
@@ -164,6 +170,8 @@ def _print_outcome(
             "duplicates": plan.duplicates,
             "withoutOrigin": plan.without_origin,
             "withoutContent": plan.without_content,
+            "withoutOriginal": plan.without_original,
+            "withoutHeaders": plan.without_headers,
             "undeliverable": plan.undeliverable,
         }
     )

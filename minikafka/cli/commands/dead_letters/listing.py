@@ -65,6 +65,7 @@ def _document(letter: DeadLetter) -> dict[str, Any]:
         "timestamp": record.timestamp_ms,
         "origin": origin
         and dict(zip(("topic", "partition", "offset", "timestamp"), origin, strict=True)),
+        "writtenByBroker": letter.is_from_broker,
         "group": letter.group,
         "attempts": letter.attempts,
         "errorClass": letter.error_class,

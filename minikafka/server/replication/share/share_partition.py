@@ -236,9 +236,9 @@ class SharePartition:
             self.in_flight.advance()
 
     def follow_log_start(self, log_start_offset: int, config: DeliveryConfig) -> None:
-        """Drop the records below the log start offset, except for those that may need a dead letter.
+        """Drop the records below the log start offset, unless they may still need a dead letter.
 
-        These are the archiving records and, if the group has a dead-letter topic, the acquired ones.
+        Archiving records are kept, and so are acquired ones if the group has a dead-letter topic.
         """
         in_flight = self.in_flight
         if log_start_offset > in_flight.start_offset:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("minikafka.share")
 
-_UNREADABLE: Final = "%s, offsets %d to %d: dead letters get no key and value: %s"
+_UNREADABLE: Final = "%s: the batch at offset %d is not copied into dead letters: %s"
 
 
 class Originals:
@@ -44,24 +44,23 @@ class Originals:
 
     def _load(self, offset: int) -> None:
         self._offsets, self._records = range(0), {}
-        if (batch := self._read_batch(offset)) is None:
-            return
-        header = read_header(batch)
-        self._offsets = range(min(offset, header.base_offset), header.next_offset)
-        if header.is_control:
-            return
+        if not self._replica.is_leader:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         try:
+            if (batch := self._read_batch(offset)) is None:
+                return
+            header = read_header(batch)
+            self._offsets = range(min(offset, header.base_offset), header.next_offset)
+            if header.is_control:
+                return
             records = decode_records(batch, self._max_bytes, limit_count=MAX_EXPANDED_HEADERS)
         except KafkaError as error:  # The batch is too large, is corrupt or needs a missing codec.
-            name = self._replica.name
-            logger.warning(_UNREADABLE, name, header.base_offset, header.last_offset, error.message)
+            logger.warning(_UNREADABLE, self._replica.name, offset, error.message)
             return
         start = self._replica.log.log_start_offset
         self._records = {r.offset: (r.key, r.value) for r in records if r.offset >= start}
 
     def _read_batch(self, offset: int) -> bytes | None:
-        if not self._replica.is_leader:
-            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         log = self._replica.log
         if not log.log_start_offset <= offset < log.log_end_offset:
             return None

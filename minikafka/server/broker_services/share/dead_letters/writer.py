@@ -55,7 +55,7 @@ _LOST: Final = (
 
 
 class DeadLetterWriter:
-    """Writes dead letters in the background, with one task for each share partition that has some."""
+    """Writes dead letters in the background, with one task per share partition that has some."""
 
     def __init__(self, services: BrokerServices, configs: GroupConfigs) -> None:
         self._services = services
