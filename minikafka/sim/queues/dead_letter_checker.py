@@ -98,7 +98,7 @@ class DeadLetterChecker(logging.Handler):
             TRUTHFUL,
             f"{DEAD_LETTERS}-{partition} has {facts} with the value {record.value!r}",
         )
-        findings.reach("dead letter repeated" if job in self._written else "dead letter written")
+        findings.reach("dead letter written")
         self._written.add(job)
 
     def _stored(self, index: int, value: Any) -> None:

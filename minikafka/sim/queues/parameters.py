@@ -64,7 +64,6 @@ BRANCHES: Final = (
     "stale acknowledgement refused",
     "record archived at its limit",
     "dead letter written",
-    "dead letter repeated",
     "dead letter refused",
     "marker acknowledged as a gap",
     "aborted record kept back",

@@ -10,7 +10,15 @@ from simulation.rights.stage import acl, simulated
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.messages import initialize_share_group_state, read_share_group_state
+from minikafka.protocol.messages import (
+    initialize_share_group_state,
+    produce,
+    read_share_group_state,
+)
+from minikafka.records.batch import HEADER_BYTES, rewrite_crc
+from minikafka.records.builder import build_batch
+from minikafka.records.compression import Codec
+from minikafka.runtime.clock import WallClock
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.sim.node import PORT
 from minikafka_client import Admin, Consumer, NewTopic, Producer, ResourceType
@@ -94,6 +102,30 @@ async def test_a_compressed_batch_is_copied_only_if_it_fits_when_decompressed(qu
     await reject_all(queue, 4)
     await until_finished(queue, 4)
     assert [each[3] for each in await letters(queue)] == [bytes(100), bytes(100), None, None]
+
+
+@queue_scenario(simulated="1")
+async def test_a_batch_that_cannot_be_decompressed_gets_dead_letters_without_copies(queue, world):
+    await queue.create()
+    await name_topic(queue, copy=True)
+    batch = bytearray(build_batch([(WallClock().now_ms(), None, b"job", ())], codec=Codec.GZIP))
+    batch[HEADER_BYTES:] = bytes(len(batch) - HEADER_BYTES)
+    rewrite_crc(memoryview(batch))
+    data = [produce.PartitionProduceData(records=bytes(batch))]
+    topic = produce.TopicProduceData(topic_id=queue.topic_id, partition_data=data)
+    await queue.ask(produce.ProduceRequest(acks=1, topic_data=[topic]))
+    await reject_all(queue, 1)
+    await until_finished(queue, 1)
+    assert await letters(queue) == [(0, 1, REJECTED, None)]
+
+
+@queue_scenario()
+async def test_a_group_may_receive_its_own_dead_letters(queue, world):
+    queue.name = f"dlq.{queue.name}"
+    await queue.create(NewTopic(queue.name, 1, configs={ENABLE: "true"}))
+    await name_topic(queue, queue.name)
+    await queue.put(1)
+    assert await (await reject_all(queue, 1)).take() == [(1, 1, 1)]
 
 
 @queue_scenario(simulated="1")
