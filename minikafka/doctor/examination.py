@@ -15,6 +15,7 @@ from minikafka.doctor.judging.connection import (
     skipped_connection_checks,
     web_address,
 )
+from minikafka.doctor.judging.dead_letters import judge_dead_letters
 from minikafka.doctor.judging.groups import judge_activity
 from minikafka.doctor.judging.replication import judge_replication
 from minikafka.doctor.judging.retention import judge_retention
@@ -22,6 +23,7 @@ from minikafka.doctor.judging.wording import some
 from minikafka.doctor.observations import Activity, Address
 from minikafka.doctor.observing.activity import observe_activity
 from minikafka.doctor.observing.cluster import observe_cluster
+from minikafka.doctor.observing.dead_letters import observe_dead_letters
 from minikafka.doctor.observing.probes import CLIENT_ID, as_client, probe_connection_path
 from minikafka.operations import Gap, Survey, list_groups
 from minikafka_client import Admin, AuthorizationError, ClientError
@@ -100,6 +102,7 @@ async def _examine(survey: Survey, watch_s: float) -> Report:
     found = [
         *judge_replication(state._replace(silent_brokers=silent)),
         *judge_retention(state),
+        *judge_dead_letters(await observe_dead_letters(survey, groups, state), state.features),
         *judge_activity(activity or _NO_ACTIVITY),
     ]
     return Report.of(found, _unseen(survey.gaps))

@@ -183,10 +183,10 @@ MUTANTS = {
         archive_exhausted_records_directly, NONE_LOST, faults=()
     ),
     "dead letters not resumed by the next leader": mutant(
-        load_archiving_as_archived, NONE_LOST, nodes="3", faults=("kill", "isolate")
+        load_archiving_as_archived, NONE_LOST, faults=("kill", "dead-letter outage")
     ),
     "dead letters not retried": mutant(
-        drop_dead_letters_after_a_failure, NONE_LOST, nodes="3", faults=("kill", "isolate")
+        drop_dead_letters_after_a_failure, NONE_LOST, faults=("dead-letter outage",)
     ),
     "only the first batch of dead letters written": mutant(
         archive_more_than_one_batch, NONE_LOST, faults=()

@@ -197,6 +197,27 @@ class BrokerServices(NodeServices):
         """The components that serve share groups. Their modules are imported on first use (ADR
         16).
         """
+        from minikafka.server.broker_services.share.dead_letters.parts import DeadLetterParts
         from minikafka.server.broker_services.share.managers import ShareManagers
 
-        return ShareManagers(self, self._parts)
+        return ShareManagers(
+            self.settings,
+            self._parts,
+            self.share_coordinators,
+            self.channels,
+            self.auto_topic_creation,
+            self.random,
+            DeadLetterParts(
+                settings=self.settings,
+                image=self.image,
+                replicas=self.replicas,
+                appender=self.appender,
+                purgatory=self.purgatory,
+                channels=self.channels,
+                controller=self.controller,
+                coordinators=self.share_coordinators,
+                wall_clock=self.wall_clock,
+                random=self.random,
+                scope=self.scope,
+            ),
+        )

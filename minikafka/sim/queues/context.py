@@ -25,7 +25,8 @@ class QueueContext:
 
     Once `faults_are_over` is set, clients stop misbehaving and no more records are produced. Once
     `is_over` is set, all clients exit. While `alterations` is above zero, the share consumers stay
-    out of their group so that its offsets can be altered.
+    out of their group so that its offsets can be altered. While `dead_letter_outages` is above
+    zero, the dead-letter topic has too few replicas to accept writes.
     """
 
     cluster: SimCluster
@@ -35,6 +36,7 @@ class QueueContext:
     faults_are_over: bool = False
     is_over: bool = False
     alterations: int = 0
+    dead_letter_outages: int = 0
 
     def chance(self, random: Random, share: float) -> bool:
         """Return True with probability `share` while the simulation is injecting faults, and False

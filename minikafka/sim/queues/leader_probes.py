@@ -3,19 +3,21 @@ acknowledgement to `QueueChecker`.
 
 The share consumers cannot report these events, because a delivery counts even if its response is
 lost, and locks are timed by the leader's clock. The wrappers pass on only arguments and results,
-not the leader's internal state.
+not the leader's internal state. Another wrapper injects outages of the dead-letter topic.
 """
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
-from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.broker_services.share.dead_letters.topics import DeadLetterTopics
 from minikafka.server.broker_services.share.delayed_share_fetch import DelayedShareFetch
 from minikafka.server.broker_services.share.led_partition import LedSharePartition, OnWritten
 from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
 from minikafka.server.replication.share.acknowledgements import AcknowledgementBatch, runs
 from minikafka.sim.cluster.findings import Findings
+from minikafka.sim.queues.context import QueueContext
 from minikafka.sim.queues.parameters import JOBS, WINDOW
 from minikafka.sim.queues.queue_checker import Leader, QueueChecker
 
@@ -77,6 +79,22 @@ def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
         _wrap(stack, DelayedShareFetch, "_acquire_in", acquire)
         _wrap(stack, LedSharePartition, "acknowledge", acknowledge)
         _wrap(stack, SharePartitionManager, "close_session", close_session)
+        yield
+
+
+@contextmanager
+def inject_dead_letter_outages(context: QueueContext) -> Iterator[None]:
+    """While the `with` block runs, fail the writes of dead letters during each outage."""
+
+    async def append(original: Any, *arguments: Any) -> None:
+        if context.dead_letter_outages:
+            context.cluster.findings.reach("dead letter retried")
+            raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS)
+        await original(*arguments)
+
+    with ExitStack() as stack:
+        for name in ("_append_here", "_produce"):
+            _wrap(stack, DeadLetterTopics, name, append)
         yield
 
 

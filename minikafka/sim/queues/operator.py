@@ -50,6 +50,7 @@ class QueueOperator:
         self.faults = self._of_cluster.faults | {
             "delete records": self._delete_records,
             "alter offsets": self._alter_offsets,
+            "dead-letter outage": self._interrupt_dead_letters,
         }
 
     async def set_up(self) -> None:
@@ -121,6 +122,12 @@ class QueueOperator:
                     await client.call_once(call)
                     break
         context.alterations -= 1
+
+    async def _interrupt_dead_letters(self, random: Random) -> None:
+        """Make only the dead-letter topic unavailable, which the other faults rarely do."""
+        self._context.dead_letter_outages += 1
+        await asyncio.sleep(0.1 + self._context.cluster.parameters.longest_fault_s * random())
+        self._context.dead_letter_outages -= 1
 
     def _client(self) -> ProtocolClient:
         return ProtocolClient(self._context.cluster, "operator")

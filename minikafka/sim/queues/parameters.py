@@ -51,6 +51,7 @@ _WEIGHTS: Final = {
     "grow input": 2,
     "delete records": 2,
     "alter offsets": 3,
+    "dead-letter outage": 4,
 }
 FAULTS: Final = tuple(_WEIGHTS)
 
@@ -65,6 +66,7 @@ BRANCHES: Final = (
     "record archived at its limit",
     "dead letter written",
     "dead letter refused",
+    "dead letter retried",
     "marker acknowledged as a gap",
     "aborted record kept back",
     "unfinished record deleted",

@@ -13,7 +13,7 @@ from minikafka.sim.loop import simulation
 from minikafka.sim.queues.context import ClientMain, QueueContext, keep_running
 from minikafka.sim.queues.dead_letter_checker import DeadLetterChecker
 from minikafka.sim.queues.feeder import Feeder
-from minikafka.sim.queues.leader_probes import probe_leaders
+from minikafka.sim.queues.leader_probes import inject_dead_letter_outages, probe_leaders
 from minikafka.sim.queues.operator import QueueOperator
 from minikafka.sim.queues.parameters import (
     BRANCHES,
@@ -101,7 +101,11 @@ def run_queues(
         queue, tasks = QueueChecker(cluster, workload), TaskChecker(cluster, workload)
         dead_letters = DeadLetterChecker(cluster, workload, queue)
         cluster.partitions.on_commit += [queue.on_commit, tasks.on_commit, dead_letters.on_commit]
-        with probe_leaders(queue, cluster.findings), dead_letters.reading_logs():
-            context = QueueContext(cluster, workload, queue, tasks)
+        context = QueueContext(cluster, workload, queue, tasks)
+        with (
+            probe_leaders(queue, cluster.findings),
+            inject_dead_letter_outages(context),
+            dead_letters.reading_logs(),
+        ):
             cluster.play(_run(context, schedule), until_violated=until_violated)
         return cluster.outcome(seed, schedule, queue.answered_count, 0)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from minikafka.server.broker_services.share.dead_letters.writer import DeadLetterWriter
 from minikafka.server.broker_services.share.led_partition import LeaderParts
@@ -11,8 +11,16 @@ from minikafka.server.broker_services.share.persister import Persister
 from minikafka.server.settings.group_configs import GroupConfigs
 
 if TYPE_CHECKING:
-    from minikafka.server.broker_services.node_services import BrokerServices
+    from random import Random
+
+    from minikafka.server.broker_services.auto_creation import AutoTopicCreationManager
+    from minikafka.server.broker_services.broker_channels import BrokerChannels
+    from minikafka.server.broker_services.share.dead_letters.parts import DeadLetterParts
     from minikafka.server.coordinators.runtime.interfaces import BrokerParts
+    from minikafka.server.coordinators.share_service import ShareCoordinators
+    from minikafka.server.replication.purgatory import Purgatory
+    from minikafka.server.replication.replica_manager import ReplicaManager
+    from minikafka.server.settings.broker import BrokerSettings
 
 
 class ShareManagers:
@@ -22,26 +30,29 @@ class ShareManagers:
     sessions and share partitions.
     """
 
-    def __init__(self, services: BrokerServices, broker: BrokerParts) -> None:
-        self.persister = Persister(
-            broker,
-            services.share_coordinators,
-            services.channels,
-            services.auto_topic_creation,
-            services.random,
-        )
-        configs = GroupConfigs(services.settings, services.image)
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        broker: BrokerParts,
+        coordinators: ShareCoordinators,
+        channels: BrokerChannels,
+        auto_creation: AutoTopicCreationManager,
+        random: Random,
+        dead_letter_parts: DeadLetterParts,
+    ) -> None:
+        self.persister = Persister(broker, coordinators, channels, auto_creation, random)
+        configs = GroupConfigs(settings, broker.image)
         parts = LeaderParts(
-            replicas=services.replicas,
-            purgatory=services.purgatory,
+            replicas=cast("ReplicaManager", broker.replicas),
+            purgatory=cast("Purgatory", broker.purgatory),
             persister=self.persister,
-            dead_letters=DeadLetterWriter(services, configs),
+            dead_letters=DeadLetterWriter(dead_letter_parts, configs),
             configs=configs,
-            loop=services.loop,
-            age_clock=services.age_clock,
-            wall_clock=services.wall_clock,
+            loop=broker.loop,
+            age_clock=broker.age_clock,
+            wall_clock=broker.wall_clock,
             led={},
         )
         self.partitions = SharePartitionManager(
-            parts, services.image, services.settings.group_share_max_share_sessions
+            parts, broker.image, settings.group_share_max_share_sessions
         )

@@ -28,7 +28,7 @@ from minikafka.server.settings.topic import TopicSettings
 if TYPE_CHECKING:
     from uuid import UUID
 
-    from minikafka.server.broker_services.node_services import BrokerServices
+    from minikafka.server.broker_services.share.dead_letters.parts import DeadLetterParts
     from minikafka.server.replication.delayed_produce import Errors
 
 logger = logging.getLogger("minikafka.share")
@@ -53,13 +53,13 @@ class Destination(NamedTuple):
 class DeadLetterTopics:
     """A broker's access to dead-letter topics, wherever their leaders are."""
 
-    def __init__(self, services: BrokerServices) -> None:
-        self._services = services
+    def __init__(self, parts: DeadLetterParts) -> None:
+        self._parts = parts
         self._creating = asyncio.Lock()
 
     async def destination(self, name: str, source_partition: int) -> Destination:
         """Check the topic `name`, create it if that is allowed, and return the partition to use."""
-        image, settings = self._services.image, self._services.settings
+        image, settings = self._parts.image, self._parts.settings
         if not name.startswith(prefix := settings.value(_PREFIX, image)):
             raise _misconfigured(f"give it a name that begins with {prefix!r} ({_PREFIX})")
         if reason := illegal_name_reason(name):
@@ -82,19 +82,17 @@ class DeadLetterTopics:
         return Destination(name, topic.topic_id, index, leader, own)
 
     async def _create(self, name: str) -> None:
-        services = self._services
-        topic = creatable_topic(name, services.settings)
+        parts = self._parts
+        topic = creatable_topic(name, parts.settings)
         topic.configs = [
             CreatableTopicConfig(name=k, value=v) for k, v in _NEW_TOPIC_CONFIGS.items()
         ]
-        request = CreateTopicsRequest(
-            topics=[topic], timeout_ms=services.settings.request_timeout_ms
-        )
+        request = CreateTopicsRequest(topics=[topic], timeout_ms=parts.settings.request_timeout_ms)
         version = valid_versions(ApiKey.CREATE_TOPICS)[1]
-        response = await services.controller.handle(request, version, "dead-letters", None)
+        response = await parts.controller.handle(request, version, "dead-letters", None)
         assert isinstance(response, CreateTopicsResponse)
         code, text = error_code(response.topics[0].error_code), response.topics[0].error_message
-        has_enough_brokers = topic.replication_factor <= len(services.image.brokers)
+        has_enough_brokers = topic.replication_factor <= len(parts.image.brokers)
         if code is ErrorCode.NONE:
             logger.info("the dead-letter topic %s was created automatically", name)
         elif code is ErrorCode.INVALID_REPLICATION_FACTOR and has_enough_brokers:
@@ -104,21 +102,21 @@ class DeadLetterTopics:
 
     async def append(self, destination: Destination, batch: bytes) -> None:
         """Append a batch with acks=all, and return once it is committed."""
-        services = self._services
+        parts = self._parts
         # The leader must respond before the request itself times out.
-        timeout_ms = services.settings.request_timeout_ms // 2
+        timeout_ms = parts.settings.request_timeout_ms // 2
         # ACLs apply to the broker's principal, which only a real connection establishes.
-        if destination.leader == services.node_id and services.authorizer is None:
+        if parts.channels.is_own(destination.leader) and not parts.settings.authorizer_class_name:
             await self._append_here(destination, batch, timeout_ms)
         else:
             await self._produce(destination, batch, timeout_ms)
 
     async def _append_here(self, destination: Destination, batch: bytes, timeout_ms: int) -> None:
-        services, version = self._services, valid_versions(ApiKey.PRODUCE)[1]
+        parts, version = self._parts, valid_versions(ApiKey.PRODUCE)[1]
         requested = RequestedPartition(
             destination.topic, destination.topic_id, destination.partition
         )
-        appended = services.appender.append(
+        appended = parts.appender.append(
             requested, memoryview(bytearray(batch)), _ACKS_ALL, version
         )
         partition, offset = requested.partition, appended.required_offset
@@ -126,7 +124,7 @@ class DeadLetterTopics:
         if not partition.is_acknowledged(offset, _ACKS_ALL):
             outcome: asyncio.Queue[Errors] = asyncio.Queue()
             required = {partition: offset}
-            DelayedProduce(services.purgatory, required, _ACKS_ALL, timeout_ms, outcome.put_nowait)
+            DelayedProduce(parts.purgatory, required, _ACKS_ALL, timeout_ms, outcome.put_nowait)
             if errors := await outcome.get():
                 raise errors[partition]
 
@@ -137,7 +135,7 @@ class DeadLetterTopics:
         )
         request = produce.ProduceRequest(acks=_ACKS_ALL, timeout_ms=timeout_ms, topic_data=[topic])
         try:
-            response = await self._services.channels.produce(destination.leader, request)
+            response = await self._parts.channels.produce(destination.leader, request)
         except ChannelError as error:
             raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
         assert isinstance(response, produce.ProduceResponse)

@@ -30,7 +30,7 @@ from minikafka.server.replication.share.dead_letters import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from minikafka.server.broker_services.node_services import BrokerServices
+    from minikafka.server.broker_services.share.dead_letters.parts import DeadLetterParts
     from minikafka.server.broker_services.share.dead_letters.topics import Destination
     from minikafka.server.replication.partition import Partition
     from minikafka.server.replication.share.dead_letters import DeadLetterBatch, FailedRecords
@@ -57,10 +57,10 @@ _LOST: Final = (
 class DeadLetterWriter:
     """Writes dead letters in the background, with one task per share partition that has some."""
 
-    def __init__(self, services: BrokerServices, configs: GroupConfigs) -> None:
-        self._services = services
+    def __init__(self, parts: DeadLetterParts, configs: GroupConfigs) -> None:
+        self._parts = parts
         self._configs = configs
-        self._topics = DeadLetterTopics(services)
+        self._topics = DeadLetterTopics(parts)
         self._slots: dict[int, asyncio.Semaphore] = defaultdict(
             lambda: asyncio.Semaphore(_BATCHES_PER_LEADER)
         )
@@ -68,7 +68,7 @@ class DeadLetterWriter:
     @property
     def is_enabled(self) -> bool:
         """Whether the cluster's `share.version` allows records to become dead letters."""
-        return self._services.image.features.get(SHARE_VERSION, 0) >= _SHARE_VERSION_OF_DEAD_LETTERS
+        return self._parts.image.features.get(SHARE_VERSION, 0) >= _SHARE_VERSION_OF_DEAD_LETTERS
 
     def start(
         self,
@@ -82,10 +82,10 @@ class DeadLetterWriter:
         The task calls `archive` with the number of records that it is done with, and `archive` must
         remove them from the front of the list. Return None if the broker is shutting down.
         """
-        if not self._services.share_coordinators.is_open:
+        if not self._parts.coordinators.is_open:
             return None
         work = self._write_all(group_id, replica, failed, archive)
-        return self._services.scope.spawn(work, "write dead letters")
+        return self._parts.scope.spawn(work, "write dead letters")
 
     async def _write_all(
         self,
@@ -105,7 +105,7 @@ class DeadLetterWriter:
 
         Each attempt reads the configs again, so an operator can end the retries by changing them.
         """
-        now, backoff = self._services.loop.time, Backoff(self._services.random, *_BACKOFF_MS)
+        now, backoff = asyncio.get_running_loop().time, Backoff(self._parts.random, *_BACKOFF_MS)
         warn_at = now() + _WARN_AFTER_S
         while (config := self._configs.delivery(group_id)).dead_letter_topic:
             topic = config.dead_letter_topic
@@ -165,13 +165,13 @@ class DeadLetterWriter:
         copies: bool,
     ) -> DeadLetterBatch:
         copy_of = Originals(replica, limits.max_bytes).copy_of if copies else lambda _: NO_COPY
-        wall_ms = self._services.wall_clock.now_ms()
+        wall_ms = self._parts.wall_clock.now_ms()
         try:
             return await result_in_slices(
                 build_dead_letters(source, failed, copy_of, limits, wall_ms)
             )
         except OSError as error:
-            self._services.replicas.storage_failed(replica, error)
+            self._parts.replicas.storage_failed(replica, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
 
 

@@ -1,0 +1,108 @@
+"""Diagnoses share groups whose dead-letter topic the brokers cannot write to (KIP-1191).
+
+A broker checks the topic only when a dead letter is due, and then archives the record without one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.wording import command, named, set_config
+from minikafka.server.metadata.features import SHARE_VERSION
+from minikafka.server.metadata.topic_names import illegal_name_reason
+
+if TYPE_CHECKING:
+    from minikafka_client import FeatureLevels
+
+TOPIC_NAME: Final = "errors.deadletterqueue.topic.name"
+_COPY: Final = "errors.deadletterqueue.copy.record.enable"
+_ENABLE: Final = "errors.deadletterqueue.group.enable"
+_PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
+_AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
+_POLICY: Final = "cleanup.policy"
+GROUP_KEYS: Final = (TOPIC_NAME, _COPY)
+TOPIC_KEYS: Final = (_ENABLE, _POLICY)
+BROKER_KEYS: Final = (_PREFIX, _AUTO_CREATE)
+_SHARE_VERSION_OF_DEAD_LETTERS: Final = 2
+
+
+class DeadLetterSetup(NamedTuple):
+    """The configs of the groups that name a dead-letter topic, of those topics and of the brokers.
+
+    `missing` holds the dead-letter topics that do not exist. Unavailable configs are omitted.
+    """
+
+    groups: Mapping[str, Mapping[str, str]]
+    topics: Mapping[str, Mapping[str, str]]
+    missing: frozenset[str]
+    brokers: Mapping[int, Mapping[str, str]]
+
+
+def judge_dead_letters(
+    setup: DeadLetterSetup, features: Mapping[str, FeatureLevels]
+) -> Iterator[Finding]:
+    """Yield a finding for each reason why the dead letters of some groups are lost."""
+    by_topic: dict[str, list[str]] = {}
+    for group_id, configs in setup.groups.items():
+        by_topic.setdefault(configs[TOPIC_NAME], []).append(group_id)
+    levels = features.get(SHARE_VERSION)
+    if by_topic and levels and (levels.finalized or 0) < _SHARE_VERSION_OF_DEAD_LETTERS:
+        upgrade = command("cluster", "features", "--upgrade", f"{SHARE_VERSION}=2")
+        yield Finding(
+            "dead-letters-off",
+            f"The brokers write no dead letters for {named('group', setup.groups)}, because the "
+            f"feature {SHARE_VERSION} is below level 2.",
+            f"Once all nodes support that level, run {upgrade}.",
+            tuple(setup.groups),
+        )
+    for topic, groups in sorted(by_topic.items()):
+        for reason, remedy in _faults(setup, topic):
+            problem = (
+                f"The dead letters of {named('group', groups)} are lost, because the dead-letter "
+                f"topic {topic} {reason}."
+            )
+            yield Finding("dead-letter-topic", problem, remedy, (topic, *groups))
+        if "compact" in setup.topics.get(topic, {}).get(_POLICY, ""):
+            yield _compacted(setup, topic, groups)
+
+
+def _faults(setup: DeadLetterSetup, topic: str) -> Iterator[tuple[str, str]]:
+    """Yield each reason why a broker refuses the topic, with its remedy."""
+    if illegal_name_reason(topic):
+        yield "has an invalid name", f"Correct the group config {TOPIC_NAME}."
+        return
+    brokers = setup.brokers.values()
+    for prefix in sorted({each.get(_PREFIX, "") for each in brokers}):
+        if not topic.startswith(prefix):
+            yield (
+                f'does not begin with "{prefix}"',
+                f"Set the group config {TOPIC_NAME} to a name with that prefix, or change the "
+                f"broker setting {_PREFIX}.",
+            )
+    if topic in setup.missing and any(each.get(_AUTO_CREATE) == "false" for each in brokers):
+        yield (
+            "does not exist",
+            f"Run {command('topics', 'create', topic, '-c', f'{_ENABLE}=true')}, or set the "
+            f"broker setting {_AUTO_CREATE}=true.",
+        )
+    if setup.topics.get(topic, {}).get(_ENABLE) == "false":
+        yield "does not allow dead letters", f"Run {set_config(topic, _ENABLE, 'true')}."
+
+
+def _compacted(setup: DeadLetterSetup, topic: str, groups: list[str]) -> Finding:
+    """Report a compacted dead-letter topic. It is only a note if every group copies the keys."""
+    keyless = [each for each in groups if setup.groups[each].get(_COPY) != "true"]
+    loss = (
+        f"all dead letters of {named('group', keyless)}, because they have no key"
+        if keyless
+        else "dead letters without a key, and keeps only the last one for each key"
+    )
+    return Finding(
+        "dead-letter-topic",
+        f"The dead-letter topic {topic} is compacted, so it rejects {loss}.",
+        f"Run {set_config(topic, _POLICY, 'delete')}.",
+        (topic, *(keyless or groups)),
+        is_note=not keyless,
+    )

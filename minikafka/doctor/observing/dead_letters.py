@@ -1,0 +1,90 @@
+"""Collects the configs that decide whether brokers can write the dead letters of share groups."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from minikafka.doctor.judging.dead_letters import (
+    BROKER_KEYS,
+    GROUP_KEYS,
+    TOPIC_KEYS,
+    TOPIC_NAME,
+    DeadLetterSetup,
+)
+from minikafka.doctor.observations import ClusterState
+from minikafka.operations import Survey
+from minikafka_client import BrokerError, ConfigEntry, ErrorCode, GroupListing, ResourceType
+
+_GROUPS_MAX: Final = 200
+_MISSING: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INVALID_TOPIC_EXCEPTION)
+
+
+async def observe_dead_letters(
+    survey: Survey, groups: Sequence[GroupListing], state: ClusterState
+) -> DeadLetterSetup:
+    """Return the configs of the groups that name a dead-letter topic, of those topics and of the
+    brokers. Configs that cannot be fetched are recorded as failures in `survey`.
+    """
+    names = await _group_ids(survey, groups)
+    if len(names) > _GROUPS_MAX:
+        survey.record_gap("dead-letter topics", f"only {_GROUPS_MAX} groups were checked")
+    of_groups = await _configs(survey, ResourceType.GROUP, names[:_GROUPS_MAX], GROUP_KEYS)
+    of_groups = {name: each for name, each in of_groups.items() if each.get(TOPIC_NAME)}
+    if not of_groups:
+        return DeadLetterSetup({}, {}, frozenset(), {})
+    topics = {each[TOPIC_NAME] for each in of_groups.values()}
+    existing, unlisted = topics & state.health.topics.keys(), topics - state.health.topics.keys()
+    of_topics, missing, of_brokers = await asyncio.gather(
+        _configs(survey, ResourceType.TOPIC, sorted(existing), TOPIC_KEYS),
+        _missing(survey, sorted(unlisted)),
+        survey.each_broker(
+            state.broker_configs,
+            lambda node_id, ms: survey.admin.describe_configs(
+                ResourceType.BROKER, node_id, keys=BROKER_KEYS, timeout_ms=ms
+            ),
+        ),
+    )
+    brokers = {node_id: _values(each) for node_id, each in of_brokers.items()}
+    return DeadLetterSetup(of_groups, of_topics, missing, brokers)
+
+
+async def _group_ids(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
+    """Return the share groups, followed by the groups that have configs but do not exist yet."""
+    # Older brokers and clients without permission for the cluster cannot list config resources.
+    configured = await survey.for_optional_data().try_request(
+        "configs", lambda ms: survey.admin.list_config_resources(ResourceType.GROUP, timeout_ms=ms)
+    )
+    existing = {each.group_id for each in groups}
+    sharing = [each.group_id for each in groups if each.group_type == "share"]
+    return sharing + [name for _, name in configured or () if name not in existing]
+
+
+async def _missing(survey: Survey, names: Sequence[str]) -> frozenset[str]:
+    """Return those unlisted topics that do not exist. The others may be hidden by ACLs."""
+    if not names:
+        return frozenset()
+    described = await survey.try_request(
+        "dead-letter topics", lambda ms: survey.admin.describe_topics(names, timeout_ms=ms)
+    )
+    errors = {k: v for k, v in (described or {}).items() if isinstance(v, BrokerError)}
+    for name, error in errors.items():
+        if error.code not in _MISSING:
+            survey.record_gap(f"dead-letter topic {name}", error)
+    return frozenset(name for name, error in errors.items() if error.code in _MISSING)
+
+
+async def _configs(
+    survey: Survey, kind: ResourceType, names: Iterable[str], keys: Sequence[str]
+) -> dict[str, dict[str, str]]:
+    found = await survey.each(
+        names,
+        "configs of {}".format,
+        lambda name, ms: survey.admin.describe_configs(kind, name, keys=keys, timeout_ms=ms),
+    )
+    return {name: _values(each) for name, each in found.items()}
+
+
+def _values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
+    return {key: entry.value for key, entry in configs.items() if entry.value is not None}
