@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, cast
 
+from minikafka.server.broker_services.share.dead_letters.writer import DeadLetterWriter
 from minikafka.server.broker_services.share.led_partition import LeaderParts
 from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
 from minikafka.server.broker_services.share.persister import Persister
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
 
     from minikafka.server.broker_services.auto_creation import AutoTopicCreationManager
     from minikafka.server.broker_services.broker_channels import BrokerChannels
+    from minikafka.server.broker_services.share.dead_letters.parts import DeadLetterParts
     from minikafka.server.coordinators.runtime.interfaces import BrokerParts
     from minikafka.server.coordinators.share_service import ShareCoordinators
     from minikafka.server.replication.purgatory import Purgatory
@@ -36,13 +38,16 @@ class ShareManagers:
         channels: BrokerChannels,
         auto_creation: AutoTopicCreationManager,
         random: Random,
+        dead_letter_parts: DeadLetterParts,
     ) -> None:
         self.persister = Persister(broker, coordinators, channels, auto_creation, random)
+        configs = GroupConfigs(settings, broker.image)
         parts = LeaderParts(
             replicas=cast("ReplicaManager", broker.replicas),
             purgatory=cast("Purgatory", broker.purgatory),
             persister=self.persister,
-            configs=GroupConfigs(settings, broker.image),
+            dead_letters=DeadLetterWriter(dead_letter_parts, configs),
+            configs=configs,
             loop=broker.loop,
             age_clock=broker.age_clock,
             wall_clock=broker.wall_clock,
