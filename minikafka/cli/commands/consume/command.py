@@ -18,7 +18,6 @@ from minikafka.cli.commands.consume.offsets import (
     END,
     STORED,
     Range,
-    log_ranges,
     parse_range,
     starts,
     stops,
@@ -42,6 +41,7 @@ from minikafka.cli.terminal.progress import Progress
 from minikafka.operations import Survey, describe_topics
 from minikafka.operations.coordinators import OFFSETS_TOPIC
 from minikafka.operations.group_kinds import find_group
+from minikafka.operations.topics import log_ranges
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client import (
     Admin,

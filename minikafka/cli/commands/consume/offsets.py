@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from minikafka.cli.exits import UsageError
 from minikafka.cli.notation.times import time_ms
 from minikafka.operations import Survey, offsets_at
-from minikafka_client import EARLIEST, LATEST, Consumer, TopicPartition
+from minikafka_client import Consumer, TopicPartition
 
 Logs = Mapping[TopicPartition, range]
 
@@ -69,18 +69,6 @@ def parse_range(words: Iterable[str]) -> Range:
                 "stop at the end of the log, use -e)"
             )
     return found
-
-
-async def log_ranges(
-    survey: Survey, topic_partitions: Iterable[TopicPartition], *, read_committed: bool
-) -> dict[TopicPartition, range]:
-    """Return the range of readable offsets for each partition whose leader responds."""
-    first = await offsets_at(survey, topic_partitions, EARLIEST)
-    ends = await offsets_at(survey, first, LATEST, read_committed=read_committed)
-    return {
-        topic_partition: range(first[topic_partition].offset, end.offset)
-        for topic_partition, end in ends.items()
-    }
 
 
 async def starts(

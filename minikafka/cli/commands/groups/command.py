@@ -13,12 +13,12 @@ from minikafka.cli.connecting.selection import groups_matching, select_names
 from minikafka.cli.exits import UsageError
 from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import by_topic_text, print_json, print_table
-from minikafka.operations import GroupLag, Survey, group_lags, list_groups
+from minikafka.operations import GroupLag, PartitionProgress, Survey, group_lags, list_groups
 from minikafka.operations.groups import lags_of_listed
 from minikafka.wording import counted
 from minikafka_client import StreamsGroupDescription, StreamsMemberDescription
 
-_OFFSET_COLUMNS: Final = ("topic", "partition", "offset", "end", "lag", "member")
+_OFFSET_COLUMNS: Final = ("topic", "partition", "offset", "end", "lag", "lost", "member")
 
 
 def run(options: Namespace) -> int:
@@ -48,14 +48,17 @@ async def _lags(survey: Survey, options: Namespace) -> list[GroupLag]:
 async def _lag(survey: Survey, options: Namespace) -> None:
     lags = sorted(await _lags(survey, options), key=lambda each: -each.total_lag)
     documents = [_lag_json(each) for each in lags]
-    total = sum(each.total_lag for each in lags)
+    # While groups or partitions are missing, a sum is a lower bound, and zero says nothing.
+    nothing = None if survey.gaps else 0
+    total = sum(each.total_lag for each in lags) or nothing
+    lost = sum(each.total_lost for each in lags) or nothing
     if options.json:
-        print_json({"totalLag": total, "groups": documents})
+        print_json({"totalLag": total, "totalLost": lost, "groups": documents})
         return
     rows: list[tuple[object, ...]] = [
         (
             *(each["group"], each["protocolType"] or None, each["state"], each["members"]),
-            *(each["lag"], each["unknownPartitions"] or None),
+            *(each["lag"], each["lost"], each["unknownPartitions"] or None),
             " ".join(f"{topic}={lag}" for topic, lag in each["topics"].items()) or None,
         )
         for each in documents
@@ -63,8 +66,9 @@ async def _lag(survey: Survey, options: Namespace) -> None:
     if len(rows) > 1:
         unknown = sum(each["unknownPartitions"] for each in documents)
         members = sum(each["members"] for each in documents)
-        rows.append(("(total)", "", "", members, total, unknown or None, ""))
-    print_table(("group", "protocol", "state", "members", "lag", "unknown", "by topic"), rows)
+        rows.append(("(total)", "", "", members, total, lost, unknown or None, ""))
+    titles = ("group", "protocol", "state", "members", "lag", "lost", "unknown", "by topic")
+    print_table(titles, rows)
 
 
 def _lag_json(lag: GroupLag) -> dict[str, Any]:
@@ -74,14 +78,16 @@ def _lag_json(lag: GroupLag) -> dict[str, Any]:
             topics[each.topic_partition.topic] = (
                 topics.get(each.topic_partition.topic, 0) + each.lag
             )
+    unavailable = {each.topic_partition.topic for each in lag.partitions if each.end_offset is None}
     return {
         "group": lag.group.group_id,
         "protocolType": lag.group.protocol_type,
         "state": lag.group.state,
         "members": len(lag.group.members),
-        "lag": lag.total_lag,
+        "lag": lag.shown_lag,
+        "lost": lag.shown_lost,
         "unknownPartitions": sum(each.lag is None for each in lag.partitions),
-        "topics": topics,
+        "topics": {name: sum_ for name, sum_ in topics.items() if sum_ or name not in unavailable},
     }
 
 
@@ -97,9 +103,11 @@ async def _describe(survey: Survey, options: Namespace) -> None:
         else:
             headline = (group.group_id, group.state, group.protocol or None, len(group.members))
             print_table(("group", "state", "assignor", "members"), [headline])
-            print_table(
-                _OFFSET_COLUMNS, [(*each.topic_partition, *each[1:]) for each in lag.partitions]
-            )
+            print_table(_OFFSET_COLUMNS, map(_offset_row, lag.partitions))
+
+
+def _offset_row(each: PartitionProgress) -> tuple[object, ...]:
+    return *each.topic_partition, each.offset, each.end_offset, each.lag, each.lost, each.member_id
 
 
 def _print_members(lag: GroupLag) -> None:
@@ -153,8 +161,7 @@ def _as_json(lag: GroupLag) -> dict[str, Any]:
             for each in group.members
         ],
         "offsets": [
-            dict(zip(_OFFSET_COLUMNS, (*each.topic_partition, *each[1:]), strict=True))
-            for each in lag.partitions
+            dict(zip(_OFFSET_COLUMNS, _offset_row(each), strict=True)) for each in lag.partitions
         ],
     }
 
