@@ -6,6 +6,7 @@ from typing import Final
 
 SETTING_OF_ARGUMENT: Final = {
     "ssl_cafile": "ssl.ca.location",
+    "ssl_cadata": "ssl.ca.pem",
     "ssl_certfile": "ssl.certificate.location",
     "ssl_keyfile": "ssl.key.location",
     "ssl_password": "ssl.key.password",

@@ -186,7 +186,7 @@ class Host(NamedTuple):
     `process` is None if the node is not running or its process is not visible. `file_limit` is the
     open file limit that a process started from here would have. `known_voters` are the voters from
     the node's last election. `refusal` is the reason that the node recorded for refusing to follow
-    the quorum.
+    the quorum. `has_metadata` is false if the node has neither metadata records nor initial voters.
     """
 
     user: str
@@ -195,3 +195,4 @@ class Host(NamedTuple):
     file_limit: int
     known_voters: frozenset[int]
     refusal: str | None
+    has_metadata: bool = True

@@ -10,6 +10,7 @@ from minikafka.operations.cluster import ClusterOverview, cluster_overview
 from minikafka.operations.sizes import log_dirs
 from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka.operations.topics import describe_topics, partition_states
+from minikafka.protocol.types import ZERO_UUID
 from minikafka_client import (
     PartitionInfo,
     QuorumDescription,
@@ -108,15 +109,34 @@ async def cluster_health(survey: Survey) -> Health:
 
 
 def lagging_voters(quorum: QuorumDescription) -> list[int]:
-    """Return the ids of the voters that have never fetched from the current quorum leader or have
-    not caught up with it for more than ten seconds.
+    """Return the ids of the voters that have never fetched from the current quorum leader, have
+    not caught up with it for more than ten seconds, or whose disk was replaced.
     """
     now_ms = max(voter.last_caught_up_ms for voter in quorum.voters)  # This is the leader's clock.
-    return sorted(
+    behind = {
         voter.replica_id
         for voter in quorum.voters
         if voter.replica_id != quorum.leader_id
         and (voter.log_end_offset < 0 or now_ms - _last_seen_ms(voter) > _VOTER_BEHIND_MS)
+    }
+    return sorted(behind.union(voters_with_new_disk(quorum)))
+
+
+def voters_with_new_disk(quorum: QuorumDescription) -> list[int]:
+    """Return the ids of the voters whose node now fetches as an observer with another directory id.
+
+    A dynamic quorum identifies a voter by its node id and its directory id (KIP-853), so the voter
+    with the old directory id will never vote again.
+    """
+    return sorted(
+        {
+            voter.replica_id
+            for voter in quorum.voters
+            for observer in quorum.observers
+            if observer.replica_id == voter.replica_id
+            and voter.directory_id not in (ZERO_UUID, observer.directory_id)
+            and observer.last_fetch_ms > voter.last_fetch_ms
+        }
     )
 
 

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from minikafka.operations.errors import OperationError
 from minikafka.operations.topics import partition_name
+from minikafka.wording import counted
 from minikafka_client import TopicPartition
 
 
@@ -111,9 +112,8 @@ class _Layout:
             free = [broker for broker in self._eligible if broker not in replicas]
             if not free:
                 raise OperationError(
-                    f"{partition_name(topic_partition)} needs {factor} replicas, but only "
-                    f"{len(replicas)} "
-                    "brokers are available for it"
+                    f"{partition_name(topic_partition)} needs {counted(factor, 'replica')}, but "
+                    f"can use only {counted(len(replicas), 'broker')}"
                 )
             chosen = min(free, key=lambda b: (self._replicas_in_rack(replicas, b), *self._load(b)))
             replicas.append(chosen)

@@ -7,6 +7,7 @@ from minikafka.operations.errors import OperationError
 from minikafka.operations.reassignments import Move, Replicas, plan_moves
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import describe_topics, partition_name, partition_states
+from minikafka.wording import counted
 from minikafka_client import TopicPartition
 
 
@@ -36,9 +37,9 @@ def plan_retirement(
     for topic_partition, factor in factors.items():
         if factor > len(staying) and not allow_fewer_replicas:
             raise OperationError(
-                f"{partition_name(topic_partition)} has {factor} replicas, but only "
-                f"{len(staying)} brokers "
-                "would remain; add a broker, or use --allow-fewer-replicas"
+                f"{partition_name(topic_partition)} has {counted(factor, 'replica')}, but only "
+                f"{counted(len(staying), 'broker')} would remain; add a broker, or use "
+                "--allow-fewer-replicas"
             )
     factors = {
         topic_partition: min(factor, len(staying)) for topic_partition, factor in factors.items()

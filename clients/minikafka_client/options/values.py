@@ -75,6 +75,7 @@ def jaas_credentials(value: Any) -> dict[str, str]:
         name: re.sub(r"\\(.)", r"\1", "".join(spellings))
         for name, *spellings in re.findall(_JAAS_OPTION, str(value))
     }
+    fields.pop("serviceName", None)  # Only Kerberos uses this option, but many files have it.
     if fields.keys() != {"username", "password"}:
         raise ValueError(
             "the value must contain only username and password; to authenticate with a token, "

@@ -10,6 +10,7 @@ from minikafka.cli.connecting.client_configs import (
     Arguments,
     admin_arguments,
     configured_arguments,
+    with_option_names,
 )
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageError
@@ -85,7 +86,7 @@ def gap_lines(gaps: Iterable[Gap]) -> list[str]:
     subjects: dict[str, list[str]] = {}
     for gap in gaps:
         subjects.setdefault(gap.reason, []).append(gap.subject)
-    return [f"{some_of(names)}: {reason}" for reason, names in subjects.items()]
+    return [f"{some_of(names)}: {with_option_names(reason)}" for reason, names in subjects.items()]
 
 
 def key_values(words: Iterable[str], option: str) -> dict[str, str]:

@@ -7,6 +7,7 @@ tools may read the same file.
 
 from __future__ import annotations
 
+import re
 import sys
 from argparse import Namespace
 from collections.abc import Callable, Iterable, Mapping
@@ -19,15 +20,19 @@ from minikafka.cli.connecting.client_security import (
     is_security_key,
     security_arguments,
 )
+from minikafka.cli.connecting.java_stores import JAVA_KEYS
 from minikafka.cli.exits import UsageError
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.settings.properties import printable_argument, printable_keys
 from minikafka.server.settings.text_file import TextFileError
+from minikafka.wording import with_setting_names
 from minikafka_client.options.values import assignors
 
 Arguments = dict[str, Any]
 _Parse = Callable[[str], Any]
 _Table = Mapping[str, tuple[str, _Parse]]
+
+_QUOTED: Final = re.compile(r"""(["'])((?:(?!\1).)*)\1""", re.DOTALL)
 
 
 def configured_arguments(options: Namespace, table: _Table) -> Arguments:
@@ -37,10 +42,16 @@ def configured_arguments(options: Namespace, table: _Table) -> Arguments:
     them. The file's bootstrap servers are ignored if the user gave `-b`. Raises UsageError if the
     file or a setting is invalid.
     """
-    found = {} if options.command_config is None else _from_file(options.command_config, table)
+    path = options.command_config
+    found, of_file = ({}, {}) if path is None else _from_file(path, table)
     if "bootstrap" in found and not isinstance(options.bootstrap_server, DefaultBootstrap):
         found.pop("bootstrap", None)
-    return found | client_arguments(options.configs, table)
+    given, of_words = _parse_words(options.configs, table)
+    try:
+        # A store and its password may come from different sources.
+        return found | given | security_arguments(of_file, of_words)
+    except UsageError as error:
+        raise UsageError(f"{path}: {error}" if of_file and not of_words else str(error)) from None
 
 
 def admin_arguments(arguments: Arguments) -> Arguments:
@@ -55,29 +66,56 @@ def pop_registry_arguments(arguments: Arguments) -> Arguments:
     return {name.removeprefix("registry."): arguments.pop(name) for name in names}
 
 
-def _from_file(path: str, table: _Table) -> Arguments:
+def with_option_names(message: str) -> str:
+    """Replace the SDK's argument names in an error message with the settings that `-X` accepts."""
+    keys = {name: key for key, (name, _) in reversed({**PRODUCER, **CONSUMER}.items())}
+    message = re.sub(r"\b[a-z_]+_(?:ms|bytes)\b", lambda word: keys.get(word[0], word[0]), message)
+    message = re.sub(r"\b(?:enable_idempotence|max_in_flight)\b", lambda m: keys[m[0]], message)
+    return with_setting_names(message)
+
+
+def _from_file(path: str, table: _Table) -> tuple[Arguments, dict[str, str]]:
     try:
         settings = read_properties(path)
     except TextFileError as error:
         raise UsageError(str(error)) from None
     words, shown = [], printable_keys(settings)
-    for key, value in settings.items():
+    for key, value in _without_quotes(settings).items():
         if is_security_key(key) and shown[key] != key:
             raise UsageError(f"{path}: the security setting {shown[key]} is malformed")
         if key in table or is_security_key(key):
-            words.append(f"{key}={value.strip()}")
+            words.append(f"{key}={value}")
+            if _QUOTED.fullmatch(value):
+                sys.stderr.write(f"minikafka: {path}: the quotes are part of {shown[key]}\n")
         elif key not in PRODUCER and key not in CONSUMER and key not in REGISTRY:
             sys.stderr.write(f"minikafka: {path}: {shown[key]} is ignored\n")
     try:
-        return client_arguments(words, table)
+        return _parse_words(words, table)
     except UsageError as error:
         raise UsageError(f"{path}: {str(error).removeprefix('-X ')}") from None
+
+
+def _without_quotes(settings: Mapping[str, str]) -> dict[str, str]:
+    """Remove the quotes that a file has around its values.
+
+    A password may really begin and end with a quote, and Java keeps those. A password therefore
+    loses its quotes only if the file also quotes a value that is not a password.
+    """
+    values = {key: value.strip() for key, value in settings.items()}
+    inner = {key: found[2] for key, value in values.items() if (found := _QUOTED.fullmatch(value))}
+    return values if all(key.endswith(".password") for key in inner) else values | inner
 
 
 def client_arguments(words: Iterable[str], table: _Table) -> Arguments:
     """Convert `key=value` strings to SDK arguments. Raises UsageError for unknown keys or bad
     values.
     """
+    found, security = _parse_words(words, table)
+    return found | security_arguments(security)
+
+
+def _parse_words(words: Iterable[str], table: _Table) -> tuple[Arguments, dict[str, str]]:
+    """Return the SDK arguments for the keys in `table`, and the security settings as text."""
     found: Arguments = {}
     security = {}
     for word in words:
@@ -88,33 +126,41 @@ def client_arguments(words: Iterable[str], table: _Table) -> Arguments:
             security[key] = value
             continue
         if key not in table:
-            close = get_close_matches(key, table, 1)
+            meant = with_option_names(key)
+            is_known = meant in table or is_security_key(meant)
+            close = [meant] if is_known else get_close_matches(key, table, 1)
             hint = f"; did you mean {close[0]}?" if close else ""
             raise UsageError(f"-X {key}: this command does not support this setting{hint}")
         name, parse = table[key]
         try:
             found[name] = parse(value)
         except ValueError as error:
-            raise UsageError(f"-X {word}: {error}") from None
-    return found | security_arguments(security)
+            reason = "expected a whole number" if parse in (int, float) else error
+            raise UsageError(f"-X {word}: {reason}") from None
+    return found, security
 
 
 def _one_of(values: Mapping[str, Any]) -> _Parse:
     def parse(text: str) -> Any:
-        if text not in values:
-            raise ValueError(f"expected one of {', '.join(values)}")
-        return values[text]
+        for name, value in values.items():
+            if name.lower() == text.lower():
+                return value
+        raise ValueError(f"expected one of {', '.join(values)}")
 
     return parse
 
 
 def _list(text: str) -> tuple[str, ...]:
-    return tuple(assignors(text))
+    try:
+        return tuple(assignors(text))
+    except ValueError:
+        raise ValueError("expected range, roundrobin, sticky or cooperative-sticky") from None
 
 
 _BOOLEAN: Final = _one_of({"true": True, "false": False})
 CONNECTION: Final[_Table] = {
     "bootstrap.servers": ("bootstrap", str),
+    "metadata.broker.list": ("bootstrap", str),
     "client.id": ("client_id", str),
     "request.timeout.ms": ("request_timeout_ms", float),
     "socket.connection.setup.timeout.ms": ("connect_timeout_ms", float),
@@ -192,6 +238,11 @@ REGISTRY: Final[_Table] = {
     "schema.registry.ssl.certificate.location": ("registry.ssl_certfile", str),
     "schema.registry.ssl.key.location": ("registry.ssl_keyfile", str),
     "schema.registry.ssl.key.password": ("registry.ssl_password", str),
+    **{
+        f"schema.registry.{key}": (f"registry.{key}", str)
+        for key in JAVA_KEYS
+        if key.startswith("ssl.")
+    },
 }
 SHARE_CONSUMER: Final[_Table] = {
     **ADMIN,

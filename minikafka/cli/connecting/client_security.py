@@ -1,19 +1,37 @@
 """Converts the TLS and SASL settings of the Java client and librdkafka into SDK arguments."""
 
 from collections.abc import Mapping
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
+from minikafka.cli.connecting.java_stores import JAVA_KEYS, tls_arguments
 from minikafka.cli.exits import UsageError
-from minikafka.wording import with_setting_names
+from minikafka.wording import SETTING_OF_ARGUMENT, with_setting_names
 from minikafka_client import ConfigError, TokenProvider
+from minikafka_client.options.aliases import CONVERTED, REFUSED, RENAMED
 from minikafka_client.options.translation import translate
 from minikafka_client.security.settings import SecurityOptions
 
 SECURITY_ARGUMENTS: Final = frozenset(SecurityOptions.__annotations__)
 _TOKEN_URL: Final = "sasl.oauthbearer.token.endpoint.url"
 _JAVA_LOGIN: Final = ("sasl.jaas.config", "sasl.login.callback.handler.class")
+_WITHOUT_EFFECT: Final = (
+    "sasl.kerberos.",
+    "sasl.login.connect.",
+    "sasl.login.read.",
+    "sasl.login.refresh.",
+    "sasl.login.retry.",
+)
+"""The prefixes of settings that only tune Kerberos or the requests to an OAuth provider. Files
+often contain them although they select another mechanism, and a command refuses those two anyway.
+"""
+_SYNONYMS: Final = {
+    "ssl.certificate.pem": "ssl.keystore.certificate.chain",
+    "ssl.key.pem": "ssl.keystore.key",
+}
+_KEYS: Final = (*SETTING_OF_ARGUMENT.values(), *JAVA_KEYS, "sasl.jaas.config")
 
 
 def is_security_key(key: str) -> bool:
@@ -21,17 +39,67 @@ def is_security_key(key: str) -> bool:
     return key.startswith(("security.", "ssl.", "sasl."))
 
 
-def security_arguments(settings: Mapping[str, str]) -> dict[str, Any]:
-    """Convert TLS and SASL settings to SDK arguments. Raises UsageError for invalid settings."""
-    ours = dict(settings)
+def security_arguments(*sources: Mapping[str, str]) -> dict[str, Any]:
+    """Convert TLS and SASL settings to SDK arguments. Raises UsageError for invalid settings.
+
+    A later source overrides an earlier one, even if it has another client's name for a setting.
+    """
     arguments: dict[str, Any] = {}
-    if _TOKEN_URL in ours:
-        arguments["sasl_token_provider"] = _token_file(ours.pop(_TOKEN_URL))
-        ours = {key: value for key, value in ours.items() if key not in _JAVA_LOGIN}
+    tls: dict[str, str] = {}
     try:
-        return arguments | translate("command", SECURITY_ARGUMENTS, ours)
+        for settings in sources:
+            ours = {
+                _SYNONYMS.get(key, key): value
+                for key, value in settings.items()
+                if not key.startswith(_WITHOUT_EFFECT)
+            }
+            for key in ours:
+                _require_known(key)
+            new = {key: ours.pop(key) for key in list(ours) if _is_tls_key(key)}
+            replaced = set(map(_argument_of, new))
+            tls = {key: tls[key] for key in tls if _argument_of(key) not in replaced} | new
+            arguments |= _login_arguments(ours)
+        of_tls = tls_arguments(tls)
     except ConfigError as error:
         raise UsageError(with_setting_names(str(error))) from None
+    protocol = arguments.get("security_protocol", "")
+    if protocol.upper().endswith("PLAINTEXT") and of_tls.keys() & {"ssl", "ssl_cadata"}:
+        raise UsageError(
+            f"the ssl.* settings have no effect with security.protocol={protocol}; remove them, "
+            "or set security.protocol to SSL or SASL_SSL"
+        )
+    return arguments | of_tls
+
+
+def _is_tls_key(key: str) -> bool:
+    return key.startswith("ssl.") or key in JAVA_KEYS
+
+
+def _argument_of(key: str) -> str:
+    name = key.replace(".", "_")
+    return RENAMED.get(name, name)
+
+
+def _require_known(key: str) -> None:
+    name = _argument_of(key)
+    if key not in _KEYS and name not in {*SECURITY_ARGUMENTS, *CONVERTED, *REFUSED}:
+        close = get_close_matches(key, _KEYS, 1, 0.8)
+        advice = f"did you mean {close[0]}?" if close else "remove it"
+        raise UsageError(f"the security setting {key} is not supported; {advice}")
+
+
+def _login_arguments(settings: dict[str, str]) -> dict[str, Any]:
+    arguments: dict[str, Any] = {}
+    if _TOKEN_URL in settings:
+        arguments["sasl_token_provider"] = _token_file(settings.pop(_TOKEN_URL))
+        settings = {key: value for key, value in settings.items() if key not in _JAVA_LOGIN}
+    if settings.get("sasl.mechanism", "").upper() == "GSSAPI":
+        raise UsageError(
+            "sasl.mechanism: Kerberos (GSSAPI) is not supported; use a listener with PLAIN, "
+            "SCRAM, OAUTHBEARER or client certificates"
+        )
+    given = {key: value for key, value in settings.items() if value}
+    return arguments | translate("command", SECURITY_ARGUMENTS, given)
 
 
 def _token_file(url: str) -> TokenProvider:
@@ -43,6 +111,6 @@ def _token_file(url: str) -> TokenProvider:
 
     async def read() -> str:
         # The file is small and local, and is read once per connection.
-        return path.read_text()  # noqa: ASYNC240
+        return path.read_text(encoding="utf-8")  # noqa: ASYNC240
 
     return read

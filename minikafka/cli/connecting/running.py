@@ -12,12 +12,12 @@ from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
 from typing import Any, Protocol, TypeVar
 
+from minikafka.cli.connecting.client_configs import with_option_names
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.records.compression import CODEC_MODULES
 from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.printable import printable
-from minikafka.wording import with_setting_names
 from minikafka_client.errors import ClientError, ConfigError, NotConnected, Timeout
 
 _PRELOAD_AFTER_S = 1.0
@@ -38,7 +38,7 @@ C = TypeVar("C", bound=_Client)
 
 class _OneLine(logging.Formatter):
     def formatMessage(self, record: logging.LogRecord) -> str:
-        return printable(super().formatMessage(record))
+        return printable(with_option_names(super().formatMessage(record)))
 
 
 class _Once(logging.Filter):
@@ -67,7 +67,7 @@ async def connected(client: C, bootstrap: str) -> AsyncIterator[C]:
     try:
         await client.start()
     except (NotConnected, Timeout) as error:
-        reason = with_setting_names(str(error))
+        reason = with_option_names(str(error))
         raise ToolError(f"could not reach a broker at {bootstrap} ({reason})") from error
     try:
         yield client
@@ -89,9 +89,9 @@ def run_async(work: Coroutine[Any, Any, int]) -> int:
     try:
         return asyncio.run(_until_signalled(work))
     except ConfigError as error:
-        raise UsageError(with_setting_names(str(error))) from error
+        raise UsageError(with_option_names(str(error))) from error
     except (ClientError, MissingExtraError) as error:
-        raise ToolError(with_setting_names(str(error))) from error
+        raise ToolError(with_option_names(str(error))) from error
 
 
 async def _until_signalled(work: Coroutine[Any, Any, int]) -> int:

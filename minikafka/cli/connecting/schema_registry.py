@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.cli.connecting.arguments import DEFAULT_REGISTRY, REGISTRY_VARIABLE
 from minikafka.cli.connecting.client_configs import REGISTRY, Arguments
+from minikafka.cli.connecting.java_stores import tls_arguments
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka_client.errors import ClientError, ConfigError
 
@@ -50,15 +51,18 @@ def new_registry(options: Namespace, arguments: Arguments) -> SchemaRegistry:
     url = arguments.pop("url", os.environ.get(REGISTRY_VARIABLE) or DEFAULT_REGISTRY)
     if options.schema_registry is not None:
         url = options.schema_registry
-    if "http://" in url.lower() and any(name.startswith("ssl_") for name in arguments):
+    if "http://" in url.lower() and any(name.startswith("ssl") for name in arguments):
         raise UsageError("the schema.registry.ssl.* settings need a URL that starts with https://")
     if "basic_auth" in arguments:
         user, colon, password = arguments["basic_auth"].partition(":")
         if not colon:
             raise UsageError("basic.auth.user.info must have the form USER:PASSWORD")
         arguments["basic_auth"] = user, password
+    tls = {name: arguments.pop(name) for name in list(arguments) if name.startswith("ssl")}
     try:
-        return SchemaRegistry(url, **arguments)
+        return SchemaRegistry(url, **arguments, **tls_arguments(tls))
+    except UsageError as error:
+        raise UsageError(re.sub(r"(?<![\w./])ssl\.", "schema.registry.ssl.", str(error))) from None
     except ConfigError as error:
         raise UsageError(explained(error)) from None
 

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Final
 
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.operations import Survey, describe_topics, list_groups, partitions_of
 from minikafka.server.regex.errors import PatternError
 from minikafka.server.regex.pattern import Pattern
-from minikafka_client import BrokerError, GroupListing, TopicPartition
+from minikafka_client import BrokerError, ErrorCode, GroupListing, TopicPartition
+
+_PROPAGATION_S: Final = 1.0
 
 
 def matching(names: Iterable[str], patterns: Sequence[str]) -> list[str]:
@@ -43,6 +46,36 @@ async def select_topics(survey: Survey, words: Sequence[str], *, regex: bool) ->
         return list(words)
     there = await survey.admin.list_topics(timeout_ms=survey.timeout_ms)
     return _some(select_names(there, words, regex=regex), "topic", words)
+
+
+async def missing_topics(survey: Survey, names: Sequence[str]) -> list[str]:
+    """Return the names that no topic has, after giving the brokers a second to learn of a topic
+    that was just created.
+    """
+    missing = list(names)
+
+    async def are_known() -> bool:
+        missing[:] = await unknown_topics(survey, missing)
+        return not missing
+
+    await Survey(survey.admin, _PROPAGATION_S).until(are_known)
+    return missing
+
+
+async def unknown_topics(survey: Survey, names: Sequence[str]) -> list[str]:
+    """Return the names for which a broker currently knows no topic."""
+    topics = await survey.admin.describe_topics(names, timeout_ms=survey.timeout_ms)
+    return [
+        name
+        for name, topic in topics.items()
+        if isinstance(topic, BrokerError) and topic.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    ]
+
+
+async def require_topics(survey: Survey, names: Sequence[str]) -> None:
+    """Raise ToolError if a topic does not exist. The SDK would retry until its timeout."""
+    if missing := await missing_topics(survey, names):
+        raise ToolError(f"the topic {missing[0]} does not exist (UNKNOWN_TOPIC_OR_PARTITION)")
 
 
 async def groups_matching(survey: Survey, patterns: Sequence[str]) -> list[GroupListing]:

@@ -10,19 +10,15 @@ parsing them would round their numbers.
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Collection, Mapping
 from typing import Final, Literal, NamedTuple
 from uuid import UUID
 
-from minikafka.records.json_records import Line, bytes_json, parse_record
-from minikafka.records.json_text import check_json
+from minikafka.records.json_records import Line, bytes_json, object_members, parse_record
 from minikafka_client import ConsumerRecord
 
 Field = Literal["key", "value"]
 FIELDS: Final[tuple[Field, ...]] = ("key", "value")
-
-_SEPARATOR: Final = re.compile(r"\s*[{:,}]\s*")
 
 
 class Document(NamedTuple):
@@ -61,7 +57,7 @@ class DecodedLine:
     """
 
     def __init__(self, data: bytes) -> None:
-        self._members = members = _members(data.decode("utf-8-sig"))
+        self._members = members = object_members(data.decode("utf-8-sig"))
         if "payload" in members:
             raise ValueError("the lines of `kcat -J` cannot be encoded with a schema")
         self.unlabelled = [
@@ -108,22 +104,6 @@ def _document(field: Field, text: str, schema: object) -> Document:
             parsed = UUID(schema_id) if isinstance(schema_id, str) else schema_id
             return Document(text, parsed, message)
     raise ValueError(f'{field}Schema must be null or have the form {{"id": 1, "message": "NAME"}}')
-
-
-def _members(text: str) -> dict[str, str]:
-    """Return the text of each member of a JSON object."""
-    check_json(text)
-    if not text.lstrip().startswith("{"):
-        raise ValueError("the line is not a JSON object")
-    decoder, end = json.JSONDecoder(parse_int=len), 0
-    pieces: list[str] = []
-    while (separator := _SEPARATOR.match(text, end)) and "}" not in separator[0]:
-        start = separator.end()
-        if text[start] == "}":
-            break
-        end = decoder.raw_decode(text, start)[1]
-        pieces.append(text[start:end])
-    return dict(zip(map(json.loads, pieces[::2]), pieces[1::2], strict=True))
 
 
 def _object(members: Mapping[str, str]) -> str:

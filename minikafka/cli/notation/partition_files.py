@@ -32,6 +32,10 @@ location in the file, its topic, its partition and its value.
 """
 
 _COLUMNS: Final = ["group", "topic", "partition", "offset"]
+_PLAN_TITLES: Final = (
+    "Proposed partition reassignment configuration",
+    "Current partition replica assignment",
+)
 
 
 def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
@@ -40,7 +44,20 @@ def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
 
     Raises ToolError or OSError if the file is invalid or unreadable.
     """
-    return _read(path, lambda text: _json_entries(text, "replicas"), _replicas)
+    return _read(path, lambda text: _json_entries(_plan(text), "replicas"), _replicas)
+
+
+def _plan(text: str) -> str:
+    """Return the plan from the saved output of `kafka-reassign-partitions`, or else all the text.
+
+    That tool prints the current assignment before its proposal, each below a title.
+    """
+    for title in _PLAN_TITLES:
+        if found := re.search(rf"^{title}\s*(?=\{{)", text, re.MULTILINE):
+            sys.stderr.write(f'minikafka: using the plan below "{title}"\n')
+            start = found.end()
+            return text[start : json.JSONDecoder().raw_decode(text, start)[1]]
+    return text
 
 
 def read_offsets(path: str, group: str | None = None) -> dict[TopicPartition, int]:
@@ -79,7 +96,9 @@ def _read(
         raise ToolError(str(error)) from None
     try:
         entries = list(entries_of(text))
-    except (ValueError, csv.Error) as error:
+    except json.JSONDecodeError as error:
+        raise ToolError(f"{path}: the file must hold exactly one JSON document ({error})") from None
+    except (ValueError, csv.Error, RecursionError) as error:
         raise ToolError(f"{path}: {error}") from None
     found: dict[TopicPartition, T] = {}
     for where, topic, partition, raw in entries:
@@ -125,7 +144,10 @@ def _listed(value: Any) -> list[Any]:
 
 
 def _line_entries(text: str, group: str | None) -> list[_Entry]:
-    for delimiter in ",;\t ":
+    delimiters = ",;\t "
+    if declared := re.match(r'"?sep=([^\w"\r\n])"?\1*(?=[\r\n])', text):  # Excel's convention
+        delimiters, text = declared[1], text[declared.end() :]
+    for delimiter in delimiters:
         rows = _rows(text, delimiter)
         if not rows:
             raise ValueError("the file is empty")

@@ -15,7 +15,7 @@ from typing import Final
 
 from minikafka.cli.exits import UsageError
 from minikafka.cli.notation.escapes import unescape
-from minikafka.records.json_records import Line
+from minikafka.records.json_records import Line, require_milliseconds
 from minikafka_client import ConsumerRecord
 
 Format = Callable[[ConsumerRecord], bytes]
@@ -75,7 +75,9 @@ def compile_input(text: str) -> tuple[Callable[[bytes], Line], bytes]:
         found = pattern.fullmatch(data)
         if found is None:
             raise ValueError(f"the input does not match the format {text!r}")
-        return _line(found.groupdict())
+        line = _line(found.groupdict())
+        require_milliseconds(line.timestamp_ms)
+        return line
 
     return read, parts[-1]
 

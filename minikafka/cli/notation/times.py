@@ -11,29 +11,46 @@ from minikafka.runtime.clock import WallClock
 
 _UNITS_MS: Final = {"w": 604_800_000, "d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000}
 _PART: Final = r"([0-9]+)([wdhms])"
+_TIMESTAMP: Final = r"([0-9]{9,})(?:\.([0-9]+))?"
 
 
 def time_ms(text: str, option: str) -> int:
     """Parse a numeric timestamp or a date into milliseconds since the epoch.
 
-    Raises UsageError if the text is neither.
+    A number that is too short to be a time in seconds or a date such as 20260131 is in
+    milliseconds, so that 0 selects the oldest record. Raises UsageError for invalid text.
     """
-    return int(text) if text.isdecimal() else date_ms(text, option)
+    return int(text) if re.fullmatch(r"[0-9]{1,7}", text) else date_ms(text, option)
+
+
+def _timestamp_ms(whole: str, fraction: str | None, option: str) -> int:
+    """Convert a timestamp whose unit follows from its number of digits."""
+    if len(whole) <= 10:
+        return int(whole + (fraction or "").ljust(3, "0")[:3])
+    if len(whole) in (12, 13):
+        return int(whole)
+    raise UsageError(
+        f"{option}: a timestamp has 10 digits in seconds or 13 in milliseconds, but this one has "
+        f"{len(whole)}"
+    )
 
 
 def date_ms(text: str, option: str) -> int:
-    """Parse a date, `now` or a relative time such as `-1h30m` into milliseconds since the epoch.
+    """Parse a date, `now`, a relative time such as `-1h30m`, or a timestamp in seconds or
+    milliseconds into milliseconds since the epoch.
 
     A date such as 2026-01-31T12:00 is in UTC unless it has a suffix such as +02:00. Raises
     UsageError for invalid text.
     """
+    if timestamp := re.fullmatch(_TIMESTAMP, text):
+        return _timestamp_ms(timestamp[1], timestamp[2], option)
     if text == "now" or re.fullmatch(f"-({_PART})+", text):
         ago_ms = sum(int(count) * _UNITS_MS[unit] for count, unit in re.findall(_PART, text))
         return max(0, WallClock().now_ms() - ago_ms)
     try:
         time = datetime.fromisoformat(text)
     except ValueError:
-        forms = "a date such as 2026-01-31T12:00 or a relative time such as -2h"
+        forms = "a timestamp, a date such as 2026-01-31T12:00 or a relative time such as -2h"
         raise UsageError(f"{option}: {text!r} is not {forms}") from None
     if time.tzinfo is None:
         time = time.replace(tzinfo=UTC)

@@ -52,6 +52,9 @@ def is_worth_watching(samples: Sequence[GroupLag]) -> bool:
     last = samples[-1]
     if last.group.state in (*_REBALANCING, _NOT_READY) or stalled_partitions(samples):
         return True
+    # Records may be read, committed and deleted between the requests for a single snapshot.
+    if last.total_lost and last.group.members and len(samples) == 1:
+        return True
     if last.partitions and not _is_behind(last):
         return False
     # When a slow member is removed from its group, the group is briefly empty.
@@ -82,8 +85,10 @@ def stalled_partitions(samples: Sequence[GroupLag]) -> dict[TopicPartition, Part
 
 
 def _backlog(progress: PartitionProgress) -> int:
-    """Return a partition's lag, or its end offset if the group has not committed an offset."""
-    return (progress.end_offset if progress.lag is None else progress.lag) or 0
+    """Return a partition's lag, or the length of its log if the group has no committed offset."""
+    if progress.lag is not None:
+        return progress.lag
+    return (progress.end_offset or 0) - (progress.log_start_offset or 0)
 
 
 def _is_behind(sample: GroupLag) -> bool:
@@ -97,13 +102,15 @@ def _has_progressed(before: PartitionProgress, after: PartitionProgress) -> bool
     A growing number of processed records also counts as progress, because a share group's start
     offset can stay the same while later records are acknowledged.
     """
-    done_before, done_after = ((each.end_offset or 0) - _backlog(each) for each in (before, after))
+    done_before, done_after = (
+        (each.end_offset or 0) - _backlog(each) - (each.lost or 0) for each in (before, after)
+    )
     return before.offset != after.offset or (bool(before.lag) and done_after > done_before)
 
 
 def judge_activity(activity: Activity) -> Iterator[Finding]:
     """Yield a diagnosis for each transaction that stayed open while it was observed, and then for
-    groups that are stuck, keep rebalancing, or have lag but no members.
+    groups that are stuck, keep rebalancing, have lost records, or have lag but no members.
 
     A group that is blocked by a transaction is reported with that transaction, not as stuck.
     """
@@ -122,6 +129,9 @@ def judge_activity(activity: Activity) -> Iterator[Finding]:
     for group_id, samples in activity.samples.items():
         if group_id not in held:
             yield from _judge_group(activity, group_id, samples)
+    for samples in activity.samples.values():
+        if samples[-1].total_lost:
+            yield _lost_records(samples[-1])
     yield from _without_members(activity)
 
 
@@ -245,6 +255,23 @@ def _stalled_group(
         f"these partitions. {_TOO_SLOW}",
         (group_id,),
         is_note,
+    )
+
+
+def _lost_records(sample: GroupLag) -> Finding:
+    group_id = sample.group.group_id
+    losses = {each.topic_partition: each.lost for each in sample.partitions if each.lost}
+    reset = command("groups", "reset-offsets", group_id, "--to-current", "--execute")
+    return Finding(
+        "records-lost",
+        f"Group {group_id} has lost up to {counted(sample.total_lost, 'record')} in "
+        f"{named('partition', partition_names(losses))}: they were deleted before the group had "
+        "read them and committed their offsets.",
+        "To prevent further losses, raise retention.ms or retention.bytes, or make the consumers "
+        "keep up. With auto.offset.reset=latest, a consumer also skips the records that remain. "
+        f"To continue at the oldest remaining record, stop the consumers and run {reset}.",
+        (group_id,),
+        is_note=max(losses.values()) <= _MARKER,
     )
 
 

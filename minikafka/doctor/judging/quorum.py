@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.connection import obstacle_text
 from minikafka.doctor.judging.host import ANOTHER_CLUSTER, cluster_id_of, judge_own_port
+from minikafka.doctor.judging.wording import command
 from minikafka.doctor.observations import ANOTHER_NODE, Host, Obstacle, Probe, Voter
 
 if TYPE_CHECKING:
@@ -60,7 +61,9 @@ def judge_quorum(
             "credentials that the voters accept (sasl.mechanism.controller.protocol and the "
             "listener's sasl.jaas.config)."
         )
-    if problems and not has_leader and (not is_static or 2 * len(problems) >= len(voters)):
+    if not is_static and _lacks_initial_voters(settings, host, voters):
+        yield _never_formatted(details, tuple(problems))
+    elif problems and not has_leader and (not is_static or 2 * len(problems) >= len(voters)):
         yield Finding("no-majority", f"{_NO_MAJORITY}: {details}.", remedy, tuple(problems))
     elif problems:
         problem = f"Some addresses in {key} cannot be reached: {details}."
@@ -72,6 +75,41 @@ def judge_quorum(
             problem,
             f"{remedy} The node's log names the voters that it is waiting for.",
         )
+
+
+def _lacks_initial_voters(settings: BrokerSettings, host: Host, voters: Sequence[Voter]) -> bool:
+    """Return whether neither this node nor any controller that responds knows a dynamic quorum.
+
+    A new node keeps its ports closed until it learns the cluster id, so a refused connection is
+    consistent with that.
+    """
+    if host.has_metadata or all(each.is_own for each in voters):  # A sole voter formats itself.
+        return False
+    allowed = (None, Obstacle.REFUSED) if settings.is_controller else (None,)
+    return all(
+        probe.obstacle in allowed and not probe.nodes and probe.leader_id < 0
+        for _, probe, _ in voters
+    )
+
+
+def _never_formatted(details: str, subjects: tuple[str, ...]) -> Finding:
+    formatting = command(
+        *("storage", "format", "-c", "server.properties", "--cluster-id", "ID"),
+        *("--initial-controllers", "VOTERS"),
+    )
+    return Finding(
+        "quorum-not-formatted",
+        "This node has no list of voters, and no controller in controller.quorum.bootstrap.servers "
+        "provides one. New nodes that were never formatted as a quorum wait for each other "
+        f"indefinitely{details and f' ({details})'}.",
+        "If all nodes are new, stop them, empty their log directories, and run "
+        f"{formatting} on each controller, with the same ID and the same "
+        "list of NODE@HOST:PORT:DIRECTORY-ID as VOTERS. "
+        f"{command('storage', 'random-uuid')} prints a new id. If this node should join an "
+        "existing cluster, delete nothing: start that cluster's voters, or correct "
+        "controller.quorum.bootstrap.servers.",
+        subjects,
+    )
 
 
 def _voter_problem(probe: Probe, voter_id: int | None, cluster_id: str | None) -> str | None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import command, named, partition_names, set_config, some
 from minikafka.doctor.observations import ClusterState
+from minikafka.operations.health import voters_with_new_disk
 from minikafka.operations.throttles import throttled_partitions
 from minikafka.wording import counted
 
@@ -45,6 +46,7 @@ def judge_replication(state: ClusterState) -> Iterator[Finding]:
     yield from _offline(state)
     yield from _in_sync(state)
     yield from _single_replicas(state)
+    yield from _internal_min_isr(state)
     yield from _throttles(state)
     yield from _features(state)
 
@@ -94,7 +96,10 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
             "advertised.listeners.",
             _texts(hidden),
         )
-    down = sorted(known - _live_brokers(state) - set(hidden))
+    quorum = health.overview.quorum
+    replaced = [] if quorum is None else voters_with_new_disk(quorum)
+    yield from map(_new_disk, replaced)
+    down = sorted(known - _live_brokers(state) - {*hidden, *replaced})
     if down:
         yield Finding(
             "broker-down",
@@ -119,15 +124,13 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
             "Start the voters that are down. To identify them, run `minikafka doctor "
             "server.properties` on any node.",
         )
-    if lagging := [each for each in health.lagging_voters if each not in down]:
+    if lagging := [each for each in health.lagging_voters if each not in (*down, *replaced)]:
         yield Finding(
             "voter-behind",
             f"{named('Voter', lagging)} {'is' if len(lagging) == 1 else 'are'} not replicating "
             "the metadata log, so the quorum can tolerate fewer failures.",
             f"If the voter is down, start the node. {_ON_ITS_MACHINE} If the voter is permanently "
-            f"gone, remove it with {command('cluster', 'remove-voter', lagging[0])}. If its disk "
-            "was replaced, remove it and then add it again with `minikafka cluster add-voter "
-            "--node-config server.properties`.",
+            f"gone, remove it with {command('cluster', 'remove-voter', lagging[0])}.",
             _texts(lagging),
         )
     for broker_id, path in health.failed_log_dirs:
@@ -137,6 +140,18 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
             "Check that the disk is mounted, writable and not full, and then restart the broker.",
             (path,),
         )
+
+
+def _new_disk(node_id: int) -> Finding:
+    return Finding(
+        "voter-new-disk",
+        f"Node {node_id} is running with a new disk, but voter {node_id} still refers to the old "
+        "one. The node only observes the quorum, which can therefore tolerate fewer failures.",
+        f"Run {command('cluster', 'remove-voter', node_id)}, and then run "
+        f"{command('cluster', 'add-voter', '--node-config', 'server.properties')} on that node's "
+        "machine.",
+        (str(node_id),),
+    )
 
 
 def _internal_topics(state: ClusterState) -> Iterator[Finding]:
@@ -278,6 +293,30 @@ def _single_replicas(state: ClusterState) -> Iterator[Finding]:
             f"{DEFAULT_FACTOR}.",
             tuple(single),
             is_note=True,
+        )
+
+
+def _internal_min_isr(state: ClusterState) -> Iterator[Finding]:
+    """Find the internal topics that kept the `min.insync.replicas` of a single node."""
+    if len(state.health.overview.brokers) < 3:
+        return
+    for topic, users in INTERNAL_TOPICS.values():
+        if state.topic_configs.get(topic, {}).get(MIN_ISR) != "1":
+            continue
+        partitions = state.health.topics[topic].partitions.values()
+        is_replicated = all(len(each.replicas) >= 3 for each in partitions)
+        first = "" if is_replicated else f"{_more_replicas(state, topic)} and then "
+        # In Kafka's default settings, the offsets topic has the broker's default, which is 1.
+        is_default = topic == "__consumer_offsets" and _largest(state, MIN_ISR) <= 1
+        yield Finding(
+            "internal-topic-min-isr",
+            f"{topic} has {MIN_ISR}=1, although the cluster has "
+            f"{len(state.health.overview.brokers)} brokers. A single broker can acknowledge a "
+            f"change to the state of {users}, which is lost if that broker fails.",
+            f"Run {first}{set_config(topic, MIN_ISR, 2)}. A change to the brokers' settings does "
+            "not affect a value that the topic was created with.",
+            (topic,),
+            is_note=is_default or not is_replicated,
         )
 
 

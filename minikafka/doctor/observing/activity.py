@@ -54,7 +54,8 @@ async def observe_activity(
     unwatched = [name for name in watched[_WATCHED_MAX:] if samples[name][0].group.members]
     if unwatched:
         survey.record_gap(
-            "lagging groups", f"{len(unwatched)} groups were skipped because too many are lagging"
+            "lagging groups",
+            f"too many groups are lagging, so the doctor skipped {len(unwatched):,}",
         )
     for name in unwatched:
         del samples[name]

@@ -38,7 +38,7 @@ from minikafka_client import (
 _TOPICS_MAX: Final = 500
 _PARTITIONS_MAX: Final = 2_000
 _TOPIC_KEYS: Final = (MIN_ISR, *TOPIC_KEYS, *THROTTLE_KEYS)
-_BROKER_KEYS: Final = (*INTERNAL_TOPICS, DEFAULT_FACTOR, CHECK_INTERVAL)
+_BROKER_KEYS: Final = (*INTERNAL_TOPICS, DEFAULT_FACTOR, MIN_ISR, CHECK_INTERVAL)
 
 
 async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> ClusterState:
@@ -116,7 +116,8 @@ def _largest_topics(
 ) -> list[str]:
     by_size = [each.topic for each in topic_sizes(directories) if each.topic in health.topics]
     refusing = [topic_partition.topic for topic_partition in health.under_min_isr]
-    names = list(dict.fromkeys((*refusing, *by_size, *health.topics)))
+    internal = [name for name, _ in INTERNAL_TOPICS.values() if name in health.topics]
+    names = list(dict.fromkeys((*internal, *refusing, *by_size, *health.topics)))
     if len(names) > _TOPICS_MAX:
         survey.record_gap(
             "settings and timestamps", f"only the {_TOPICS_MAX} largest topics were checked"

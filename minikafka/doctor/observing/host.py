@@ -88,7 +88,19 @@ def observe_host(settings: BrokerSettings, user: User | None) -> Host:
         resource.getrlimit(resource.RLIMIT_NOFILE)[1],
         _known_voters(metadata_log / QUORUM_STATE),
         _text(metadata_log / CONFLICT_FILE),
+        _has_metadata(metadata_log),
     )
+
+
+def _has_metadata(metadata_log: Path) -> bool:
+    """Return whether a metadata log has records or a snapshot, or cannot be inspected."""
+    try:
+        return any(
+            each.suffix in (LOG_SUFFIX, ".checkpoint") and each.stat().st_size
+            for each in metadata_log.iterdir()
+        )
+    except OSError as error:
+        return not isinstance(error, FileNotFoundError) or metadata_log.exists()
 
 
 def _likely_user_id(process: Process | None, path: Path) -> int:

@@ -88,12 +88,10 @@ class _BrokerScraper:
         await in_slices(self._groups.write_members(out))
         consumed: dict[str, set[int]] = {}
         await in_slices(find_shared(self._services, consumed))
-        await in_slices(
-            self._starts.request_offsets(consumed)
-        )  # Only share groups need the start offsets.
         await in_slices(self._groups.find_consumed(consumed))
+        await in_slices(self._starts.request_offsets(consumed))
         await in_slices(self._ends.request_offsets(consumed))
         await self._starts.wait_for_responses()
         await self._ends.wait_for_responses()
-        await in_slices(self._groups.write_offsets(out, self._ends))
+        await in_slices(self._groups.write_offsets(out, self._starts, self._ends))
         await in_slices(write_backlog(out, self._services, self._starts, self._ends))

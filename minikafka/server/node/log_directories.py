@@ -21,6 +21,7 @@ from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.server.replication.storage.log_flusher import LogFlusher
 from minikafka.server.replication.storage.maintenance import Maintenance
+from minikafka.wording import counted
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -115,12 +116,15 @@ class LogDirectories:
             for _, _, partition in image.partitions()
             if (directory := partition.directory_of(self._settings.node_id)) is not None
         )
+        is_dynamic = self._settings.is_controller and not self._settings.controller_quorum_voters
+        options = " --no-initial-controllers" if is_dynamic else ""
         for path, meta in self._unformatted.items():
             if count:
                 text = (
-                    f"{path} is empty, and a log directory with {count} partitions of this broker "
-                    "is missing. Check that the disk is mounted. If you replaced the disk, "
-                    "format it with: minikafka storage format --ignore-formatted"
+                    f"{path} is empty, and a log directory with {counted(count, 'partition')} of "
+                    "this broker is missing. Check that the disk is mounted. If you replaced the "
+                    "disk, format it with: minikafka storage format --ignore-formatted -c FILE "
+                    f"--cluster-id={meta.cluster_id}{options}"
                 )
                 if not self._directories:
                     raise StorageError(text)

@@ -128,3 +128,13 @@ tests:
         exp_alerts:
           - exp_labels: { kafka_cluster: a, consumergroup: g, topic: t, severity: warning }
             exp_annotations: { summary: "Consumer group g lags by 5000 offsets and more than a minute on t." }
+  - interval: 1m
+    input_series:
+      - { series: 'minikafka_consumergroup_lost_records{kafka_cluster="a",instance="n1",consumergroup="g",topic="t"}', values: 70x15 }
+      - { series: 'minikafka_consumergroup_lost_records{kafka_cluster="b",instance="n2",consumergroup="g",topic="t"}', values: 1x15 }
+    alert_rule_test:
+      - alertname: KafkaGroupLostRecords
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, consumergroup: g, topic: t, severity: warning }
+            exp_annotations: { summary: "Records of t were deleted before consumer group g read them." }

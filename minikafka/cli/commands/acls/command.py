@@ -13,6 +13,7 @@ from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.terminal.confirmation import ask_yes_no, is_interactive
 from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.protocol.acls import CLUSTER_NAME, WILDCARD
+from minikafka.wording import counted
 from minikafka_client import (
     Acl,
     AclFilter,
@@ -82,7 +83,7 @@ async def _remove(admin: Admin, options: Namespace) -> int:
         filters = _resource_filters(options)
     if not options.yes and is_interactive():
         count = len(await _matching(admin, filters))
-        if count and not await ask_yes_no(f"This removes {count} ACL(s). Continue?"):
+        if count and not await ask_yes_no(f"This removes {counted(count, 'ACL')}. Continue?"):
             raise ToolError("nothing was removed")
     _print(await admin.delete_acls(filters), options)
     return OK

@@ -122,7 +122,9 @@ async def _quorum(survey: Survey, options: Namespace) -> None:
     roles += [("observer", each) for each in found.observers]
     end = max((each.log_end_offset for _, each in roles), default=0)
     rows = [
-        (role, each.replica_id, each.log_end_offset, end - each.log_end_offset)
+        (role, each.replica_id, None, None)  # The node has not fetched from this leader.
+        if each.log_end_offset < 0
+        else (role, each.replica_id, each.log_end_offset, end - each.log_end_offset)
         for role, each in roles
     ]
     print_table(("role", "node", "log end", "lag"), rows)

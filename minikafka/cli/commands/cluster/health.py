@@ -13,7 +13,7 @@ from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.operations import Health, Survey, cluster_health
 from minikafka.operations.topics import partition_name
 from minikafka.wording import some_of
-from minikafka_client import TopicPartition
+from minikafka_client import Timeout, TopicPartition
 
 
 async def show_health(survey: Survey, options: Namespace) -> None:
@@ -22,9 +22,17 @@ async def show_health(survey: Survey, options: Namespace) -> None:
     """
     health = await cluster_health(survey)
     is_healthy = health.is_healthy and not survey.gaps
-    faults, notes = _faults(health), _notes(health)
+    unknown = _unknown_checks(health, survey)
+    checks = [
+        (title, key, None if not found and key in unknown else found)
+        for title, key, found in (*_faults(health), *_notes(health))
+    ]
     overview = health.overview
-    living = [broker.node_id for broker in overview.brokers if not broker.is_fenced]
+    living = [
+        broker.node_id
+        for broker in overview.brokers
+        if not broker.is_fenced and broker.node_id not in survey.silent_brokers
+    ]
     partitions = sum(len(topic.partitions) for topic in health.topics.values())
     if options.json:
         print_json(
@@ -34,7 +42,7 @@ async def show_health(survey: Survey, options: Namespace) -> None:
                 "controllerId": overview.controller_id,
                 "brokers": living,
                 "partitions": partitions,
-                **{key: found for _, key, found in (*faults, *notes)},
+                **{key: found for _, key, found in checks},
                 "unseen": [str(gap) for gap in survey.gaps],
             }
         )
@@ -42,18 +50,41 @@ async def show_health(survey: Survey, options: Namespace) -> None:
         headline = (is_healthy, overview.controller_id, len(living), len(health.topics), partitions)
         print_table(("healthy", "controller", "brokers up", "topics", "partitions"), [headline])
         rows = [
-            (title, len(found), some_of(list(map(_name, found)), 10))
-            for title, _, found in (*faults, *notes)
+            (title, None, "unknown")
+            if found is None
+            else (title, len(found), some_of(list(map(_name, found)), 10))
+            for title, _, found in checks
         ]
         print_table(("check", "count", "affected"), rows)
     if not health.is_healthy:
-        wrong = ", ".join(f"{title}: {len(found)}" for title, _, found in faults if found)
+        wrong = ", ".join(f"{title}: {len(found)}" for title, _, found in _faults(health) if found)
         raise ToolError(f"the cluster is not healthy ({wrong})")
 
 
 _Check = tuple[str, str, list[Any]]
 """The result of one health check: its title, its JSON key, and the affected brokers or partitions.
 """
+
+
+def _unknown_checks(health: Health, survey: Survey) -> set[str]:
+    """Return the JSON keys of the checks that may have missed something."""
+    errors = {gap.subject: gap.error for gap in survey.gaps}
+    if isinstance(errors.get("quorum"), Timeout) or survey.silent_brokers:
+        # The metadata shows a failure only after a controller has noticed and recorded it.
+        unknown = {key for _, key, _ in (*_faults(health), *_notes(health))}
+        return unknown if "quorum" in errors else unknown - {"reassigning"}
+    affected = {
+        "quorum": ("laggingVoters", "reassigning"),
+        "reassignments": ("reassigning",),
+        "broker": ("failedLogDirs",),
+        "configs of ": ("underMinIsr",),
+    }
+    return {
+        key
+        for prefix, keys in affected.items()
+        if any(subject.startswith(prefix) for subject in errors)
+        for key in keys
+    }
 
 
 def _faults(health: Health) -> list[_Check]:

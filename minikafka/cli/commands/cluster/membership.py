@@ -25,6 +25,7 @@ from minikafka.server.node.configuration import load_file
 from minikafka.server.raft_runtime.storage import own_voter
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.text_file import TextFileError
+from minikafka.wording import counted
 
 _Listeners = dict[str, tuple[str, int]]
 
@@ -132,7 +133,7 @@ async def remove_voter(survey: Survey, options: Namespace) -> None:
     spare = (len(staying) - 1) // 2
     await confirm(
         f"This removes voter {node}. The remaining voters ({joined(staying)}) can tolerate "
-        f"{spare} failure(s).",
+        f"{counted(spare, 'failure')}.",
         yes=options.yes,
     )
     await survey.admin.remove_raft_voter(node, voter.directory_id)

@@ -15,6 +15,7 @@ from minikafka.cli.connecting.administration import (
 )
 from minikafka.cli.connecting.client_configs import ADMIN, Arguments, configured_arguments
 from minikafka.cli.connecting.running import connected, run_async
+from minikafka.cli.connecting.selection import require_topics
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.operations import Survey, list_brokers
@@ -150,6 +151,8 @@ async def _name(survey: Survey, options: Namespace) -> str:
         if not name.isdecimal():
             raise UsageError(f"a broker id must be a number, not {name!r}")
         await _require_running(survey, int(name), options)
+    elif options.kind == "topic" and options.bootstrap_controller is None:
+        await require_topics(survey, [name])
     return name
 
 

@@ -21,8 +21,10 @@ values for -o:
   -N              start at the last N records of each partition
   s@TIME, @TIME   start at this time
   e@TIME          stop before this time; may be given in addition to a start
-  TIME is in milliseconds since the epoch, a relative time such as -2h, or a date
-  such as 2026-01-31T12:00 (in UTC unless it has a suffix such as +02:00).
+  TIME is in seconds or milliseconds since the epoch, a relative time such as -2h,
+  or a date such as 2026-01-31T12:00 (in UTC unless it has a suffix such as +02:00).
+
+Offsets are committed only with --group or -o stored.
 """
 
 

@@ -1,8 +1,8 @@
 """Implements `minikafka consume`, which writes records to stdout.
 
-In a consumer group, the command commits an offset only after the preceding records have been
-flushed to stdout. Records that could not be written are delivered again to the partition's next
-consumer.
+The command commits offsets only with `--group` or `-o stored`, and only after the preceding records
+have been flushed to stdout. Records that could not be written are delivered again to the
+partition's next consumer.
 """
 
 from __future__ import annotations
@@ -10,10 +10,11 @@ from __future__ import annotations
 import asyncio
 import sys
 from argparse import Namespace
-from itertools import islice
 from typing import Any, Final
 
+from minikafka.cli.commands.consume.commits import Commits
 from minikafka.cli.commands.consume.last_records import has_stalled, last_records_start
+from minikafka.cli.commands.consume.missing_topics import topics_to_await
 from minikafka.cli.commands.consume.offsets import (
     END,
     STORED,
@@ -33,7 +34,7 @@ from minikafka.cli.connecting.client_configs import (
     pop_registry_arguments,
 )
 from minikafka.cli.connecting.running import connected, run_async
-from minikafka.cli.connecting.selection import select_topics
+from minikafka.cli.connecting.selection import select_topics, unknown_topics
 from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageError
 from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.output import print_message
@@ -42,16 +43,7 @@ from minikafka.operations import Survey, describe_topics
 from minikafka.operations.coordinators import OFFSETS_TOPIC
 from minikafka.operations.group_kinds import find_group
 from minikafka.operations.topics import log_ranges
-from minikafka.protocol.errors import ErrorCode
-from minikafka_client import (
-    Admin,
-    BrokerError,
-    Consumer,
-    FetchedBatch,
-    NotConnected,
-    Timeout,
-    TopicPartition,
-)
+from minikafka_client import Admin, Consumer, FetchedBatch, TopicPartition
 
 _POLL_MS: Final = 200
 """The interval at which the command checks for the end of a partition while no records arrive. The
@@ -77,10 +69,9 @@ def run(options: Namespace) -> int:
 class _Consumption:
     """The state of one run of `minikafka consume`.
 
-    `_stops` holds the offset at which to stop reading each partition, if there is one. `_written`
-    holds the offsets up to which records were written to stdout's buffer, and `_done` the offsets
-    up to which they were flushed. `_missing` holds the partitions whose leaders do not respond. The
-    command keeps reading the other partitions.
+    `_stops` holds the offset at which to stop reading each partition, if there is one. `_missing`
+    holds the partitions whose leaders do not respond, and `_awaited` the topics that do not exist
+    yet. The command keeps reading the other partitions.
     """
 
     def __init__(self, options: Namespace) -> None:
@@ -92,9 +83,7 @@ class _Consumption:
         self._left: int | None = options.count
         self._printer = Printer(options, pop_registry_arguments(self._arguments))
         self._stops: dict[TopicPartition, int] = {}
-        self._written: dict[TopicPartition, int] = {}
-        self._done: dict[TopicPartition, int] = {}
-        self._committed: dict[TopicPartition, int] = {}
+        self._awaited: list[str] = []
         self._missing: set[TopicPartition] = set()
         self._assigned_once = False
         if options.isolation is not None:
@@ -103,6 +92,11 @@ class _Consumption:
         self._group = options.group
         if self._group is not None:
             self._arguments["group"] = self._group
+        else:
+            # A service's properties file must not make the command act as that service.
+            self._arguments.pop("group_instance_id", None)
+            if self._range.word != STORED:
+                self._arguments.pop("group", None)
         _check(options, self._range, self._arguments.get("group"))
 
     async def run(self) -> int:
@@ -121,7 +115,7 @@ class _Consumption:
             topics = await select_topics(
                 self._survey, self._options.topics, regex=self._options.regex
             )
-            await self._warn_of_missing_topics(topics)
+            self._awaited = await topics_to_await(self._survey, topics, ends=self._ends)
             if self._ends and "group" in self._arguments:
                 await self._require_coordinator()
             await self._consume(topics)
@@ -137,46 +131,32 @@ class _Consumption:
             arguments["on_out_of_range"] = "error"
         self._start = _start(reset, self._range)
         progress = Progress(shown=not self._options.quiet and not sys.stdout.isatty())
-        self._commits = commits and "group" in arguments
         self._consumer = consumer = Consumer(
             bootstrap,
             *(topics if self._group is not None else ()),
             start=self._start,
             auto_commit_ms=None,
+            allow_auto_create_topics=False,
             on_assigned=self._assigned,
             on_revoked=self._revoked,
             **arguments,
         )
+        self._commits = Commits(consumer, is_enabled=commits and "group" in arguments)
         async with connected(consumer, bootstrap):
             if self._group is None:
-                await self._assign(await self._selected_partitions(topics))
+                there = [topic for topic in topics if topic not in self._awaited]
+                await self._assign(await self._selected_partitions(there))
             try:
                 async with stop_on_broken_pipe(sys.stdout.fileno()):
                     await self._pump(progress, interval_ms / 1000)
             except (asyncio.CancelledError, ToolError):
-                # The flushed offsets are committed when the consumer leaves its group.
                 self._flush()
+                if self._group is None:  # A member commits when it leaves its group.
+                    await self._commits.commit()
                 raise
             finally:
                 progress.end()
-            await self._commit()
-
-    async def _warn_of_missing_topics(self, topics: list[str]) -> None:
-        """Warn about each topic that does not exist.
-
-        A consumer's metadata request may create the topic automatically, which would hide a
-        mistyped name.
-        """
-        for name, topic in (await self._survey.admin.describe_topics(topics)).items():
-            if (
-                isinstance(topic, BrokerError)
-                and topic.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-            ):
-                text = (
-                    f"the topic {name} does not exist; it will be created if the brokers allow "
-                    "automatic topic creation"
-                )
-                print_message(f"minikafka consume: {text}")
+            await self._commits.commit()
 
     async def _require_coordinator(self) -> None:
         """Raise IncompleteError if the consumer group cannot be looked up while a partition of
@@ -219,12 +199,22 @@ class _Consumption:
         _print_gaps(survey)
         self._assigned_once = True
 
+    async def _assign_new_topics(self) -> None:
+        """Start reading the awaited topics that now exist. All of their records are new."""
+        unknown = await unknown_topics(self._survey, self._awaited)
+        new = await self._selected_partitions([t for t in self._awaited if t not in unknown])
+        self._awaited = unknown
+        self._consumer.assign([*self._consumer.assignment, *new])
+        for topic_partition in new:
+            self._consumer.seek(topic_partition, 0)
+
     async def _start_reading(self, topic_partitions: list[TopicPartition], survey: Survey) -> None:
         """Assign the given partitions to the consumer and start reading them. A partition is
         skipped if its leader does not report the partition's offsets.
         """
         consumer, wanted = self._consumer, self._range
         logs = await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
+        await self._commits.resume(logs)
         if wanted.offset is not None and wanted.offset < 0 and logs:
             async with connected(self._new_tail_reader(), self._bootstrap) as tail_reader:
                 found = await last_records_start(survey, tail_reader, logs, -wanted.offset)
@@ -263,10 +253,11 @@ class _Consumption:
     # --- group assignment
 
     async def _assigned(self, topic_partitions: list[TopicPartition]) -> None:
+        survey = self._survey.for_optional_data()
+        logs = await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
+        await self._commits.resume(logs)
         if self._ends:
             self._missing.difference_update(topic_partitions)
-            survey = self._survey.for_optional_data()
-            logs = await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
             self._stops |= await stops(survey, logs, self._range)
             self._skip_partitions(
                 [
@@ -279,55 +270,56 @@ class _Consumption:
         self._assigned_once = self._assigned_once or bool(topic_partitions)
 
     async def _revoked(self, topic_partitions: list[TopicPartition]) -> None:
-        await self._commit()
+        await self._commits.commit()
+        self._commits.forget(topic_partitions)
         for topic_partition in topic_partitions:
-            for table in (self._stops, self._written, self._done, self._committed):
-                table.pop(topic_partition, None)
-
-    async def _commit(self) -> None:
-        """Commit the offsets of the records that have been flushed to stdout, if a group id is set
-        and `enable.auto.commit` is not false. If the commit fails, print a warning.
-        """
-        new = {
-            topic_partition: offset
-            for topic_partition, offset in self._done.items()
-            if self._committed.get(topic_partition) != offset
-        }
-        if not new or not self._commits:
-            return
-        try:
-            await self._consumer.commit(new)
-        except (NotConnected, Timeout, BrokerError) as error:
-            print_message(f"minikafka consume: could not commit offsets: {error}")
-        else:
-            self._committed |= new
+            self._stops.pop(topic_partition, None)
 
     # --- records
 
     async def _pump(self, progress: Progress, commit_every_s: float) -> None:
         loop = asyncio.get_running_loop()
-        commit_at = loop.time() + commit_every_s
+        commit_at, look_at = loop.time() + commit_every_s, 0.0
         while self._left != 0:
             batch = await self._consumer.next_batch(0)
             if batch is None:
+                await self._commits.pass_markers()
                 self._flush()
                 if await self._is_at_end():
-                    return
+                    break
                 batch = await self._consumer.next_batch(_POLL_MS)
             if batch is not None:
                 shown = await self._write(batch)
                 progress.add(shown, batch.size_bytes)
                 if self._left is not None:
                     self._left -= shown
+            if self._awaited and self._group is None and loop.time() >= look_at:
+                await self._assign_new_topics()
+                look_at = loop.time() + _RETRY_S
             if loop.time() >= commit_at:
+                await self._commits.pass_markers()
                 self._flush()
-                await self._commit()
+                await self._commits.commit()
                 if self._missing and not self._ends:
                     await self._start_reading(
                         sorted(self._missing), Survey(self._survey.admin, _RETRY_S)
                     )
                 commit_at = loop.time() + commit_every_s
+        await self._pass_last_markers()
         self._flush()
+
+    async def _pass_last_markers(self) -> None:
+        """Let the consumer skip the markers that it has fetched after the last printed records."""
+        consumer = self._consumer
+        while self._commits.is_enabled and (batch := await consumer.next_batch(0)) is not None:
+            if records := batch.records():
+                self._hold(TopicPartition(batch.topic, batch.partition), records[0].offset)
+        await self._commits.pass_markers()
+
+    def _hold(self, topic_partition: TopicPartition, offset: int) -> None:
+        """Stop reading a partition at its first record that is not printed."""
+        self._commits.hold(topic_partition, offset)
+        self._consumer.pause(topic_partition)
 
     async def _is_at_end(self) -> bool:
         """Return whether `minikafka consume` was asked to stop at an end position and has reached
@@ -365,7 +357,7 @@ class _Consumption:
         if whole and (delimiter := self._printer.plain_delimiter) is not None:
             values = batch.values()
             sys.stdout.buffer.write(b"".join([(each or b"") + delimiter for each in values]))
-            self._written[topic_partition] = batch.next_offset
+            self._commits.advance(topic_partition, batch.next_offset)
             return len(values)
         return await self._write_some(batch, topic_partition, stop)
 
@@ -373,23 +365,20 @@ class _Consumption:
         self, batch: FetchedBatch, topic_partition: TopicPartition, stop: int | None
     ) -> int:
         records = batch.records()
-        wanted = [each for each in records if stop is None or each.offset < stop]
-        wanted = list(islice(wanted, self._left))
+        wanted = [each for each in records if stop is None or each.offset < stop][: self._left]
         printed = await self._printer.format(wanted)
         if topic_partition not in self._consumer.assignment:
             return 0  # The partition went to another member while a schema was being fetched.
         sys.stdout.buffer.write(printed)
-        if self._left is not None and len(wanted) == self._left:
-            self._written[topic_partition] = wanted[-1].offset + 1
-        else:
-            self._written[topic_partition] = (
-                batch.next_offset if stop is None else min(stop, batch.next_offset)
-            )
+        if wanted:
+            self._commits.advance(topic_partition, wanted[-1].offset + 1)
+        if len(wanted) < len(records):
+            self._hold(topic_partition, records[len(wanted)].offset)
         return len(wanted)
 
     def _flush(self) -> None:
         sys.stdout.buffer.flush()
-        self._done |= self._written
+        self._commits.mark_flushed()
 
 
 def _print_gaps(survey: Survey) -> None:

@@ -10,6 +10,7 @@ import sys
 from argparse import Namespace
 from typing import Final
 
+from minikafka.cli.commands.consume.missing_topics import topics_to_await
 from minikafka.cli.commands.consume.offsets import BEGINNING, END, parse_range
 from minikafka.cli.commands.consume.printing import Printer
 from minikafka.cli.connecting.administration import new_survey
@@ -51,6 +52,7 @@ async def consume_share_group(options: Namespace) -> int:
     async with connected(Admin(bootstrap, **admin_arguments(arguments)), bootstrap) as admin:
         survey = new_survey(admin, bootstrap, arguments)
         topics = await select_topics(survey, options.topics, regex=options.regex)
+        await topics_to_await(survey, topics, ends=options.exit)
     if options.count == 0:
         return OK
     worker: ShareConsumer[bytes, bytes] = ShareConsumer(
@@ -58,6 +60,7 @@ async def consume_share_group(options: Namespace) -> int:
         *topics,
         group=options.share,
         start=_STARTS[wanted.word],
+        allow_auto_create_topics=False,
         acknowledgement="explicit",
         # Acquiring a record without printing it would waste one of its delivery attempts.
         max_records=min(options.count or _MAX_RECORDS, _MAX_RECORDS),

@@ -110,9 +110,8 @@ def _add_resetting(resetting: ArgumentParser) -> None:
     )
     target.add_argument(
         "--to-timestamp",
-        type=int,
-        metavar="MS",
-        help="reset the offsets to this time, given in milliseconds since the epoch",
+        metavar="TIME",
+        help="reset the offsets to this time, given in seconds or milliseconds since the epoch",
     )
     target.add_argument(
         "--to-datetime",

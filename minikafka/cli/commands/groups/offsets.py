@@ -9,7 +9,7 @@ from functools import partial
 from minikafka.cli.connecting.selection import select_partitions
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.partition_files import partitions_document, read_offsets
-from minikafka.cli.notation.times import date_ms
+from minikafka.cli.notation.times import date_ms, time_ms
 from minikafka.cli.terminal.output import print_json, print_message, print_table
 from minikafka.operations import (
     ResetTarget,
@@ -25,7 +25,7 @@ from minikafka.operations import (
 from minikafka.operations.errors import NoOffsetsError
 from minikafka.operations.group_kinds import SHARE, describe_any_group, stored_offsets
 from minikafka.operations.topics import partition_name
-from minikafka_client import EARLIEST, LATEST, TopicPartition
+from minikafka_client import EARLIEST, LATEST, MAX_TIMESTAMP, TopicPartition
 
 
 async def reset_offsets(survey: Survey, options: Namespace) -> None:
@@ -73,8 +73,10 @@ async def _target(survey: Survey, options: Namespace) -> ResetTarget:
         return ToTime(EARLIEST if options.to_earliest else LATEST)
     if options.to_datetime is not None:
         return ToTime(date_ms(options.to_datetime, "--to-datetime"))
+    if options.to_timestamp in map(str, (EARLIEST, LATEST, MAX_TIMESTAMP)):
+        return ToTime(int(options.to_timestamp))
     if options.to_timestamp is not None:
-        return ToTime(options.to_timestamp)
+        return ToTime(time_ms(options.to_timestamp, "--to-timestamp"))
     if options.to_offset is not None:
         return ToOffset(options.to_offset)
     if options.from_file is not None:
@@ -91,9 +93,8 @@ async def export_offsets(survey: Survey, options: Namespace) -> None:
     """
     offsets = await _offsets_of(survey, options.group)
     if options.topics:
-        offsets = {
-            p: offsets[p] for p in await select_partitions(survey, options.topics) if p in offsets
-        }
+        selected = set(await select_partitions(survey, options.topics))
+        offsets = {p: offset for p, offset in offsets.items() if p in selected}
     if not offsets:
         raise ToolError(f"the group {options.group} has no committed offsets")
     if options.json:

@@ -61,7 +61,7 @@ async def _reassign(survey: Survey, options: Namespace) -> None:
     fewer = sum(len(move.after) < len(move.before) for move in moves)
     if fewer:
         await confirm(
-            f"{summary}. This lowers the replication factor of {fewer:,} partition(s).",
+            f"{summary}. This lowers the replication factor of {counted(fewer, 'partition')}.",
             yes=options.yes,
         )
     else:
@@ -117,10 +117,12 @@ async def _moves(survey: Survey, options: Namespace) -> None:
         moves = await watch(survey, moves) if moves else []
         await unthrottle(survey)
     progress = await move_progress(survey, moves) if moves else []
+    # A size of zero may only mean that the brokers that hold the partition did not respond.
+    sizes = [each[1:] if each.total_bytes or not survey.gaps else (None, None) for each in progress]
     if options.json:
         document = plan_json(moves)
-        for entry, each in zip(document["partitions"], progress, strict=True):
-            entry |= {"copiedBytes": each.copied_bytes, "totalBytes": each.total_bytes}
+        for entry, (copied, total) in zip(document["partitions"], sizes, strict=True):
+            entry |= {"copiedBytes": copied, "totalBytes": total}
         print_json(document)
         return
     if not moves:
@@ -128,8 +130,8 @@ async def _moves(survey: Survey, options: Namespace) -> None:
     print_table(
         ("topic", "partition", "before", "after", "bytes copied", "bytes total"),
         [
-            (*move.topic_partition, joined(move.before), joined(move.after), *sizes)
-            for move, *sizes in progress
+            (*move.topic_partition, joined(move.before), joined(move.after), *of_move)
+            for move, of_move in zip(moves, sizes, strict=True)
         ],
     )
 
@@ -166,7 +168,7 @@ async def _elect(survey: Survey, options: Namespace) -> None:
             f"permanently: {names}.",
             yes=options.yes,
         )
-    if not planned:
+    if not planned and not survey.gaps:
         print_message("No partition needs an election.")
     held = await elect_leaders(survey, planned, unclean=options.unclean)
     columns = {

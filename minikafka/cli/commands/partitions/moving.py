@@ -44,12 +44,12 @@ async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
     """
     copied = sum(len(move.adding) for move in moves)
     deleted = copied + sum(len(move.before) - len(move.after) for move in moves)
-    size_bytes = sum(
-        each.total_bytes for each in await move_progress(survey.for_optional_data(), moves)
-    )
+    lookup = survey.for_optional_data()
+    size_bytes = sum(each.total_bytes for each in await move_progress(lookup, moves))
+    size = "size unknown" if lookup.gaps and copied and not size_bytes else size_text(size_bytes)
     return (
         f"{counted(len(moves), 'partition')}: {counted(copied, 'replica')} to copy "
-        f"({size_text(size_bytes)}), {deleted:,} to delete"
+        f"({size}), {deleted:,} to delete"
     )
 
 

@@ -3,12 +3,21 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from collections.abc import Iterable
+from typing import Any
 
 from minikafka.cli.connecting.arguments import add_connection, add_schema_registry, schema_version
 
 
+class _Parser(ArgumentParser):
+    """A parser that accepts options between TOPIC and the files."""
+
+    def parse_args(self, args: Iterable[str] | None = None, namespace: Any = None) -> Any:
+        return self.parse_intermixed_args(None if args is None else list(args), namespace)
+
+
 def parser() -> ArgumentParser:
-    found = ArgumentParser(
+    found = _Parser(
         "minikafka produce",
         description="Read records from stdin and send them to a topic. By default, each line is "
         "one record.",
@@ -18,6 +27,14 @@ def parser() -> ArgumentParser:
         nargs="?",
         metavar="TOPIC",
         help="the topic to write to; it may be omitted with --json",
+    )
+    found.add_argument(
+        "files",
+        nargs="*",
+        default=[],
+        metavar="FILE",
+        help="send each of these files as the value of one record, instead of reading lines; "
+        "- stands for all of stdin",
     )
     add_connection(found)
     found.add_argument("-k", "--key", help="use this key for every record")

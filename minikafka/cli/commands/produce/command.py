@@ -1,4 +1,4 @@
-"""Implements `minikafka produce`, which sends records read from stdin.
+"""Implements `minikafka produce`, which sends records read from stdin or from files.
 
 The command exits with status 0 only if every record was acknowledged.
 """
@@ -10,7 +10,9 @@ import codecs
 import sys
 from argparse import Namespace
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from minikafka.cli.connecting.client_configs import (
@@ -40,6 +42,7 @@ _FLUSH_TIMEOUT_MS: Final = 5_000
 """How long the command waits for buffered records to be sent after the process receives a signal to
 stop.
 """
+_DEFAULT_BUFFER_BYTES: Final = 32 << 20
 _BYTE_ORDER_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
@@ -48,6 +51,11 @@ def run(options: Namespace) -> int:
         raise UsageError("specify a TOPIC; it may only be omitted with --json")
     if options.topic is None and options.copy:
         raise UsageError("--copy requires a TOPIC")
+    if options.files and (options.json or options.format or options.key_delimiter):
+        raise UsageError(
+            "a FILE is sent as one value, so --json, -f and -K do not apply; to read records "
+            "from a file, redirect it to stdin with < FILE"
+        )
     return run_async(_Production(options).run())
 
 
@@ -81,7 +89,8 @@ class _Production:
                 await self._find(producer, self._options.topic)
             # Records before a malformed line or Ctrl-C are still sent.
             try:
-                await self._send_input(producer, progress)
+                send = self._send_files if self._options.files else self._send_input
+                await send(producer, progress)
             except ToolError:
                 await producer.flush()
                 raise
@@ -96,6 +105,16 @@ class _Production:
         if self._failure is not None:
             raise self._failure
         return OK
+
+    async def _send_files(self, producer: Producer, progress: Progress) -> None:
+        limit_bytes = self._arguments.get("buffer_bytes", _DEFAULT_BUFFER_BYTES)
+        for path in self._options.files:
+            self._line += 1
+            value = _read_value(path, limit_bytes)
+            await self._send(producer, await self._record(value))
+            progress.add(1, len(value))
+            if self._failure is not None:
+                return
 
     async def _send_input(self, producer: Producer, progress: Progress) -> None:
         is_first = True
@@ -213,6 +232,21 @@ class _Production:
             self._failure = error
 
 
+def _read_value(path: str, limit_bytes: int) -> bytes:
+    """Return the content of a file, or of stdin for `-`. Raises ToolError on failure."""
+    try:
+        with nullcontext(sys.stdin.buffer) if path == "-" else Path(path).open("rb") as file:
+            value = file.read(limit_bytes + 1)
+    except OSError as error:
+        raise ToolError(f"{path}: {error.strerror}") from None
+    if len(value) > limit_bytes:
+        raise ToolError(
+            f"{path} is larger than {limit_bytes:,} bytes; raise the limit with -X "
+            "buffer.memory=BYTES, and raise the topic's max.message.bytes"
+        )
+    return value
+
+
 def _arguments(options: Namespace) -> Arguments:
     found = configured_arguments(options, {**PRODUCER, **REGISTRY})
     if options.compression is not None:
@@ -249,7 +283,10 @@ def _parser(options: Namespace) -> tuple[Parse, bytes]:
         return compile_input(options.format)
     delimiter = unescape(options.delimiter)
     if not delimiter:
-        raise UsageError("the delimiter of -D must not be empty")
+        raise UsageError(
+            "the delimiter of -D must not be empty; to send all of stdin as one record, run "
+            "`minikafka produce TOPIC -`"
+        )
     if options.json:
         return parse_record, delimiter
     if options.key_delimiter is None:

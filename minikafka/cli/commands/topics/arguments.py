@@ -125,7 +125,7 @@ def _add_records(records: ArgumentParser) -> None:
         "--before",
         metavar="OFFSET|DATE",
         help="delete the records before this point, which is an offset, a date, a relative time "
-        "such as -7d, or @ followed by a timestamp in milliseconds; -1 deletes all records "
+        "such as -7d, or @ followed by a Unix timestamp; -1 deletes all records "
         "(default: all records, after confirmation on a terminal)",
     )
     records.add_argument(
@@ -146,6 +146,6 @@ def _add_offsets(offsets: ArgumentParser) -> None:
         default="latest",
         metavar="TIME",
         help="which offsets to show: 'earliest', 'latest', 'max-timestamp', or the offsets at a "
-        "time, given in milliseconds since the epoch, as a date, or as a relative time such "
-        "as -2h (default: latest)",
+        "time, given in seconds or milliseconds since the epoch, as a date, or as a relative "
+        "time such as -2h (default: latest)",
     )

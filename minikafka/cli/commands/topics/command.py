@@ -19,6 +19,7 @@ from minikafka.cli.terminal.output import joined, print_json, print_rows, print_
 from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import (
     Survey,
+    TopicSize,
     describe_topics,
     log_dirs,
     offsets_at,
@@ -227,17 +228,26 @@ async def _offsets(survey: Survey, options: Namespace) -> None:
 
 async def _sizes(survey: Survey, options: Namespace) -> None:
     sizes = {size.topic: size for size in topic_sizes(await log_dirs(survey))}
-    if not options.regex:
-        await describe_topics(survey, options.topics)  # This call reports topics that do not exist.
-    rows = [sizes[name] for name in select_names(sizes, options.topics, regex=options.regex)]
+    is_partial = bool(survey.gaps)
+    # This call also reports the named topics that do not exist.
+    topics = await describe_topics(survey, None if options.regex else options.topics or None)
+    names = dict.fromkeys([*sizes, *(topics if is_partial else ())])
+    rows: list[tuple[Any, ...]] = []
+    for name in select_names(names, options.topics, regex=options.regex):
+        size = sizes.get(name, TopicSize(name, 0, 0, 0, 0))
+        if name in topics and size.partitions < len(topics[name].partitions) and is_partial:
+            rows.append((name, *(count or None for count in size[1:])))
+        else:
+            rows.append(size)
     if options.json:
-        names = ("topic", "size", "oneCopySize", "partitions", "replicas")
-        print_json([dict(zip(names, row, strict=True)) for row in rows])
+        keys = ("topic", "size", "oneCopySize", "partitions", "replicas")
+        print_json([dict(zip(keys, row, strict=True)) for row in rows])
         return
-    shown: list[tuple[object, ...]] = [(*row, size_text(row.size_bytes)) for row in rows]
     if len(rows) > 1:
-        totals = [sum(column) for column in list(zip(*rows, strict=True))[1:]]
-        shown.append(("(total)", *totals, size_text(totals[0])))
+        columns = list(zip(*rows, strict=True))[1:]
+        sums = [sum(filter(None, each)) or (None if None in each else 0) for each in columns]
+        rows.append(("(total)", *sums))
+    shown = [(*row, None if row[1] is None else size_text(row[1])) for row in rows]
     print_table(("topic", "bytes", "one copy", "partitions", "replicas", "size"), shown)
 
 

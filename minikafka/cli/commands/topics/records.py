@@ -92,8 +92,8 @@ async def _may_empty(survey: Survey, everything: Offsets) -> bool:
     (topic, partition), *others = everything
     which = f"{len(everything)} partitions" if others else f"partition {partition}"
     return await ask_yes_no(
-        f"This deletes about {count:,} records, which is every record in {which} of {topic}. "
-        "Continue?"
+        f"This deletes about {counted(count, 'record')}, which is every record in {which} of "
+        f"{topic}. Continue?"
     )
 
 

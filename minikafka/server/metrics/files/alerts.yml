@@ -73,3 +73,10 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Consumer group {{ $labels.consumergroup }} lags by {{ $value }} offsets and more than a minute on {{ $labels.topic }}."
+      - alert: KafkaGroupLostRecords
+        # A deleted transaction marker counts as one record.
+        expr: max by (kafka_cluster, consumergroup, topic) (minikafka_consumergroup_lost_records) > 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Records of {{ $labels.topic }} were deleted before consumer group {{ $labels.consumergroup }} read them."

@@ -1,7 +1,7 @@
 """Metrics for the groups that this broker coordinates: members, committed offsets and lag.
 
-Empty groups are reported too. If a partition's end offset is unknown, its lag is omitted, and so is
-the total lag for its topic. A partial total would wrongly look like progress.
+Empty groups are reported too. If a partition's start or end offset is unknown, its lag is omitted,
+and so are the totals for its topic. A partial total would wrongly look like progress.
 """
 
 from __future__ import annotations
@@ -63,14 +63,16 @@ class GroupSeries:
             consumed.setdefault(topic, set()).update(committed)
             yield
 
-    def write_offsets(self, out: Exposition, ends: PartitionOffsets) -> Iterator[None]:
+    def write_offsets(
+        self, out: Exposition, starts: PartitionOffsets, ends: PartitionOffsets
+    ) -> Iterator[None]:
         """Write each group's committed offsets and lag, per partition and summed per topic."""
         current = out.gauge(
             "kafka_consumergroup_current_offset", "The group's committed offset for the partition."
         )
         lag = out.gauge(
             "kafka_consumergroup_lag",
-            "Consumer lag: the high watermark minus the committed offset.",
+            "Consumer lag: the number of offsets that the group can still read.",
         )
         current_sum = out.gauge(
             "kafka_consumergroup_current_offset_sum",
@@ -87,9 +89,13 @@ class GroupSeries:
             "Milliseconds since a metrics scrape first observed the oldest record that the group "
             "has not consumed.",
         )
+        lost = out.gauge(
+            "minikafka_consumergroup_lost_records",
+            "Number of offsets in the topic that were deleted before the group committed them.",
+        )
         for group_id, topic, committed in self._offsets():
             of_topic = f"{label('consumergroup', group_id)},{label('topic', topic)}"
-            offset_total = lag_total = longest_ms = 0
+            offset_total = lag_total = lost_total = longest_ms = 0
             has_offset, is_whole, now_ms = False, True, loop_time_ms()
             for index, value in committed.items():
                 yield
@@ -98,15 +104,19 @@ class GroupSeries:
                 labels, has_offset = f'{of_topic},partition="{index}"', True
                 current.add(value.offset, labels)
                 offset_total += value.offset
-                if (end := ends.get(topic, index)) is None:
+                start, end = starts.get(topic, index), ends.get(topic, index)
+                if start is None or end is None:
                     is_whole = False
                     continue
-                lag.add(behind := end.lag(value.offset), labels)
+                readable = max(value.offset, start.offset)
+                lag.add(behind := end.lag(readable), labels)
+                lost_total += readable - value.offset
                 lag_total += behind
-                longest_ms = max(longest_ms, end.lag_ms(value.offset, now_ms))
+                longest_ms = max(longest_ms, end.lag_ms(readable, now_ms))
             if has_offset:
                 current_sum.add(offset_total, of_topic)
             if has_offset and is_whole:
                 lag_sum.add(lag_total, of_topic)
                 uncommitted.add(lag_total, of_topic)
                 lag_ms.add(longest_ms, of_topic)
+                lost.add(lost_total, of_topic)

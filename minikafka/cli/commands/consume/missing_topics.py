@@ -1,0 +1,26 @@
+"""Handles the topics that `minikafka consume` is asked to read but that do not exist.
+
+The command never creates a topic, because that would hide a mistyped name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from minikafka.cli.connecting.selection import missing_topics, require_topics
+from minikafka.cli.terminal.output import print_message
+from minikafka.operations import Survey
+
+
+async def topics_to_await(survey: Survey, topics: Sequence[str], *, ends: bool) -> list[str]:
+    """Report and return the topics that do not exist yet.
+
+    Raises ToolError instead if the command `ends` by itself, and so would not wait for a topic.
+    """
+    if ends:
+        await require_topics(survey, topics)
+        return []
+    missing = await missing_topics(survey, topics)
+    for name in missing:
+        print_message(f"minikafka consume: the topic {name} does not exist; waiting for it")
+    return missing
