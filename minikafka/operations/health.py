@@ -122,6 +122,11 @@ def lagging_voters(quorum: QuorumDescription) -> list[int]:
     return sorted(behind.union(voters_with_new_disk(quorum)))
 
 
+def is_static(quorum: QuorumDescription) -> bool:
+    """Return whether `controller.quorum.voters` fixes the voters, so that none can be changed."""
+    return all(voter.directory_id == ZERO_UUID for voter in quorum.voters)
+
+
 def voters_with_new_disk(quorum: QuorumDescription) -> list[int]:
     """Return the ids of the voters whose node now fetches as an observer with another directory id.
 

@@ -11,7 +11,7 @@ from uuid import UUID
 
 from minikafka.operations.cluster import describe_quorum
 from minikafka.operations.errors import OperationError
-from minikafka.operations.health import lagging_voters
+from minikafka.operations.health import is_static, lagging_voters
 from minikafka.operations.survey import Survey
 from minikafka_client import QuorumDescription, QuorumReplica
 
@@ -86,7 +86,7 @@ async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplic
 
 async def _dynamic_quorum(survey: Survey) -> QuorumDescription:
     quorum = await describe_quorum(survey)
-    if all(voter.directory_id == UUID(int=0) for voter in quorum.voters):
+    if is_static(quorum):
         raise OperationError(
             f"the voters are fixed by controller.quorum.voters until the feature {_KRAFT_VERSION} "
             "is upgraded to 1"

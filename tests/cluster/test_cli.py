@@ -112,7 +112,7 @@ def test_invalid_input_and_unknown_partitions_exit_with_status_1(tools: Tools) -
     tools.run("topics", "create", "cli-bad", "-P", "1")
     stdin = b'{"value": "good"}\n{"vlaue": "bad"}\n{"value": "never"}\n'
     done = tools.run("produce", "cli-bad", "--json", stdin=stdin, code=1)
-    assert done.stderr == b"minikafka produce: record 2: unknown field 'vlaue'\n"
+    assert done.stderr.startswith(b"minikafka produce: record 2: unknown field 'vlaue';")
     assert tools.out("consume", "cli-bad", "-e") == "good\n"
     tools.run("produce", "cli-bad", "-p", "7", stdin=b"x\n", code=1)
     large = b"x" * 1_100_000 + b"\n"

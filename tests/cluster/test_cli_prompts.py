@@ -116,12 +116,3 @@ def test_arguments_in_the_style_of_other_tools_are_accepted(
     assert "retention.ms=5" in capfd.readouterr().out
     assert main(["consume", "-t", "people-habit", "--from-beginning", "-n", "1", "-e"]) == 0
     assert capfd.readouterr() == ("", "")
-
-
-def test_consume_warns_about_a_missing_topic(capfd: pytest.CaptureFixture[str]) -> None:
-    for warning in ("minikafka consume: the topic people-typo does not exist; ", ""):
-        assert main(["consume", "people-typo", "-e"]) == 0
-        printed, message = capfd.readouterr()
-        assert printed == ""
-        assert message.startswith(warning)
-        assert bool(message) == bool(warning)

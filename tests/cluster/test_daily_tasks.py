@@ -380,6 +380,10 @@ def with_a_broker_down(cli: Operator) -> None:
         "groups", "reset-offsets", "slow", "--topic", "sole:1", "--to-latest", "--execute"
     )
     assert cli.run("groups", "export-offsets", "slow").out == "sole,0,0\nsole,1,1\nsole,2,0\n"
+    only = ("groups", "reset-offsets", "slow", "--topic", "sole:0", "--to-latest", "--execute")
+    cli.run(*only)
+    totals = partial("groups", "lag", "slow")
+    assert (totals["totalLag"], totals["groups"][0]["lag"]) == (None, None), "unknown is not zero"
     assert partial("topics", "sizes", "sole", missing="broker 3")[0]["partitions"] == 2
     assert {each["broker"] for each in partial("cluster", "log-dirs", missing="broker 3")} == {1, 2}
     assert len(partial("cluster", "api-versions", missing="broker 3")) == 2
@@ -446,6 +450,12 @@ def without_a_majority(cli: Operator) -> None:
         "the leader to resign",
         lambda: "majority" in impatient.run("cluster", "quorum", code=None).err,
     )
+    health = json.loads(
+        cli.cluster.until(
+            "a report", lambda: impatient.run("cluster", "health", "--json", code=1).out
+        )
+    )
+    assert (health["laggingVoters"], health["reassigning"]) == (None, None), "unknown is not zero"
 
 
 TASKS = (

@@ -3,6 +3,7 @@
 import time
 
 import pytest
+from harness.commands import Commands
 from harness.metrics import Samples, get
 from harness.peer import Peer, Topic
 from harness.waiting import wait_until
@@ -160,6 +161,19 @@ def test_lag_uses_end_offsets_from_all_brokers_and_is_never_negative(cluster):
     wait_until(lag_ms, any)
     commit(cluster, group, "lag", [10])
     wait_until(lag_ms, lambda values: values == [0])
+
+
+def test_deleted_records_are_lost_instead_of_lag(cluster):
+    cluster.create_topic("lost", 3)
+    for partition in range(3):
+        produce(cluster, "lost", batch_of(10), partition)
+    commit(cluster, "late", "lost", [1, 8, 10])
+    Commands(cluster.bootstrap).run("topics", "delete-records", "lost", "--before", 7)
+
+    @wait_for_metrics(cluster)
+    def check(found):
+        assert found.values("kafka_consumergroup_lag", consumergroup="late") == [3, 2, 0]
+        assert found.values("minikafka_consumergroup_lost_records", consumergroup="late") == [6]
 
 
 def test_deleted_series_disappear_and_totals_do_not_decrease(cluster):

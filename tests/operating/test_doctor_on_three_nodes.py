@@ -5,7 +5,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from harness.broker import Software, free_port, target
+from harness.broker import Software, free_port, target, wait_for_output
 from harness.cluster import RunningCluster
 from harness.examinations import codes, examine, examine_at_home, found, until_found
 
@@ -120,5 +120,18 @@ async def test_nodes_of_one_cluster_id_with_different_topics(tmp_path: Path) -> 
         async with Admin(cluster.nodes[0].bootstrap) as admin:
             await admin.create_topic(NewTopic("orders", 1, 1))
         assert found(await examine(cluster.bootstrap), "topics-differ").subjects == ("orders",)
+    finally:
+        cluster.kill()
+
+
+@pytest.mark.parametrize("has_cluster_id", [False, True])
+async def test_new_nodes_without_initial_voters(tmp_path: Path, has_cluster_id: bool) -> None:
+    cluster = RunningCluster(tmp_path, 2, dynamic=True)
+    try:
+        for node in cluster.nodes if has_cluster_id else ():
+            node.format_for(cluster.cluster_id, None, "--no-initial-controllers")
+            node.spawn()
+            wait_for_output(node, "waiting for a leader")
+        assert codes(await examine_at_home(cluster.nodes[0])) == ["quorum-not-formatted"]
     finally:
         cluster.kill()

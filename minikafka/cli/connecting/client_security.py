@@ -57,6 +57,8 @@ def security_arguments(*sources: Mapping[str, str]) -> dict[str, Any]:
                 _require_known(key)
             new = {key: ours.pop(key) for key in list(ours) if _is_tls_key(key)}
             replaced = set(map(_argument_of, new))
+            if "ssl.ca.location" in new:
+                tls.pop("ssl.truststore.password", None)  # It belongs to the replaced store.
             tls = {key: tls[key] for key in tls if _argument_of(key) not in replaced} | new
             arguments |= _login_arguments(ours)
         of_tls = tls_arguments(tls)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import command, named, partition_names, set_config, some
 from minikafka.doctor.observations import ClusterState
-from minikafka.operations.health import voters_with_new_disk
+from minikafka.operations.health import is_static, voters_with_new_disk
 from minikafka.operations.throttles import throttled_partitions
 from minikafka.wording import counted
 
@@ -125,12 +125,16 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
             "server.properties` on any node.",
         )
     if lagging := [each for each in health.lagging_voters if each not in (*down, *replaced)]:
+        removal = command("cluster", "remove-voter", lagging[0])
+        if quorum is not None and is_static(quorum):
+            removal += ' after converting the quorum as in "From one node to three" in '
+            removal += "docs/operating.md"
         yield Finding(
             "voter-behind",
             f"{named('Voter', lagging)} {'is' if len(lagging) == 1 else 'are'} not replicating "
             "the metadata log, so the quorum can tolerate fewer failures.",
             f"If the voter is down, start the node. {_ON_ITS_MACHINE} If the voter is permanently "
-            f"gone, remove it with {command('cluster', 'remove-voter', lagging[0])}.",
+            f"gone, remove it with {removal}.",
             _texts(lagging),
         )
     for broker_id, path in health.failed_log_dirs:

@@ -41,7 +41,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, topic: t, severity: critical }
-            exp_annotations: { summary: "1 partitions of t have no leader." }
+            exp_annotations: { summary: "Partitions of t without a leader: 1." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_replicamanager_underminisrpartitioncount{kafka_cluster="a",instance="n1"}', values: 2x15 }
@@ -51,7 +51,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: critical }
-            exp_annotations: { summary: "2 partitions are below min.insync.replicas and reject writes with acks=all." }
+            exp_annotations: { summary: "Partitions that are below min.insync.replicas and reject writes with acks=all: 2." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_replicamanager_underreplicatedpartitions{kafka_cluster="a",instance="n1"}', values: 2x15 }
@@ -61,7 +61,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: warning }
-            exp_annotations: { summary: "2 partitions are under-replicated." }
+            exp_annotations: { summary: "Under-replicated partitions: 2." }
   - interval: 1m
     input_series:
       - { series: 'kafka_controller_controllerstats_uncleanleaderelections_total{kafka_cluster="a",instance="n1"}', values: 0x8 1x6 }

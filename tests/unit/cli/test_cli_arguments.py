@@ -5,6 +5,7 @@ import pytest
 from minikafka.cli.commands.consume.offsets import Range, parse_range
 from minikafka.cli.connecting.client_configs import ADMIN, CONSUMER, PRODUCER, client_arguments
 from minikafka.cli.exits import UsageError
+from minikafka.cli.notation.times import date_ms, time_ms
 from minikafka_client import Admin, Consumer, Producer
 
 
@@ -63,3 +64,24 @@ def test_offset_arguments_are_parsed(words: list[str], meant: Range) -> None:
 def test_invalid_offset_arguments_are_rejected(words: list[str]) -> None:
     with pytest.raises(UsageError):
         parse_range(words)
+
+
+@pytest.mark.parametrize("parse", [time_ms, date_ms])
+@pytest.mark.parametrize(
+    ("text", "meant_ms"),
+    [
+        ("1769817600", 1769817600000),
+        ("1769817600.25", 1769817600250),
+        ("999999999", 999999999000),
+        ("1701011200123", 1701011200123),  # `fromisoformat` takes this for a date in 1701.
+        ("20260131", 1769817600000),
+    ],
+)
+def test_no_timestamp_is_read_as_1970(parse, text: str, meant_ms: int) -> None:
+    assert parse(text, "-o") == meant_ms
+
+
+@pytest.mark.parametrize("text", ["17698176000", "1769817600000000", "9" * 5000, "99999999", "²"])
+def test_numbers_of_an_unknown_unit_are_rejected(text: str) -> None:
+    with pytest.raises(UsageError):
+        time_ms(text, "-o")

@@ -1,14 +1,18 @@
 """Tests how the commands read client properties files."""
 
+import ssl
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
+from harness.certificates import Identity, jks, pkcs12_trust_store
 
 from minikafka.cli.commands.topics.arguments import parser
-from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
+from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments, with_option_names
 from minikafka.cli.exits import UsageError
 from minikafka.wording import SETTING_OF_ARGUMENT
+from minikafka_client.security.settings import Security
 
 
 def arguments(directory: Path, text: str, *words: str) -> dict[str, Any]:
@@ -36,10 +40,11 @@ def test_a_jaas_password_may_hold_any_character(tmp_path: Path) -> None:
     assert arguments(tmp_path, text) == {"sasl_username": "me", "sasl_password": "a=b; \"c'"}
 
 
-def test_advice_names_settings_instead_of_sdk_arguments(tmp_path: Path) -> None:
-    with pytest.raises(UsageError, match=r"ssl\.ca\.location") as raised:
-        arguments(tmp_path, "ssl.truststore.password=changeit")
-    assert "ssl_cafile" not in str(raised.value)
+@pytest.mark.parametrize("text", ["ssl.nonsense=1", "ssl.ca.pen=x", "sasl.user=x", "ssl.key.pem=x"])
+def test_advice_names_settings_instead_of_sdk_arguments(tmp_path: Path, text: str) -> None:
+    with pytest.raises(UsageError) as raised:
+        arguments(tmp_path, text)
+    assert "_" not in str(raised.value).rpartition("client.properties")[2]
 
 
 @pytest.mark.parametrize("text", ["ssl.cipher.suites=x", "sasl.login.callback.handler.class=x"])
@@ -57,7 +62,93 @@ def test_every_setting_named_in_advice_is_accepted(
     assert argument in arguments(tmp_path, "", "-X", f"{setting}=file:///x")
 
 
-def test_an_unsupported_security_setting_is_refused_without_its_value(tmp_path: Path) -> None:
-    with pytest.raises(UsageError, match="convert the store to PEM") as raised:
+def test_a_password_without_its_store_is_refused_without_its_value(tmp_path: Path) -> None:
+    with pytest.raises(UsageError, match=r"without ssl\.keystore\.location") as raised:
         arguments(tmp_path, "ssl.keystore.password=hunter2")
     assert "hunter2" not in str(raised.value)
+
+
+def test_sdk_arguments_in_errors_become_settings() -> None:
+    message = "raise max_request_bytes or delivery_timeout_ms for the topic user_events"
+    assert with_option_names(message) == (
+        "raise max.request.size or delivery.timeout.ms for the topic user_events"
+    )
+
+
+def test_quotes_are_removed_but_a_password_may_have_its_own(tmp_path: Path) -> None:
+    text = """metadata.broker.list="a:1,b:2"\nrequest.timeout.ms='50' \nsasl.password="x\""""
+    assert arguments(tmp_path, text) == {
+        "bootstrap": "a:1,b:2",
+        "request_timeout_ms": 50,
+        "sasl_password": "x",
+    }
+    assert arguments(tmp_path, 'sasl.password="x"') == {"sasl_password": '"x"'}
+
+
+def test_unused_java_settings_are_accepted(tmp_path: Path) -> None:
+    text = (
+        "ssl.keystore.location=\nssl.keystore.password=\nssl.keystore.type=JKS\n"
+        "ssl.protocol=TLSv1.3\nsasl.kerberos.service.name=kafka\nsasl.jaas.config=a.Plain required "
+        '\\\n  serviceName="kafka" \\\n  username="me" \\\n  password="pw";'
+    )
+    assert arguments(tmp_path, text) == {"sasl_username": "me", "sasl_password": "pw"}
+
+
+AUTHORITY, STRANGER = Identity("CN=ca"), Identity("CN=other")
+SERVER, CLIENT = Identity("CN=server", AUTHORITY), Identity("CN=client", AUTHORITY)
+STORES = {
+    "JKS": lambda ca: (jks("trust", trusted=[ca]), jks("store", [CLIENT], key_password="key")),
+    "PKCS12": lambda ca: (pkcs12_trust_store("trust", ca), CLIENT.pkcs12("store")),
+    "PEM": lambda ca: (ca.pem.encode(), (CLIENT.key_pem("key") + CLIENT.chain_pem).encode()),
+}
+
+
+def with_stores(directory: Path, kind: str, trusted: Identity, more: str = "") -> str:
+    for name, content in zip(("trust", "keys"), STORES[kind](trusted), strict=True):
+        (directory / name).write_bytes(content)
+    return (
+        f"security.protocol=SSL\nssl.truststore.location={directory.as_posix()}/trust\n"
+        f"ssl.truststore.type={kind}\nssl.truststore.password=trust\n"
+        f"ssl.keystore.location={directory.as_posix()}/keys\nssl.keystore.password=store\n"
+        f"ssl.key.password=key\n{more}"
+    )
+
+
+def handshake(directory: Path, found: Any, host: str = "localhost") -> ssl.SSLObject:
+    """Connect in memory to a server that requires a certificate, and return the server's end."""
+    server, client = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), Security.of(found).tls
+    server.load_cert_chain(SERVER.write_pem(directory / "server.pem"))
+    server.load_verify_locations(cadata=AUTHORITY.der)
+    server.verify_mode = ssl.CERT_REQUIRED
+    there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
+    assert client is not None
+    ends = client.wrap_bio(back, there, False, host), server.wrap_bio(there, back, True)
+    for end in ends * 4:
+        with suppress(ssl.SSLWantReadError):
+            end.do_handshake()
+    return ends[1]
+
+
+@pytest.mark.parametrize("kind", STORES)
+def test_java_stores_authenticate_both_sides(tmp_path: Path, kind: str) -> None:
+    found = arguments(tmp_path, with_stores(tmp_path, kind, AUTHORITY))
+    assert handshake(tmp_path, found).getpeercert(True) == CLIENT.der
+    with pytest.raises(ssl.SSLCertVerificationError, match="mismatch"):
+        handshake(tmp_path, found, "elsewhere")
+    with pytest.raises(ssl.SSLCertVerificationError):
+        handshake(tmp_path, arguments(tmp_path, with_stores(tmp_path, kind, STRANGER)))
+
+
+def test_the_command_line_completes_the_stores_of_a_file(tmp_path: Path) -> None:
+    more = "ssl.keystore.password=wrong\nssl.enabled.protocols=TLSv1.2,TLSv1.1\n"
+    text = with_stores(tmp_path, "JKS", STRANGER, more + "ssl.endpoint.identification.algorithm=")
+    with pytest.raises(UsageError, match="password is wrong"):
+        arguments(tmp_path, text)
+    (authority := tmp_path / "ca.pem").write_text(AUTHORITY.pem)
+    words = ("-X", "ssl.keystore.password=store", "-X", f"ssl.ca.location={authority}")
+    assert handshake(tmp_path, arguments(tmp_path, text, *words), "any").version() == "TLSv1.2"
+
+
+def test_stores_without_tls_are_refused(tmp_path: Path) -> None:
+    with pytest.raises(UsageError, match="no effect"):
+        arguments(tmp_path, with_stores(tmp_path, "JKS", AUTHORITY, "security.protocol=PLAINTEXT"))

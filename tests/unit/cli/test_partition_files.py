@@ -21,6 +21,8 @@ def saved(folder: Path, content: str | bytes) -> str:
     [
         "orders,0,7\norders,1,12345678901\n\n",
         "offset,partition,topic,note\n7,0,orders,a b\n12345678901,1,orders,c\n",
+        "sep=;\r\norders;0;7\r\norders;1;12345678901\r\n",
+        "\ufeffsep=|\norders|0|7\norders|1|12345678901",
         "orders 0 7\norders   1 12345678901",
         "\ufeffTopic;Partition;Offset\r\norders;0;7\r\n;;\r\norders;1;12345678901\r\n",
         "orders\t0\t7\rorders\t1\t12345678901\r",
@@ -72,3 +74,11 @@ def test_reassignment_plan_of_kafkas_tool_is_accepted(
     for replicas in ("[1,1]", "[]", '"1,2"'):
         with pytest.raises(ToolError, match="entry 1"):
             read_replicas(saved(tmp_path, entry % (replicas, "[]")))
+
+
+def test_the_saved_output_of_kafkas_tool_is_a_plan(tmp_path: Path) -> None:
+    plan = '{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[%d]}]}'
+    current = f"Current partition replica assignment\r\n{plan % 1}\r\n\r\n"
+    generated = f"{current}Proposed partition reassignment configuration\r\n{plan % 2}\r\n"
+    assert read_replicas(saved(tmp_path, generated)) == {("t", 0): [2]}
+    assert read_replicas(saved(tmp_path, current + "Save this to use")) == {("t", 0): [1]}

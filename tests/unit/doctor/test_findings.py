@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
+from uuid import UUID
 
 import pytest
 from harness.broker import free_port
@@ -28,6 +29,7 @@ from minikafka.doctor.observations import (
     Voter,
 )
 from minikafka.operations import Broker, ClusterOverview, Health
+from minikafka.operations.health import lagging_voters
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.server.log.checkpoints import MetaProperties
 from minikafka.server.node.configuration import load
@@ -37,6 +39,8 @@ from minikafka_client import (
     ErrorCode,
     LogDirDescription,
     PartitionInfo,
+    QuorumDescription,
+    QuorumReplica,
     TopicDescription,
     TopicPartition,
 )
@@ -122,6 +126,34 @@ FULL = {1: [LogDirDescription("/data", ErrorCode.NONE, 100 * GIB, GIB, {})]}
 )
 def test_cluster_faults_are_reported(code: str, state: ClusterState) -> None:
     assert judged(state) == [code]
+
+
+def test_a_voter_with_a_new_disk_is_reported_at_once() -> None:
+    def replica(node_id: int, disk: int, fetch_ms: int) -> QuorumReplica:
+        found = QuorumReplica(node_id, 9, fetch_ms, fetch_ms)
+        found.directory_id = UUID(int=disk)
+        return found
+
+    voters = [replica(1, 1, 1000), replica(2, 2, 1000), replica(3, 3, 900)]
+    for observer, lagging in ((replica(3, 4, 1000), [3]), (replica(3, 4, 800), [])):
+        quorum = QuorumDescription(1, 1, 9, voters, [observer])
+        assert lagging_voters(quorum) == lagging
+        overview = cluster().health.overview._replace(quorum=quorum)
+        state = cluster(health={"overview": overview, "lagging_voters": lagging})
+        assert judged(state) == ["voter-new-disk"] * len(lagging)
+
+
+@pytest.mark.parametrize("topic", [topic for topic, _ in INTERNAL_TOPICS.values()])
+def test_internal_topic_with_the_min_isr_of_one_node_is_reported(topic: str) -> None:
+    def findings(brokers: int, min_isr: str) -> list[Finding]:
+        health = {"topics": {topic: cluster(brokers).health.topics["orders"]}}
+        configs = {topic: {"min.insync.replicas": min_isr}}
+        return list(judge_replication(cluster(brokers, health, topic_configs=configs)))
+
+    assert findings(3, "2") == findings(2, "1") == []
+    (finding,) = findings(3, "1")
+    assert (finding.code, finding.is_note) == ("internal-topic-min-isr", False)
+    assert f"alter topic {topic} --set min.insync.replicas=2" in finding.remedy
 
 
 def test_throttle_of_a_running_reassignment_is_not_reported() -> None:

@@ -112,3 +112,16 @@ def test_every_finding_code_is_documented() -> None:
     codes |= {each.name.lower().replace("_", "-") for each in Obstacle}
     cells = re.findall(r"\| `([a-z -]+)` \|", (PROJECT / "docs/doctor.md").read_text())
     assert set(" ".join(cells).split()) == codes
+
+
+@pytest.mark.parametrize(
+    ("lost", "expected"), [(50, (["records-lost"], [])), (1, ([], ["records-lost"]))]
+)
+def test_deleted_records_are_lost_and_do_not_wait(lost: int, expected: object) -> None:
+    emptied = PartitionProgress(PARTITION, 100 - lost, 100, 0, None, lost, 100)
+    assert judged(sample(None, 0)._replace(partitions=[emptied])) == expected
+
+
+def test_an_emptied_partition_without_a_commit_is_no_backlog() -> None:
+    emptied = PartitionProgress(PARTITION, None, 100, None, "a", None, 100)
+    assert not is_worth_watching([sample("a", None)._replace(partitions=[emptied])])

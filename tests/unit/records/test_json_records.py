@@ -58,3 +58,34 @@ def test_utf16_input_is_named_in_the_error() -> None:
 def test_invalid_line_is_rejected(text: bytes) -> None:
     with pytest.raises(ValueError):  # The messages vary, but the exception type is the same.
         parse_record(text)
+
+
+def test_a_document_is_sent_as_its_text() -> None:
+    line = parse_record(b'{"key": [1], "value": {"sum": 0.10000000000000000001, "a": "}"}}')
+    assert line == Line(b'{"sum": 0.10000000000000000001, "a": "}"}', b"[1]")
+
+
+def test_headers_of_rpk_are_accepted() -> None:
+    line = parse_record(b'{"headers": [{"key": "a", "value": "1"}, {"key": "a"}]}')
+    assert line.headers == (("a", b"1"), ("a", None))
+
+
+def test_only_an_exported_record_may_have_a_timestamp_in_seconds() -> None:
+    assert parse_record(b'{"offset": 0, "timestamp": 1769817600}').timestamp_ms == 1769817600
+    with pytest.raises(ValueError, match="as 1769817600000"):
+        parse_record(b'{"timestamp": 1769817600}')
+
+
+@pytest.mark.parametrize(
+    ("text", "advice"),
+    [
+        (b'{"id": 5}', "omit --json"),
+        (b"{", "one line"),
+        (b"[" * 100_000, "one line"),
+        (b'{"value": {}, "valueSchema": {"id": 1}}', "--encode"),
+    ],
+    ids=["plain object", "indented", "deep", "decoded"],
+)
+def test_errors_say_what_to_do(text: bytes, advice: str) -> None:
+    with pytest.raises(ValueError, match=advice):
+        parse_record(text)

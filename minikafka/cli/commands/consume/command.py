@@ -312,8 +312,8 @@ class _Consumption:
         """Let the consumer skip the markers that it has fetched after the last printed records."""
         consumer = self._consumer
         while self._commits.is_enabled and (batch := await consumer.next_batch(0)) is not None:
-            if records := batch.records():
-                self._hold(TopicPartition(batch.topic, batch.partition), records[0].offset)
+            if (first := next(batch.records(), None)) is not None:
+                self._hold(TopicPartition(batch.topic, batch.partition), first.offset)
         await self._commits.pass_markers()
 
     def _hold(self, topic_partition: TopicPartition, offset: int) -> None:
@@ -364,7 +364,7 @@ class _Consumption:
     async def _write_some(
         self, batch: FetchedBatch, topic_partition: TopicPartition, stop: int | None
     ) -> int:
-        records = batch.records()
+        records = list(batch)
         wanted = [each for each in records if stop is None or each.offset < stop][: self._left]
         printed = await self._printer.format(wanted)
         if topic_partition not in self._consumer.assignment:

@@ -25,19 +25,19 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions of {{ $labels.topic }} have no leader."
+          summary: "Partitions of {{ $labels.topic }} without a leader: {{ $value }}."
       - alert: KafkaUnderMinIsr
         expr: sum by (kafka_cluster) (kafka_server_replicamanager_underminisrpartitioncount) > 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions are below min.insync.replicas and reject writes with acks=all."
+          summary: "Partitions that are below min.insync.replicas and reject writes with acks=all: {{ $value }}."
       - alert: KafkaUnderReplicated
         expr: sum by (kafka_cluster) (kafka_server_replicamanager_underreplicatedpartitions) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} partitions are under-replicated."
+          summary: "Under-replicated partitions: {{ $value }}."
       - alert: KafkaUncleanElection
         expr: sum by (kafka_cluster) (increase(kafka_controller_controllerstats_uncleanleaderelections_total[10m])) > 0
         labels: { severity: critical }

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED, is_real_directory
+from minikafka.wording import counted
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
@@ -91,11 +92,11 @@ class AbsentLogs:
         offline = [key for key in self if not self._may_be_copied(image, key)]
         if offline:
             _LOG.error(
-                "the logs of %d partitions are in none of the log directories, and they stay "
+                "the logs of %s are in none of the log directories, and they stay "
                 "offline: %s%s. Is a disk not mounted, or is it missing from log.dirs? If the "
                 "data is permanently lost, an unclean leader election brings the partitions back "
                 "online without that data.",
-                len(offline),
+                counted(len(offline), "partition"),
                 ", ".join(f"{topic}-{index}" for topic, index in offline[:_SHOWN_COUNT]),
                 ", …" if len(offline) > _SHOWN_COUNT else "",
             )

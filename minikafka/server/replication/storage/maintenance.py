@@ -19,6 +19,7 @@ from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.settings.broker import BrokerSettings
+from minikafka.wording import counted
 
 logger = logging.getLogger("minikafka.replicas")
 
@@ -126,11 +127,11 @@ class Maintenance:
         finally:
             if deleted:
                 logger.info(
-                    "%s: deleted offsets %d to %d (%d segments) because %s",
+                    "%s: deleted offsets %d to %d (%s) because %s",
                     partition.name,
                     start_offset,
                     partition.log.segments.base_offsets[0] - 1,
-                    deleted.total(),
+                    counted(deleted.total(), "segment"),
                     "; ".join(deleted),
                 )
 
