@@ -99,6 +99,7 @@ def test_every_time_option_takes_seconds(cli: Commands, name: str) -> None:
     "words",
     [
         ("consume", "look-typo", "-e"),
+        ("topics", "alter", "look-typo", "-p", "3"),
         ("configs", "alter", "topic", "look-typo", "--set", "retention.ms=1"),
     ],
 )

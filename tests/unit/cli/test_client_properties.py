@@ -1,6 +1,7 @@
 """Tests how the commands read client properties files."""
 
 import ssl
+from argparse import Namespace
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -9,7 +10,15 @@ import pytest
 from harness.certificates import Identity, jks, pkcs12_trust_store
 
 from minikafka.cli.commands.topics.arguments import parser
-from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments, with_option_names
+from minikafka.cli.connecting.client_configs import (
+    ADMIN,
+    REGISTRY,
+    client_arguments,
+    configured_arguments,
+    pop_registry_arguments,
+    with_option_names,
+)
+from minikafka.cli.connecting.schema_registry import new_registry
 from minikafka.cli.exits import UsageError
 from minikafka.wording import SETTING_OF_ARGUMENT
 from minikafka_client.security.settings import Security
@@ -152,3 +161,14 @@ def test_the_command_line_completes_the_stores_of_a_file(tmp_path: Path) -> None
 def test_stores_without_tls_are_refused(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="no effect"):
         arguments(tmp_path, with_stores(tmp_path, "JKS", AUTHORITY, "security.protocol=PLAINTEXT"))
+
+
+def test_the_stores_of_a_schema_registry_are_read(tmp_path: Path) -> None:
+    pytest.importorskip("aiohttp")
+    lines = with_stores(tmp_path, "JKS", AUTHORITY).splitlines()[1:]
+    words = [f"schema.registry.{line}" for line in lines]
+    options = Namespace(schema_registry="https://localhost:1")
+    assert new_registry(options, pop_registry_arguments(client_arguments(words, REGISTRY)))
+    words.append("schema.registry.ssl.truststore.password=wrong")
+    with pytest.raises(UsageError, match=r"^schema\.registry\.ssl\.truststore\.location.*wrong"):
+        new_registry(options, pop_registry_arguments(client_arguments(words, REGISTRY)))

@@ -11,7 +11,7 @@ from minikafka.cli.commands.topics.records import delete_records
 from minikafka.cli.connecting.administration import SurveyAction, key_values, run_survey
 from minikafka.cli.connecting.client_configs import ADMIN
 from minikafka.cli.connecting.client_security import is_security_key
-from minikafka.cli.connecting.selection import matching, select_names, select_topics
+from minikafka.cli.connecting.selection import matching, require_topics, select_names, select_topics
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.times import time_ms
 from minikafka.cli.terminal.confirmation import confirm
@@ -199,6 +199,7 @@ async def _delete(survey: Survey, options: Namespace) -> None:
 
 
 async def _alter(survey: Survey, options: Namespace) -> None:
+    await require_topics(survey, [options.topic])
     await survey.admin.create_partitions(options.topic, options.partitions)
     if options.json:
         print_json({"name": options.topic, "partitions": options.partitions})
