@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from argparse import Namespace
+from contextlib import suppress
 from typing import Any, Final
 
 from minikafka.cli.commands.consume.commits import Commits
@@ -43,7 +44,7 @@ from minikafka.operations import Survey, describe_topics
 from minikafka.operations.coordinators import OFFSETS_TOPIC
 from minikafka.operations.group_kinds import find_group
 from minikafka.operations.topics import log_ranges
-from minikafka_client import Admin, Consumer, FetchedBatch, TopicPartition
+from minikafka_client import Admin, ClientError, Consumer, FetchedBatch, TopicPartition
 
 _POLL_MS: Final = 200
 """The interval at which the command checks for the end of a partition while no records arrive. The
@@ -305,7 +306,9 @@ class _Consumption:
                         sorted(self._missing), Survey(self._survey.admin, _RETRY_S)
                     )
                 commit_at = loop.time() + commit_every_s
-        await self._pass_last_markers()
+        # An error beyond the last requested record must not prevent the commit of the others.
+        with suppress(ClientError):
+            await self._pass_last_markers()
         self._flush()
 
     async def _pass_last_markers(self) -> None:
