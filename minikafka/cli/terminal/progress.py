@@ -6,6 +6,8 @@ import asyncio
 import sys
 from typing import Final
 
+from minikafka.wording import counted
+
 _EVERY_S: Final = 0.25
 _UNITS: Final = ("B", "KiB", "MiB", "GiB")
 _STEP: Final = 1024
@@ -42,7 +44,7 @@ class Progress:
     def _draw(self, before: str) -> None:
         elapsed = max(self._loop.time() - self._started, 0.001)
         rate = f"{self.records / elapsed:,.0f} records/s, {size_text(self.size_bytes / elapsed)}/s"
-        text = f"{self.records:,} records, {size_text(self.size_bytes)}, {rate}"
+        text = f"{counted(self.records, 'record')}, {size_text(self.size_bytes)}, {rate}"
         sys.stderr.write(f"{before}{text}\x1b[K")
         sys.stderr.flush()
 

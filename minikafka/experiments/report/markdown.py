@@ -22,8 +22,8 @@ def index_markdown(pages: Sequence[Page]) -> str:
     return (
         f"# {TITLE}\n\n{entries}\n"
         "Each page says when and where it was measured, and gives the command that repeats the\n"
-        "experiment on your machine. `minikafka bench report --markdown` generates these pages\n"
-        "from the results in [runs/](runs/).\n"
+        "experiment on your machine. `minikafka bench report --markdown DIR` generates these\n"
+        "pages from the results in [runs/](runs/).\n"
     )
 
 

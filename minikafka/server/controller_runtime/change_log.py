@@ -22,6 +22,7 @@ from minikafka.server.metadata.image import (
 )
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
 from minikafka.server.settings.describe import is_sensitive
+from minikafka.wording import counted
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -107,8 +108,8 @@ def _new_partitions(
         by_topic[partition.topic_id].append(partition)
     for topic_id, added in by_topic.items():
         if topic_id in created:
-            line = "created topic %s with %d partitions, replication factor %d"
-            yield line, created[topic_id], len(added), len(added[0].replicas)
+            line = "created topic %s with %s, replication factor %d"
+            yield line, created[topic_id], counted(len(added), "partition"), len(added[0].replicas)
         else:
             topic = image.topics_by_id[topic_id]
             count = len(topic.partitions)
@@ -155,9 +156,9 @@ def _partition_changes(image: MetadataImage, records: Sequence[Any]) -> Iterator
             yield "partition %s-%d: %s", topic.name, record.partition_id, changes
     if others := reported[PARTITIONS_NAMED:]:
         yield (
-            "%d more partitions changed: %d with a new leader (%d by unclean election), %d "
+            "%s changed: %d with a new leader (%d by unclean election), %d "
             "without a leader, %d with a new ISR",
-            len(others),
+            counted(len(others), "more partition"),
             sum(each.leader >= 0 for each in others),
             sum(each.leader_recovery_state == _UNCLEAN for each in others),
             sum(each.leader == NO_LEADER for each in others),
@@ -189,7 +190,11 @@ def _other(image: MetadataImage, record: Any) -> Line | None:
     match record.api_key:
         case types.REMOVE_TOPIC:
             topic = image.topics_by_id[record.topic_id]
-            return "deleted topic %s with %d partitions", topic.name, len(topic.partitions)
+            return (
+                "deleted topic %s with %s",
+                topic.name,
+                counted(len(topic.partitions), "partition"),
+            )
         case types.FEATURE_LEVEL:
             return "set feature %s to level %d", record.name, record.feature_level
         case types.CLIENT_QUOTA:

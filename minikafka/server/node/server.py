@@ -22,6 +22,7 @@ from minikafka.server.node.dynamic_listeners import DynamicListeners
 from minikafka.server.node.lifecycle import BrokerLifecycleManager
 from minikafka.server.replication.fetch_session import FetchSessionCache
 from minikafka.server.replication.follower.fetcher_context import FetcherContext
+from minikafka.wording import counted
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -272,7 +273,9 @@ def _log_delta(node_id: int, image: MetadataImage, delta: MetadataDelta) -> None
     if others := here[_PARTITIONS_NAMED:]:
         led_count = sum(partition.leader == node_id for _, _, partition in others)
         _CHANGES.info(
-            "%d more partitions changed; this broker leads %d of them", len(others), led_count
+            "%s changed; this broker leads %d of them",
+            counted(len(others), "more partition"),
+            led_count,
         )
 
 
