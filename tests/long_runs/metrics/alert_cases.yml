@@ -41,7 +41,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, topic: t, severity: critical }
-            exp_annotations: { summary: "1 partitions of t have no leader." }
+            exp_annotations: { summary: "Partitions of t without a leader: 1." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_replicamanager_underminisrpartitioncount{kafka_cluster="a",instance="n1"}', values: 2x15 }
@@ -51,7 +51,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: critical }
-            exp_annotations: { summary: "2 partitions are below min.insync.replicas and reject writes with acks=all." }
+            exp_annotations: { summary: "Partitions that are below min.insync.replicas and reject writes with acks=all: 2." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_replicamanager_underreplicatedpartitions{kafka_cluster="a",instance="n1"}', values: 2x15 }
@@ -61,7 +61,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: warning }
-            exp_annotations: { summary: "2 partitions are under-replicated." }
+            exp_annotations: { summary: "Under-replicated partitions: 2." }
   - interval: 1m
     input_series:
       - { series: 'kafka_controller_controllerstats_uncleanleaderelections_total{kafka_cluster="a",instance="n1"}', values: 0x8 1x6 }
@@ -128,3 +128,13 @@ tests:
         exp_alerts:
           - exp_labels: { kafka_cluster: a, consumergroup: g, topic: t, severity: warning }
             exp_annotations: { summary: "Consumer group g lags by 5000 offsets and more than a minute on t." }
+  - interval: 1m
+    input_series:
+      - { series: 'minikafka_consumergroup_lost_records{kafka_cluster="a",instance="n1",consumergroup="g",topic="t"}', values: 70x15 }
+      - { series: 'minikafka_consumergroup_lost_records{kafka_cluster="b",instance="n2",consumergroup="g",topic="t"}', values: 1x15 }
+    alert_rule_test:
+      - alertname: KafkaGroupLostRecords
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, consumergroup: g, topic: t, severity: warning }
+            exp_annotations: { summary: "Records of t were deleted before consumer group g read them." }

@@ -11,7 +11,7 @@ from minikafka.cli.commands.topics.records import delete_records
 from minikafka.cli.connecting.administration import SurveyAction, key_values, run_survey
 from minikafka.cli.connecting.client_configs import ADMIN
 from minikafka.cli.connecting.client_security import is_security_key
-from minikafka.cli.connecting.selection import matching, select_names, select_topics
+from minikafka.cli.connecting.selection import matching, require_topics, select_names, select_topics
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.times import time_ms
 from minikafka.cli.terminal.confirmation import confirm
@@ -19,6 +19,7 @@ from minikafka.cli.terminal.output import joined, print_json, print_rows, print_
 from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import (
     Survey,
+    TopicSize,
     describe_topics,
     log_dirs,
     offsets_at,
@@ -198,6 +199,7 @@ async def _delete(survey: Survey, options: Namespace) -> None:
 
 
 async def _alter(survey: Survey, options: Namespace) -> None:
+    await require_topics(survey, [options.topic])
     await survey.admin.create_partitions(options.topic, options.partitions)
     if options.json:
         print_json({"name": options.topic, "partitions": options.partitions})
@@ -227,17 +229,26 @@ async def _offsets(survey: Survey, options: Namespace) -> None:
 
 async def _sizes(survey: Survey, options: Namespace) -> None:
     sizes = {size.topic: size for size in topic_sizes(await log_dirs(survey))}
-    if not options.regex:
-        await describe_topics(survey, options.topics)  # This call reports topics that do not exist.
-    rows = [sizes[name] for name in select_names(sizes, options.topics, regex=options.regex)]
+    is_partial = bool(survey.gaps)
+    # This call also reports the named topics that do not exist.
+    topics = await describe_topics(survey, None if options.regex else options.topics or None)
+    names = dict.fromkeys([*sizes, *(topics if is_partial else ())])
+    rows: list[tuple[Any, ...]] = []
+    for name in select_names(names, options.topics, regex=options.regex):
+        size = sizes.get(name, TopicSize(name, 0, 0, 0, 0))
+        if name in topics and size.partitions < len(topics[name].partitions) and is_partial:
+            rows.append((name, *(count or None for count in size[1:])))
+        else:
+            rows.append(size)
     if options.json:
-        names = ("topic", "size", "oneCopySize", "partitions", "replicas")
-        print_json([dict(zip(names, row, strict=True)) for row in rows])
+        keys = ("topic", "size", "oneCopySize", "partitions", "replicas")
+        print_json([dict(zip(keys, row, strict=True)) for row in rows])
         return
-    shown: list[tuple[object, ...]] = [(*row, size_text(row.size_bytes)) for row in rows]
     if len(rows) > 1:
-        totals = [sum(column) for column in list(zip(*rows, strict=True))[1:]]
-        shown.append(("(total)", *totals, size_text(totals[0])))
+        columns = list(zip(*rows, strict=True))[1:]
+        sums = [sum(filter(None, each)) or (None if None in each else 0) for each in columns]
+        rows.append(("(total)", *sums))
+    shown = [(*row, None if row[1] is None else size_text(row[1])) for row in rows]
     print_table(("topic", "bytes", "one copy", "partitions", "replicas", "size"), shown)
 
 
