@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from http import HTTPStatus
+from operator import itemgetter
 from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
@@ -104,6 +105,11 @@ class Arguments:
             raise RequestError(f"Each line of {name} must have the form name=value.")
         return [(key.strip(), value) for key, _, value in parts]
 
+    def places(self, name: str) -> list[tuple[int, int]]:
+        """Parse an argument of the form `partition:offset,…` into pairs."""
+        parts = [each.partition(":") for each in self.text(name, "").split(",") if each]
+        return [(whole_number(name, p, most=INT32_MAX), whole_number(name, o)) for p, _, o in parts]
+
     def objects(self, name: str) -> list[Arguments]:
         value = self._given.get(name)
         if not isinstance(value, list):
@@ -113,6 +119,24 @@ class Arguments:
     def matches(self, text: str) -> bool:
         """Return whether `text` contains the request's `filter` argument, ignoring case."""
         return self.text("filter", "").casefold() in text.casefold()
+
+    @property
+    def sort_field(self) -> str:
+        """The field that the `sort` argument names, or an empty string."""
+        return self.text("sort", "").removeprefix("-")
+
+    def in_order(self, rows: Iterable[T], keys: Mapping[str, Callable[[T], Any]]) -> list[T]:
+        """Sort rows by the field that the `sort` argument names, or downwards if a minus sign
+        precedes the name. Rows for which the field's key is None come last in both directions.
+        """
+        if not self.has("sort"):
+            return list(rows)
+        if (key := keys.get(self.sort_field)) is None:
+            raise RequestError(f"The argument sort must be one of {', '.join(keys)}.")
+        keyed = [(key(row), row) for row in rows]
+        known = [each for each in keyed if each[0] is not None]
+        known.sort(key=itemgetter(0), reverse=self.text("sort").startswith("-"))
+        return [row for _, row in known] + [row for value, row in keyed if value is None]
 
     def page_of(self, rows: Sequence[T], size: int = ROWS_PER_PAGE) -> tuple[Sequence[T], Json]:
         """Return the rows on the page that the HTTP request's `page` argument selects, together
@@ -131,6 +155,11 @@ def whole_number(name: str, text: str, least: int = 0, most: int = INT64_MAX) ->
     if not _NUMBER.fullmatch(text := text.strip()) or not least <= int(text) <= most:
         raise RequestError(f"The argument {name} must be an integer from {least} to {most}.")
     return int(text)
+
+
+def places_text(offsets: Mapping[int, int]) -> str:
+    """Write an offset for each partition in the form that `Arguments.places` parses."""
+    return ",".join(f"{partition}:{offset}" for partition, offset in offsets.items())
 
 
 def long(value: int | None) -> str | None:

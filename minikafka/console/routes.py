@@ -53,6 +53,7 @@ CHANGES: Final[Mapping[str, Handler]] = {
     "topic/create": topic_changes.create,
     "topic/grow": topic_changes.grow,
     "topic/configure": topic_changes.configure,
+    "topic/empty": topic_changes.empty,
     "topic/delete": topic_changes.delete,
     "record/write": writing.write,
     "record/resend": writing.resend,

@@ -19,9 +19,9 @@ from minikafka import __version__
 from minikafka.console import guards
 from minikafka.console.arguments import Arguments, Json, RequestError
 from minikafka.console.options import ConsoleOptions
-from minikafka.console.reading.decoding import INTERNAL_TOPICS
 from minikafka.console.routes import CHANGES, VIEWS
 from minikafka.console.views.cluster import keep_history
+from minikafka.console.views.topic_changes import PROTECTED_TOPICS
 from minikafka.console.watching.session import Session, SessionManager
 from minikafka.console.what_if.runner import SceneRunner
 from minikafka.operations import OperationError
@@ -165,7 +165,7 @@ class Console:
             "readOnly": self._options.read_only,
             "whatIf": self._scenes is not None,
             "registry": self._options.schema_registry is not None,
-            "internalTopics": list(INTERNAL_TOPICS),
+            "internalTopics": list(PROTECTED_TOPICS),
         }
 
 

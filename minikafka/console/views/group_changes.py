@@ -15,6 +15,7 @@ from minikafka.operations import (
     plan_reset,
 )
 from minikafka.operations.group_kinds import SHARE
+from minikafka.operations.topics import partition_name
 from minikafka_client import EARLIEST, LATEST, TopicPartition
 
 
@@ -38,7 +39,7 @@ async def _partitions_of(session: Session, topic: str) -> list[TopicPartition]:
 
 
 async def plan(session: Session, arguments: Arguments) -> Json:
-    """Preview a reset of a group's offsets, for one topic or for all topics. Return the old and new
+    """Preview a reset of a group's offsets, for one partition, one topic or all topics. Return the old and new
     offset of each partition without committing anything.
 
     The request fails if the offsets of any partition are unavailable.
@@ -46,6 +47,13 @@ async def plan(session: Session, arguments: Arguments) -> Json:
     topic_partitions = (
         await _partitions_of(session, arguments.text("topic")) if arguments.has("topic") else None
     )
+    if arguments.has("partition"):
+        chosen = TopicPartition(
+            arguments.text("topic"), arguments.number("partition", most=INT32_MAX)
+        )
+        if chosen not in (topic_partitions or ()):
+            raise RequestError(f"There is no partition {partition_name(chosen)}.")
+        topic_partitions = [chosen]
     survey = await session.survey()
     planned = await plan_reset(survey, arguments.text("id"), _target(arguments), topic_partitions)
     if survey.gaps:

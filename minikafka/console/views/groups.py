@@ -1,4 +1,4 @@
-"""Request handlers that list groups and show one group's members, offsets, lag and rebalances."""
+"""Request handlers that show one group's members, offsets, lag and rebalances."""
 
 from __future__ import annotations
 

@@ -5,7 +5,15 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator
 from typing import Final
 
-from minikafka.console.arguments import INT32_MAX, Arguments, Json, RequestError, long, whole_number
+from minikafka.console.arguments import (
+    INT32_MAX,
+    Arguments,
+    Json,
+    RequestError,
+    long,
+    places_text,
+    whole_number,
+)
 from minikafka.console.reading.decoding import FORMATS, Decoder
 from minikafka.console.reading.entries import Entry, read_entry
 from minikafka.console.reading.fields import parse_columns
@@ -29,11 +37,12 @@ _SHOWN_CHARACTERS: Final = 50_000
 _COPIED_CHARACTERS: Final = 2_000_000
 _SHOWN_HEADERS: Final = 100
 _STEP_MAX_MS: Final = 3000
+_ORDERS: Final = ("", "newest", "oldest", "follow")
 
 
 async def page(session: Session, arguments: Arguments) -> Json:
     """Return one page of a topic's records that match the `search` and `filter` arguments, with
-    the fields that `columns` names.
+    the fields that `columns` names. The newest records come first, unless `order` is `oldest`.
 
     To get the following page, pass the `next` field of a response as the `cursor` argument. To get
     only newer or only older records, pass the `ends` field as the argument `after` or `before`. All
@@ -45,14 +54,14 @@ async def page(session: Session, arguments: Arguments) -> Json:
     selection = Selection(decoder, arguments.text("search", ""), arguments.text("filter", ""))
     columns = parse_columns(arguments.text("columns", ""))
     step_ms = arguments.number_or("stepMs", _STEP_MAX_MS, 1, _STEP_MAX_MS)
-    is_forward = _is_forward(arguments)
+    is_forward = arguments.choice("order", _ORDERS, "") == "oldest"
     topology = await session.topology()
     topic_partitions, note = _chosen(topology.topic(arguments.text("name")), arguments)
     survey = await session.survey("records")
     ranges = await _stored_ranges(survey, topology, topic_partitions)
     ends = {each.partition: offset_range.end for each, offset_range in ranges.items()}
 
-    after, before, cursor = (_positions(arguments, name) for name in ("after", "before", "cursor"))
+    after, before, cursor = (dict(arguments.places(name)) for name in ("after", "before", "cursor"))
     origins = await _origins(survey, list(ranges), arguments, is_forward)
     newer = 0
     for topic_partition, offset_range in ranges.items():
@@ -74,22 +83,14 @@ async def page(session: Session, arguments: Arguments) -> Json:
     return {
         "records": records,
         "columns": [path.text for path in columns],
-        "next": _written(cursor | reached) if left else None,
-        "ends": _written(after | ends),
+        "next": places_text(cursor | reached) if left else None,
+        "ends": places_text(after | ends),
         "passed": long(total - left),
         "left": long(left),
         "newer": long(newer),
         "note": note,
         "missing": describe_gaps(survey.gaps) + selection.omissions(),
     }
-
-
-def _is_forward(arguments: Arguments) -> bool:
-    """Return whether to read the oldest records first. That is the default if the request names an
-    offset or a time to start from.
-    """
-    usual = "oldest" if arguments.has("offset") or arguments.has("time") else "newest"
-    return arguments.choice("order", ("", "newest", "oldest", "follow"), usual) == "oldest"
 
 
 async def _stored_ranges(
@@ -153,19 +154,6 @@ def _chosen(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPa
     return [TopicPartition(topic.name, number) for number in numbers], note
 
 
-def _pairs(arguments: Arguments, name: str) -> list[tuple[int, int]]:
-    parts = [each.partition(":") for each in arguments.text(name, "").split(",") if each]
-    return [(whole_number(name, p, most=INT32_MAX), whole_number(name, o)) for p, _, o in parts]
-
-
-def _positions(arguments: Arguments, name: str) -> dict[int, int]:
-    return dict(_pairs(arguments, name))
-
-
-def _written(positions: dict[int, int]) -> str:
-    return ",".join(f"{partition}:{offset}" for partition, offset in positions.items())
-
-
 def decoder_for(session: Session, arguments: Arguments) -> Decoder:
     """Return a decoder for the topic and the display formats that the HTTP request names."""
     formats = (arguments.choice(name, FORMATS, "") for name in ("keyAs", "valueAs", "headersAs"))
@@ -218,7 +206,7 @@ async def export(session: Session, arguments: Arguments) -> AsyncGenerator[bytes
     order. Markers and records of aborted or open transactions are left out, because replaying the
     file would turn them into ordinary records.
     """
-    topic, places = arguments.text("name"), _pairs(arguments, "places")[:_EXPORTED_AT_ONCE]
+    topic, places = arguments.text("name"), arguments.places("places")[:_EXPORTED_AT_ONCE]
 
     async def lines() -> AsyncGenerator[bytes, None]:
         for partition, offset in sorted(set(places)):

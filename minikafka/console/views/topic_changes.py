@@ -1,4 +1,4 @@
-"""Request handlers that create, expand, configure and delete a topic.
+"""Request handlers that create, expand, configure, empty and delete a topic.
 
 The broker's defaults apply to any value that the request omits.
 """
@@ -6,11 +6,24 @@ The broker's defaults apply to any value that the request omits.
 from __future__ import annotations
 
 from http import HTTPStatus
+from typing import Final
 
 from minikafka.console.arguments import INT16_MAX, INT32_MAX, Arguments, RequestError
 from minikafka.console.reading.decoding import INTERNAL_TOPICS
-from minikafka.console.watching.session import Session
-from minikafka_client import NewTopic, ResourceType
+from minikafka.console.watching.history import some_of
+from minikafka.console.watching.session import Session, describe_gaps
+from minikafka.operations import Survey
+from minikafka.operations.topics import partition_name
+from minikafka_client import BrokerError, ErrorCode, NewTopic, ResourceType, TopicPartition
+
+PROTECTED_TOPICS: Final = {
+    **dict.fromkeys(INTERNAL_TOPICS, "the brokers store the state of groups or transactions"),
+    "_schemas": "the schema registry stores its schemas",
+}
+"""The topics whose records the console neither writes nor deletes, each with the reason."""
+
+_EMPTYING_TIMEOUT_S: Final = 30
+_HIGH_WATERMARK: Final = -1
 
 
 async def create(session: Session, arguments: Arguments) -> None:
@@ -26,34 +39,72 @@ async def create(session: Session, arguments: Arguments) -> None:
 
 async def grow(session: Session, arguments: Arguments) -> None:
     """Increase a topic's total number of partitions to the `partitions` argument."""
-    name, count = ordinary_topic(arguments, "expand"), arguments.number("partitions", 1, INT32_MAX)
+    name = ordinary_topic(arguments.text("name"), "expand")
+    count = arguments.number("partitions", 1, INT32_MAX)
     await (await session.admin()).create_partitions(name, count)
 
 
 async def configure(session: Session, arguments: Arguments) -> None:
     """Set one topic config, or reset it if the value is null. Other configs are kept (KIP-339)."""
-    change = {arguments.text("key"): arguments.text_or_null("value")}
-    await (await session.admin()).alter_configs(ResourceType.TOPIC, arguments.text("name"), change)
+    name, key = arguments.text("name"), arguments.text("key")
+    value = arguments.text_or_null("value")
+    if key == "cleanup.policy" and value != "compact":
+        ordinary_topic(name, "let retention delete the records of")
+    await (await session.admin()).alter_configs(ResourceType.TOPIC, name, {key: value})
 
 
 async def delete(session: Session, arguments: Arguments) -> None:
     """Delete a topic, provided that the `confirm` argument repeats the topic's name."""
-    name = ordinary_topic(arguments, "delete")
-    if arguments.text("confirm", "") != name:
-        raise RequestError("The name that you typed does not match the topic's name.")
+    name = _confirmed_topic(arguments, "delete")
     await (await session.admin()).delete_topic(name)
 
 
-def ordinary_topic(arguments: Arguments, action: str) -> str:
-    """Return the `name` argument. Raises RequestError if it names one of the coordinators' topics.
+async def empty(session: Session, arguments: Arguments) -> None:
+    """Delete all records of a topic, provided that the `confirm` argument repeats its name.
 
-    Brokers allow these topics to be deleted or expanded, but the groups or transactions that are
-    stored in them are then lost.
+    The topic keeps its configs, and offsets continue where they were. Nothing is deleted if a
+    partition has no leader, or if the topic's cleanup policy does not allow deletion.
     """
-    if (name := arguments.text("name")) in INTERNAL_TOPICS:
+    name = _confirmed_topic(arguments, "empty")
+    partitions = (await session.topology()).topic(name).partitions
+    if offline := [f"{name}-{n}" for n, each in sorted(partitions.items()) if each.leader < 0]:
+        text = f"Nothing was deleted, because there is no leader for {some_of(offline)}."
+        raise RequestError(text, HTTPStatus.CONFLICT)
+    admin = await session.admin()
+    survey = Survey(admin, _EMPTYING_TIMEOUT_S)
+    emptied = await survey.each(
+        [TopicPartition(name, number) for number in sorted(partitions)],
+        partition_name,
+        lambda each, ms: admin.delete_records({each: _HIGH_WATERMARK}, timeout_ms=ms),
+    )
+    errors = [each.error for each in survey.gaps if isinstance(each.error, BrokerError)]
+    if not emptied and any(each.code is ErrorCode.POLICY_VIOLATION for each in errors):
         raise RequestError(
-            f"The console does not {action} {name}, because the brokers store the state of groups "
-            "or transactions in it.",
+            f"Nothing was deleted, because the cleanup.policy of {name} does not include delete. "
+            "Change it to compact,delete on the Configs tab, empty the topic, and change it back.",
+            HTTPStatus.CONFLICT,
+        )
+    if survey.gaps:
+        done = f"Only {len(emptied):,} of {len(partitions):,} partitions are known to be empty."
+        raise RequestError(" ".join([done, *describe_gaps(survey.gaps)]), HTTPStatus.CONFLICT)
+
+
+def _confirmed_topic(arguments: Arguments, action: str) -> str:
+    name = ordinary_topic(arguments.text("name"), action)
+    if arguments.text("confirm", "") != name:
+        raise RequestError("The name that you typed does not match the topic's name.")
+    return name
+
+
+def ordinary_topic(name: str, action: str) -> str:
+    """Return a topic's name. Raises RequestError if it is one of `PROTECTED_TOPICS`.
+
+    Brokers allow these topics to be deleted or expanded, but the state that is stored in them is
+    then lost.
+    """
+    if name in PROTECTED_TOPICS:
+        raise RequestError(
+            f"The console does not {action} {name}, because {PROTECTED_TOPICS[name]} in it.",
             HTTPStatus.FORBIDDEN,
         )
     return name

@@ -1,6 +1,4 @@
-"""Request handlers that list topics and show one topic's partitions, consumer groups and
-configs.
-"""
+"""Request handlers that show one topic's partitions, consumer groups and configs."""
 
 from __future__ import annotations
 

@@ -19,6 +19,7 @@ from minikafka.console.reading.decoding import NUMBERS
 from minikafka.console.reading.entries import PARTS, Part
 from minikafka.console.reading.registry import id_header, split_prefix
 from minikafka.console.views.records import named_entry
+from minikafka.console.views.topic_changes import ordinary_topic
 from minikafka.console.watching.session import Session
 from minikafka.operations.schema_codecs import Codec
 from minikafka.records.json_text import check_json, compact
@@ -60,7 +61,11 @@ async def resend(session: Session, arguments: Arguments) -> Json:
     record, is_same_topic = entry.record, topic == entry.topic_partition.topic
     if arguments.includes("headers"):
         record = record._replace(headers=_headers(arguments))
-    edited = tuple(part for part in PARTS if arguments.includes(part) or arguments.has(f"{part}As"))
+    edited = tuple(
+        part
+        for part in PARTS
+        if arguments.includes(part) or arguments.text(f"{part}As", "") == "null"
+    )
     for part in edited:
         record = await _with_part(session, arguments, topic, record, part)
     checked = edited if is_same_topic else PARTS
@@ -162,12 +167,12 @@ def _bytes(arguments: Arguments, name: str, label: str) -> bytes | None:
 async def _check_schemas(
     session: Session, arguments: Arguments, topic: str, record: Record, parts: tuple[Part, ...]
 ) -> Json:
-    """Reject data without a schema id if the topic has a schema, unless `withoutSchema` is set.
+    """Reject data without a schema id if the topic has a schema and `checkSchema` is true.
 
     Such a record would stop the topic's consumers. If the registry cannot be queried, return a
     warning for the response instead.
     """
-    if session.registry is None or arguments.is_true("withoutSchema"):
+    if session.registry is None or not arguments.is_true("checkSchema"):
         return {}
     for part in parts:
         if (record.key if part == "key" else record.value) is None or split_prefix(record, part)[0]:
@@ -188,7 +193,7 @@ async def _check_schemas(
 
 
 async def _send(session: Session, topic: str, partition: int | None, record: Record) -> Json:
-    partitions = (await session.topology()).topic(topic).partitions
+    partitions = (await session.topology()).topic(ordinary_topic(topic, "write to")).partitions
     if partition is not None and partition not in partitions:
         raise RequestError(f"The topic {topic} only has partitions 0 to {len(partitions) - 1}.")
     producer: Producer = Producer(

@@ -182,9 +182,11 @@ def test_data_without_a_schema_needs_confirmation_if_the_topic_has_one(console, 
     registry.add(f"{name}-value", PAYMENT)
     write = partial(console.post, "record/write", name=name, key="k", value='{"id": 1}')
     with pytest.raises(Refused, match=r"have a schema \(AVRO"):
-        write()
-    assert write(valueAs="null")["offset"] == "0"
-    assert write(withoutSchema=True)["offset"] == "1"
+        write(checkSchema=True)
+    assert write(checkSchema=True, valueAs="null")["offset"] == "0"
+    assert write()["offset"] == "1"
+    copy = console.post("record/resend", name=name, partition=0, offset=1, to=name, keyAs="hex")
+    assert stored(console, name, copy, "key") == b"k"
 
 
 def test_large_avro_value_is_decoded_in_the_list(console, topic, producer, registry):

@@ -93,7 +93,7 @@ function openRecordForm({ title, action, editors, below, send }) {
     submit: async (values) => {
       const content = Object.assign({}, ...editors.map((each) => each.arguments()));
       try {
-        await send({ ...content, withoutSchema: "withoutSchema" in values }, values);
+        await send({ ...content, checkSchema: !("withoutSchema" in values) }, values);
       } catch (error) {
         // Only the server knows whether another target topic has a schema.
         wasRefused = Boolean(about()?.registry) && String(error).includes("without a schema");

@@ -1,4 +1,4 @@
-// The forms for resetting and deleting a group's offsets. A reset first shows a plan and then
+// The forms for resetting and deleting a group's offsets. A reset first shows a plan, and then
 // commits exactly the planned offsets.
 
 import { h } from "../core/dom.js";

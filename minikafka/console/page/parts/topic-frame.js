@@ -1,4 +1,4 @@
-// The header that all views of a topic share, and the forms for expanding or deleting the topic.
+// The header that all views of a topic share, and the forms for expanding, emptying or deleting it.
 
 import { address, here } from "../core/address.js";
 import { h } from "../core/dom.js";

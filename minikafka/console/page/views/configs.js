@@ -1,4 +1,4 @@
-// The view of a topic's configs and their sources. Each change affects only one config.
+// The view of a topic's configs and their sources. Each change affects one config.
 
 import { h } from "../core/dom.js";
 import { live, mayChange } from "../core/live.js";

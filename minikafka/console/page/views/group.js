@@ -1,4 +1,5 @@
-// The view of one group, with its members and their partitions, its lag and its rebalances.
+// The view of one group, with its members and their partitions, its lag and its
+// rebalances.
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";

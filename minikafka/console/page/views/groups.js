@@ -1,4 +1,4 @@
-// The list of groups of all types.
+// The list of groups of all types, with their members, topics and lag.
 
 import { h } from "../core/dom.js";
 import { count, plural } from "../core/format.js";

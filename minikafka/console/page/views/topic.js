@@ -1,4 +1,4 @@
-// The live view of a topic's partitions and of the groups that consume the topic.
+// The live view of a topic's partitions and of the groups that consume it.
 
 import { h } from "../core/dom.js";
 import { bytes, count, plural, short } from "../core/format.js";

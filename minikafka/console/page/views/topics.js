@@ -1,4 +1,4 @@
-// The list of topics, and the form for creating a topic.
+// The list of topics with their sizes and retention, and the form for creating a topic.
 
 import { address, changed } from "../core/address.js";
 import { h } from "../core/dom.js";
