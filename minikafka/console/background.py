@@ -40,7 +40,8 @@ class ConsoleThread:
 
 def open_console(cluster: Cluster, *, port: int = 0, read_only: bool = False) -> ConsoleThread:
     """Return a context manager that serves the web console for a test cluster. The console includes
-    the "What if" page, which injects failures into the cluster.
+    the "What if" page, which injects failures into the cluster. It uses the cluster's schema
+    registry if one is running.
 
     On a secured cluster, the console authenticates as the user `admin`. For example:
 
@@ -48,5 +49,11 @@ def open_console(cluster: Cluster, *, port: int = 0, read_only: bool = False) ->
             input(f"Open {console.url}, then press Enter")
     """
     client = cluster.client_settings("sdk")
-    options = ConsoleOptions(cluster.bootstrap, client, port=port, read_only=read_only)
+    options = ConsoleOptions(
+        cluster.bootstrap,
+        client,
+        port=port,
+        read_only=read_only,
+        schema_registry=cluster.registry_url,
+    )
     return ConsoleThread(options, cluster)

@@ -8,12 +8,16 @@ import { keepToken } from "./core/server.js";
 import { icon } from "./parts/icons.js";
 import { badge, empty } from "./parts/panels.js";
 import { accessView } from "./views/access.js";
+import { brokerView } from "./views/broker.js";
 import { clusterView } from "./views/cluster.js";
 import { configsView } from "./views/configs.js";
+import { deadLettersView } from "./views/dead-letters.js";
 import { groupView } from "./views/group.js";
 import { groupsView } from "./views/groups.js";
 import { recordView } from "./views/record.js";
 import { recordsView } from "./views/records.js";
+import { schemaView } from "./views/schema.js";
+import { schemasView } from "./views/schemas.js";
 import { topicView } from "./views/topic.js";
 import { topicsView } from "./views/topics.js";
 import { transactionsView } from "./views/transactions.js";
@@ -26,7 +30,7 @@ import { whatIfView } from "./views/what-if.js";
  * @type {[string, Record<string, View>][]}
  */
 const SECTIONS = [
-  ["Cluster", { cluster: clusterView }],
+  ["Cluster", { cluster: clusterView, broker: brokerView }],
   [
     "Topics",
     {
@@ -35,9 +39,11 @@ const SECTIONS = [
       records: recordsView,
       record: recordView,
       configs: configsView,
+      "dead-letters": deadLettersView,
     },
   ],
   ["Groups", { groups: groupsView, group: groupView }],
+  ["Schemas", { schemas: schemasView, schema: schemaView }],
   ["Transactions", { transactions: transactionsView }],
   ["Access", { access: accessView }],
   ["What if", { "what-if": whatIfView }],

@@ -59,7 +59,13 @@ type TopicRow = {
   replicas: number;
   underReplicated: number;
   offline: number;
+  records: Long | null;
+  bytes: Long | null;
+  policy: string | null;
+  retentionMs: Long | null;
+  retentionBytes: Long | null;
 };
+type TopicList = Incomplete & Paged<TopicRow> & { pending: string[] };
 type ByName = [name: string, figure: Long | null][];
 type Replica = { broker: number; inSync: boolean; logEnd: Long | null; bytes: Long | null };
 type Partition = {
@@ -84,8 +90,22 @@ type Config = {
   value: string | null;
   source: string;
   isOwn: boolean;
+  isSensitive: boolean;
   fallback: string | null;
   documentation: string | null;
+};
+type LogDirectory = {
+  path: string;
+  error: string | null;
+  replicas: number | null;
+  bytes: Long | null;
+  freeBytes: Long | null;
+  totalBytes: Long | null;
+};
+type BrokerView = Incomplete & {
+  broker: Broker;
+  directories: LogDirectory[] | null;
+  configs: Config[] | null;
 };
 
 /** A formatted key, value or header value. It is null if the field is null in the record. */
@@ -133,7 +153,53 @@ type DraftHeader = { name: string; value: string; valueAs: string };
 type Draft = { key: DraftPart | null; value: DraftPart | null; headers: DraftHeader[] | null };
 type SchemaChoice = { label: string; messages: string[]; example: string };
 
-type GroupRow = { id: string; type: string; state: string };
+type DeadLetter = {
+  partition: number;
+  offset: Long;
+  timestamp: Long;
+  origin: { name: string; partition: number | null; offset: Long | null };
+  group: string | null;
+  attempts: Long | null;
+  key: string | null;
+  cause: string | null;
+};
+type DeadLetterPage = Incomplete & { rows: DeadLetter[]; next: string | null; others: number };
+type Resent = Incomplete & { topics: [name: string, records: number][]; total: number };
+type ResendPlan = Resent & {
+  duplicates: number;
+  withoutOrigin: number;
+  withoutContent: number;
+  undeliverable: number;
+  before: string;
+};
+type ResendOutcome = Resent & {
+  rejected: number;
+  failure: string | null;
+  lastPosition: string | null;
+};
+
+type SchemaVersion = { version: number; schemaId: number; type: string; compatibility: string };
+type SubjectList = Incomplete &
+  Paged<{ subject: string; latest: SchemaVersion | null }> & { isPending: boolean };
+type SchemaView = SchemaVersion & {
+  versions: number[];
+  text: string;
+  isCut: boolean;
+  references: { name: string; subject: string; version: number }[];
+  against: number | null;
+  changes: [kind: "same" | "removed" | "added" | "skipped", text: string][];
+};
+
+/** If `isPartial` is true, the totals leave out the partitions that are unavailable. */
+type LagTotals = { lag: Long | null; lost: Long | null; isPartial: boolean };
+type GroupFigures = LagTotals & {
+  members: number;
+  topics: string[];
+  topicCount: number;
+  cause: string | null;
+};
+type GroupRow = { id: string; type: string; state: string; figures: GroupFigures | null };
+type GroupList = Incomplete & Paged<GroupRow> & { isPending: boolean; isComplete: boolean };
 type Member = {
   id: string;
   name: string;
@@ -150,9 +216,11 @@ type Position = {
   committed: Long | null;
   end: Long | null;
   lag: Long | null;
+  lost: Long | null;
   owners: string[];
 };
 type GroupView = Incomplete &
+  LagTotals &
   Paged<Position> & {
     type: string;
     state: string;
@@ -160,6 +228,7 @@ type GroupView = Incomplete &
     members: Member[];
     memberCount: number;
     topics: string[];
+    causes: { title: string; text: string }[];
     lags: Point[];
     timeline: TimelineEvent[];
   };

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from functools import partial
 from typing import Final
 
 from minikafka.console.arguments import Arguments, Json
@@ -10,6 +12,7 @@ from minikafka.console.watching.session import Session
 from minikafka_client import Admin, BrokerError, ErrorCode, PatternType
 
 _USERS_TIMEOUT_MS: Final = 5000
+_NUMBER: Final = re.compile(r"[0-9][0-9,]*(?:\.[0-9]+)?")
 
 _Rows = list[list[str]]
 
@@ -50,10 +53,16 @@ async def _quotas(admin: Admin) -> _Rows:
 _KINDS: Final = {"users": _users, "rights": _acls, "quotas": _quotas}
 
 
+def _sort_key(column: int, row: list[str]) -> tuple[float, str]:
+    text = row[column]
+    return float(text.replace(",", "")) if _NUMBER.fullmatch(text) else 0, text.casefold()
+
+
 async def listing(session: Session, arguments: Arguments) -> Json:
     """Return one page of users, ACLs or quotas.
 
-    If the cluster rejects the request, the `refusal` field contains the reason.
+    The `sort` argument names a column by its index. If the cluster rejects the request,
+    the `refusal` field contains the reason.
     """
     kind = arguments.choice("kind", _KINDS)
 
@@ -70,5 +79,9 @@ async def listing(session: Session, arguments: Arguments) -> Json:
             if is_open
             else str(error)
         )
-    shown, paging = arguments.page_of([row for row in rows if arguments.matches(" ".join(row))])
+    keys = {
+        str(column): partial(_sort_key, column) for column in range(len(rows[0]) if rows else 0)
+    }
+    matching = [row for row in rows if arguments.matches(" ".join(row))]
+    shown, paging = arguments.page_of(arguments.in_order(matching, keys) if rows else [])
     return {"rows": list(shown), **paging, "refusal": refusal}

@@ -38,22 +38,25 @@ async def _partitions_of(session: Session, topic: str) -> list[TopicPartition]:
     return [TopicPartition(topic, number) for number in numbers]
 
 
+async def _chosen_partitions(session: Session, arguments: Arguments) -> list[TopicPartition] | None:
+    if not arguments.has("topic") and not arguments.has("partition"):
+        return None
+    partitions = await _partitions_of(session, topic := arguments.text("topic"))
+    if not arguments.has("partition"):
+        return partitions
+    chosen = TopicPartition(topic, arguments.number("partition", most=INT32_MAX))
+    if chosen not in partitions:
+        raise RequestError(f"There is no partition {partition_name(chosen)}.")
+    return [chosen]
+
+
 async def plan(session: Session, arguments: Arguments) -> Json:
-    """Preview a reset of a group's offsets, for one partition, one topic or all topics. Return the old and new
-    offset of each partition without committing anything.
+    """Preview a reset of a group's offsets, for one partition, one topic or all topics. Return the
+    old and new offset of each partition without committing anything.
 
     The request fails if the offsets of any partition are unavailable.
     """
-    topic_partitions = (
-        await _partitions_of(session, arguments.text("topic")) if arguments.has("topic") else None
-    )
-    if arguments.has("partition"):
-        chosen = TopicPartition(
-            arguments.text("topic"), arguments.number("partition", most=INT32_MAX)
-        )
-        if chosen not in (topic_partitions or ()):
-            raise RequestError(f"There is no partition {partition_name(chosen)}.")
-        topic_partitions = [chosen]
+    topic_partitions = await _chosen_partitions(session, arguments)
     survey = await session.survey()
     planned = await plan_reset(survey, arguments.text("id"), _target(arguments), topic_partitions)
     if survey.gaps:

@@ -2,93 +2,59 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping
 from http import HTTPStatus
-from typing import Final
+from operator import attrgetter
+from typing import Any, Final
 
 from minikafka.console.arguments import Arguments, Json, RequestError, long
+from minikafka.console.views.group_list import cost_s, is_partial, known_lag, listing_query
+from minikafka.console.views.lag_causes import Cause, lag_causes, trend_of
+from minikafka.console.watching.logs import leader_offsets
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.rebalances import GroupHistory, member_names
 from minikafka.console.watching.session import Session, describe_gaps
-from minikafka.operations import GroupLag, group_lags, list_groups
+from minikafka.operations import GroupLag, PartitionProgress, Survey, group_lags
 from minikafka.operations.topics import partition_name
 from minikafka_client import (
-    GroupListing,
+    LogMark,
     MemberDescription,
     StreamsGroupDescription,
     Task,
     TopicPartition,
 )
 
-_LISTED_A_SECOND: Final = 500
-_DESCRIBED_A_SECOND: Final = 5
-_PARTITIONS_A_SECOND: Final = 300
 _MEMBERS_SHOWN: Final = 100
 _OWNED_SHOWN: Final = 24
-
-
-def listing_query(session: Session) -> Query[tuple[list[GroupListing], list[str]]]:
-    """Return a cacheable query that lists all groups, sorted by name. The query's result also has
-    notes about any groups that could not be listed.
-    """
-
-    async def ask() -> tuple[list[GroupListing], list[str]]:
-        survey = await session.survey()
-        return await list_groups(survey), describe_gaps(survey.gaps)
-
-    return Query("groups", ask, lambda found: max(1, len(found[0]) / _LISTED_A_SECOND))
-
-
-async def _listed(session: Session, arguments: Arguments) -> tuple[Sequence[GroupListing], Json]:
-    groups, missing = await session.cache.get(listing_query(session))
-    rows, paging = arguments.page_of([each for each in groups if arguments.matches(each.group_id)])
-    return rows, paging | {"missing": missing}
-
-
-async def listing(session: Session, arguments: Arguments) -> Json:
-    """Return one page of the list of groups."""
-    groups, paging = await _listed(session, arguments)
-    rows = [{"id": g.group_id, "type": g.group_type or "classic", "state": g.state} for g in groups]
-    return {"rows": rows, **paging}
-
-
-async def lags(session: Session, arguments: Arguments) -> list[tuple[str, str | None]]:
-    """Return the name and total lag of each group on the requested page of the list of groups."""
-    names = tuple(each.group_id for each in (await _listed(session, arguments))[0])
-
-    async def ask() -> tuple[list[tuple[str, str | None]], float]:
-        found = await group_lags(await session.survey(), names)
-        every_s = len(names) / _DESCRIBED_A_SECOND + sum(map(_cost_s, found))
-        return [(each.group.group_id, long(_lag(each))) for each in found], every_s
-
-    return (await session.cache.get(Query(("lags", names), ask, lambda found: found[1])))[0]
+_SORT_KEYS: Final[Mapping[str, Callable[[PartitionProgress], Any]]] = {
+    "partition": attrgetter("topic_partition"),
+    "committed": attrgetter("offset"),
+    "end": attrgetter("end_offset"),
+    "lag": attrgetter("lag"),
+    "lost": attrgetter("lost"),
+}
 
 
 async def single(session: Session, arguments: Arguments) -> Json:
-    """Return a group's state, members and rebalance history, and the committed offset and lag of
+    """Return a group's state, members, rebalance history and reasons for lag, and the offsets of
     the partitions on the requested page.
     """
     name = arguments.text("id")
     history = session.history.groups.get(name, GroupHistory)
-
-    async def ask() -> tuple[GroupLag, list[str]]:
-        survey = await session.survey()
-        for found in await group_lags(survey, [name]):
-            history.poll(session.now_ms(), found.group, _cost_s(found))
-            if (lag := _lag(found)) is not None and not survey.gaps:
-                history.lags.add(session.now_ms(), lag, _cost_s(found))
-            return found, describe_gaps(survey.gaps)
-        raise RequestError(" ".join(describe_gaps(survey.gaps)), HTTPStatus.NOT_FOUND)
-
-    query = Query(("group", name), ask, lambda found: max(0.3, _cost_s(found[0])))
-    found, missing = await session.cache.get(query)
+    query = Query(
+        ("group", name),
+        lambda: _observe(session, name, history),
+        lambda found: max(0.3, cost_s(found[0])),
+    )
+    found, causes, missing = await session.cache.get(query)
     group, partitions = found.group, found.partitions
     names = member_names(group.members)
     owners: dict[TopicPartition, list[str]] = {}
     for member in group.members:
         for owned in member.assignment:
             owners.setdefault(owned, []).append(names[member.member_id])
-    shown, paging = arguments.page_of(partitions)
+    keys = {**_SORT_KEYS, "member": lambda each: owners.get(each.topic_partition)}
+    shown, paging = arguments.page_of(arguments.in_order(partitions, keys))
     details = found.details
     threads = details.members if isinstance(details, StreamsGroupDescription) else []
     standbys = {each.member_id: each.standby_tasks for each in threads}
@@ -102,21 +68,64 @@ async def single(session: Session, arguments: Arguments) -> Json:
         ],
         "memberCount": len(group.members),
         "topics": sorted({each.topic_partition.topic for each in partitions}),
-        "rows": [
-            {
-                "topic": each.topic_partition.topic,
-                "partition": each.topic_partition.partition,
-                "committed": long(each.offset),
-                "end": long(each.end_offset),
-                "lag": long(each.lag),
-                "owners": owners.get(each.topic_partition, [])[:_OWNED_SHOWN],
-            }
-            for each in shown
-        ],
+        "rows": [_position(each, owners.get(each.topic_partition, [])) for each in shown],
         **paging,
+        "lag": long(known_lag(found)),
+        "lost": long(found.shown_lost),
+        "isPartial": is_partial(found),
+        "causes": [each._asdict() for each in causes],
         "lags": list(history.lags.points),
         "timeline": history.timeline.shown(),
         "missing": missing,
+    }
+
+
+async def _observe(
+    session: Session, name: str, history: GroupHistory
+) -> tuple[GroupLag, list[Cause], list[str]]:
+    """Describe a group, add the result to its history, and explain its lag."""
+    survey = await session.survey()
+    for found in await group_lags(survey, [name]):
+        now_ms, every_s, trend = session.now_ms(), cost_s(found), None
+        history.poll(now_ms, found.group, every_s)
+        if (lag := known_lag(found)) is not None and not survey.gaps:
+            history.lags.add(now_ms, lag, every_s)
+            history.commits.add(now_ms, sum(each.offset or 0 for each in found.partitions), every_s)
+            trend = trend_of(history.commits.points, history.lags.points)
+        blocked = await _blocked(session, survey.for_optional_data(), found)
+        return found, list(lag_causes(found, trend, blocked)), describe_gaps(survey.gaps)
+    # Without a response from the coordinator, it is not known whether the group exists.
+    is_unknown = any(each.error is not None and each.error.retriable for each in survey.gaps)
+    status = HTTPStatus.BAD_GATEWAY if is_unknown else HTTPStatus.NOT_FOUND
+    raise RequestError(" ".join(describe_gaps(survey.gaps)), status)
+
+
+async def _blocked(session: Session, survey: Survey, group: GroupLag) -> set[TopicPartition]:
+    """Return the partitions in which a member waits at the first offset of an open transaction."""
+    behind = {p.topic_partition: p.offset for p in group.partitions if p.lag and p.member_id}
+    if not behind:
+        return set()
+    topology = await session.topology()
+    known = [each for each in behind if each in topology.partitions]
+    stables = await leader_offsets(survey, topology, known, LogMark.LAST_STABLE)
+    ends = {each.topic_partition: each.end_offset or 0 for each in group.partitions}
+    # Clients do not commit the offset of the marker that may precede the open transaction.
+    return {
+        each
+        for each, stable in stables.items()
+        if stable < ends[each] and behind[each] in (stable - 1, stable)
+    }
+
+
+def _position(position: PartitionProgress, owners: list[str]) -> Json:
+    return {
+        "topic": position.topic_partition.topic,
+        "partition": position.topic_partition.partition,
+        "committed": long(position.offset),
+        "end": long(position.end_offset),
+        "lag": long(position.lag),
+        "lost": long(position.lost),
+        "owners": owners[:_OWNED_SHOWN],
     }
 
 
@@ -142,11 +151,3 @@ def _member(member: MemberDescription, name: str, standbys: list[Task]) -> Json:
         "ownsCount": len(member.assignment),
         "standbys": [str(each) for each in standbys[:_OWNED_SHOWN]],
     }
-
-
-def _lag(group: GroupLag) -> int | None:
-    return group.total_lag if any(each.lag is not None for each in group.partitions) else None
-
-
-def _cost_s(group: GroupLag) -> float:
-    return (len(group.partitions) + len(group.group.members)) / _PARTITIONS_A_SECOND

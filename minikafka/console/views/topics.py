@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from minikafka.console.arguments import Arguments, Json, long
-from minikafka.console.views.groups import listing_query
+from minikafka.console.views.configs import config_rows
+from minikafka.console.views.group_list import listing_query
 from minikafka.console.watching.history import Rate
 from minikafka.console.watching.logs import describe_partitions, sizes_query
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session, describe_gaps
-from minikafka.console.watching.topology import Topology, is_under_replicated
 from minikafka.operations import Survey
 from minikafka.operations.group_kinds import SHARE
 from minikafka_client import (
@@ -28,13 +28,6 @@ _PARTITIONS_PER_PAGE: Final = 12
 _READERS_SHOWN: Final = 12
 _GROUPS_A_REQUEST: Final = 200
 _GROUPS_A_SECOND: Final = 25
-_SOURCES: Final = {
-    ConfigSource.DYNAMIC_TOPIC_CONFIG: "this topic",
-    ConfigSource.DYNAMIC_BROKER_CONFIG: "set for the broker",
-    ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG: "set for all brokers",
-    ConfigSource.STATIC_BROKER_CONFIG: "the broker's file",
-    ConfigSource.DEFAULT_CONFIG: "default",
-}
 
 _Offsets = dict[str, dict[TopicPartition, int]]
 
@@ -50,43 +43,6 @@ class _Readership(NamedTuple):
     counts: Counter[str]
     group_count: int
     missing: list[str]
-
-
-def _listed(topology: Topology, arguments: Arguments) -> tuple[Sequence[TopicDescription], Json]:
-    shown = [
-        topic
-        for name, topic in topology.topics.items()
-        if arguments.matches(name) and (arguments.has("internal") or not topic.is_internal)
-    ]
-    return arguments.page_of(shown)
-
-
-async def listing(session: Session, arguments: Arguments) -> Json:
-    """Return one page of the list of topics."""
-    topics, paging = _listed(await session.topology(), arguments)
-    rows = [
-        {
-            "name": topic.name,
-            "partitions": len(topic.partitions),
-            "replicas": max((len(each.replicas) for each in topic.partitions.values()), default=0),
-            "underReplicated": sum(map(is_under_replicated, topic.partitions.values())),
-            "offline": sum(each.leader < 0 for each in topic.partitions.values()),
-        }
-        for topic in topics
-    ]
-    return {"rows": rows, **paging}
-
-
-async def sizes(session: Session, arguments: Arguments) -> list[tuple[str, str | None]]:
-    """Return the name and the size in bytes of the topic given by the `name` argument. Without that
-    argument, return them for each topic on the requested page of the topic list.
-    """
-    known = (await session.cache.get(sizes_query(session))).of_topics
-    if arguments.has("name"):
-        names = [arguments.text("name")]
-    else:
-        names = [topic.name for topic in _listed(await session.topology(), arguments)[0]]
-    return [(name, long(known.get(name))) for name in names]
 
 
 def _shown(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPartition], Json]:
@@ -198,22 +154,8 @@ def _configs_query(session: Session, name: str) -> Query[dict[str, ConfigEntry]]
 
 
 async def configs(session: Session, arguments: Arguments) -> list[Json]:
-    """Return a topic's configs, with topic-level overrides first.
-
-    `fallback` is the value that a config would have without the override.
-    """
+    """Return a topic's configs, with topic-level overrides first."""
     name = arguments.text("name")
     (await session.topology()).topic(name)
     entries = await session.cache.get(_configs_query(session, name))
-    own = ConfigSource.DYNAMIC_TOPIC_CONFIG
-    return [
-        {
-            "name": each.name,
-            "value": each.value,
-            "source": _SOURCES.get(each.source, "unknown"),
-            "isOwn": each.source is own,
-            "fallback": next((f"{value} ({key})" for key, value, _ in each.synonyms[1:]), None),
-            "documentation": each.documentation,
-        }
-        for each in sorted(entries.values(), key=lambda each: (each.source is not own, each.name))
-    ]
+    return config_rows(entries, ConfigSource.DYNAMIC_TOPIC_CONFIG)

@@ -2,6 +2,7 @@
 // time zone.
 
 const UNKNOWN = "–";
+const SECONDS = { year: 31_536_000, day: 86_400, h: 3600, min: 60, s: 1 };
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 const CLOCK = /** @type {const} */ ({ hour: "2-digit", minute: "2-digit", second: "2-digit" });
@@ -43,11 +44,21 @@ export function bytes(value) {
   return `${scaled.toFixed(power && scaled < 100 ? 1 : 0)} ${unit}`;
 }
 
-/** @param {number} ms */
+/** Format a duration in its two largest units, as in `1 h 30 min`. @param {number} ms */
 export function duration(ms) {
-  const seconds = Math.max(0, Math.round(ms / 1000));
-  if (seconds < 120) return `${seconds} s`;
-  return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
+  if (ms < 1000) return `${Math.max(0, Math.round(ms))} ms`;
+  if (ms < 10_000) return `${Number((ms / 1000).toFixed(1))} s`;
+  let rest = Math.round(ms / 1000);
+  const parts = Object.entries(SECONDS).map(([unit, seconds]) => {
+    const number = Math.floor(rest / seconds);
+    rest %= seconds;
+    return number && (seconds >= SECONDS.day ? plural(number, unit) : `${number} ${unit}`);
+  });
+  const first = parts.findIndex(Boolean);
+  return parts
+    .slice(first, first + 2)
+    .filter(Boolean)
+    .join(" ");
 }
 
 /** Format a time of day, as in `14:03:59 CET`. @param {number} at */

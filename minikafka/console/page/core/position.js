@@ -30,6 +30,11 @@ export function remember(changes, query) {
   redraw();
 }
 
+/** Read the current page of records again, including the records that have arrived since. */
+export function readAgain() {
+  remember({ ends: undefined, refreshes: (place().refreshes ?? 0) + 1 });
+}
+
 /** Go to another page of records. @param {Changes} query @param {Place} state */
 export function turnTo(query, state) {
   history.pushState(state, "", changed(query));

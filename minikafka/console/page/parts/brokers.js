@@ -7,13 +7,18 @@ import { badge } from "./panels.js";
 /** @type {Record<Broker["state"], [Tone, string]>} */
 const STATES = { up: ["good", "up"], fenced: ["bad", "fenced"], silent: ["warn", "no response"] };
 
+/** @param {Pick<Broker, "state">} broker */
+export function brokerBadge({ state }) {
+  return badge(...STATES[state]);
+}
+
 /** @param {Broker} broker @param {import("../core/dom.js").Child[]} more */
 export function brokerTile({ id, state, role }, ...more) {
   const isActive = role === "active controller";
   return h(
     "article.broker",
     { key: id, class: state },
-    h("header", null, h("h3", null, `Broker ${id}`), badge(...STATES[state])),
+    h("header", null, h("h3", null, `Broker ${id}`), brokerBadge({ state })),
     h("p.role", { class: isActive && "active" }, isActive && icon("leader"), role),
     more,
   );

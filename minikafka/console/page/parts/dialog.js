@@ -11,14 +11,15 @@ import { notice } from "./panels.js";
  * @property {string} title
  * @property {(values: Query, redraw: () => void) => import("../core/dom.js").Child} body redrawn on
  *   each input
- * @property {string} action the label of the button that submits
+ * @property {string} action the label of the button that submits, or empty for no such button
  * @property {(values: Query) => Promise<unknown>} submit may throw an error to show
  * @property {boolean} [destroys]
  * @property {boolean} [isWide]
+ * @property {boolean} [staysOpen] whether the form shows its result instead of closing
  */
 
 /** Open a form, and return a function that redraws it. @param {Form} form */
-export function openForm({ title, body, action, submit, destroys, isWide }) {
+export function openForm({ title, body, action, submit, destroys, isWide, staysOpen }) {
   const dialog = document.body.appendChild(document.createElement("dialog"));
   let failure = "";
   let isBusy = false;
@@ -33,24 +34,28 @@ export function openForm({ title, body, action, submit, destroys, isWide }) {
     event.preventDefault();
     if (isBusy) return;
     isBusy = true;
+    failure = "";
     draw();
     try {
       await submit(values());
-      dialog.close();
+      if (!staysOpen) dialog.close();
       refresh();
     } catch (error) {
       failure = messageOf(error);
     }
     isBusy = false;
     draw();
-    dialog.querySelector("[role=alert]")?.scrollIntoView({ block: "center" });
+    [...dialog.querySelectorAll(".notice")].at(-1)?.scrollIntoView({ block: "center" });
   }
 
   function draw() {
     const kind = { class: destroys ? "danger" : "primary", "aria-busy": String(isBusy) };
-    const buttons = [button("Cancel", () => dialog.close()), h("button", kind, action)];
+    const close = button(action && !staysOpen ? "Cancel" : "Close", () => dialog.close());
+    const buttons = [close, action && h("button", kind, action)];
     const parts = [h("h2", null, title), body(values(), draw), failure && notice("bad", failure)];
-    patch(dialog, [h("form", { onsubmit, oninput: draw }, parts, h("footer.row", null, buttons))]);
+    // A click may have sorted a table.
+    const events = { onsubmit, oninput: draw, onclick: draw };
+    patch(dialog, [h("form", events, parts, h("footer.row", null, buttons))]);
   }
 
   dialog.classList.toggle("wide", Boolean(isWide));
@@ -61,6 +66,11 @@ export function openForm({ title, body, action, submit, destroys, isWide }) {
   return draw;
 }
 
+/** Show a dialog that can only be closed. @param {string} title @param {Form["body"]} body */
+export function report(title, body) {
+  openForm({ title, body, action: "", submit: async () => {} });
+}
+
 /**
  * Run an action that needs no form, and show a dialog if the action fails.
  * @param {Promise<unknown>} work
@@ -69,7 +79,6 @@ export async function attempt(work) {
   try {
     await work;
   } catch (error) {
-    const body = () => notice("bad", messageOf(error));
-    openForm({ title: "The action failed", body, action: "Close", submit: async () => {} });
+    report("The action failed", () => notice("bad", messageOf(error)));
   }
 }

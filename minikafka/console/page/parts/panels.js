@@ -3,6 +3,7 @@
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { icon } from "./icons.js";
+import { localOrder, serverOrder, sortedRows, sortingHeading } from "./sorting.js";
 
 /** @typedef {import("../core/dom.js").Child} Child */
 
@@ -43,15 +44,23 @@ export function facts(...pairs) {
 }
 
 /**
- * Return a table. A title that starts with `#` marks a numeric column.
- * @param {string[]} titles @param {[key: string | number, ...cells: Child[]][]} rows
+ * Return a sortable table. A title that starts with `#` marks a numeric column. For a list that the
+ * server sorts, `columns` maps the server's name of each column to its title.
+ * @param {string[] | Record<string, string>} columns @param {import("./sorting.js").Row[]} rows
  * @param {Child} whenEmpty
  */
-export function table(titles, rows, whenEmpty) {
+export function table(columns, rows, whenEmpty) {
   if (!rows.length) return empty(whenEmpty);
+  const [titles, isLocal] = [Object.values(columns), Array.isArray(columns)];
+  const order = isLocal ? localOrder(titles) : serverOrder(Object.keys(columns));
   const kinds = titles.map((title) => ({ class: title.startsWith("#") && "number" }));
-  const head = titles.map((title, index) => h("th", kinds[index], title.replace("#", "")));
-  const body = rows.map(([key, ...cells]) =>
+  const head = titles.map((title, index) => {
+    const [text, kind] = [title.replace("#", ""), kinds[index]?.class];
+    if (!text || (isLocal && rows.length < 2)) return h("th", kinds[index], text);
+    return sortingHeading(text, index, order, kind ? -1 : 1, kind);
+  });
+  const shown = isLocal ? sortedRows(rows, order, Boolean(kinds[order.column]?.class)) : rows;
+  const body = shown.map(([key, ...cells]) =>
     h(
       "tr",
       { key },

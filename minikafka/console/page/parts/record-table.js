@@ -4,12 +4,12 @@ import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { count, moment, plural } from "../core/format.js";
 import { finishLoading, place, remember } from "../core/position.js";
-import { button } from "./controls.js";
 import { icon } from "./icons.js";
 import { coloured } from "./json-text.js";
 import { notice } from "./panels.js";
 import { content, kindBadge } from "./record-content.js";
 import { recordDetails, recordQuery, wholeRecord } from "./record-details.js";
+import { compare, sortingHeading } from "./sorting.js";
 
 /** @typedef {import("../core/dom.js").Child} Child */
 /**
@@ -21,7 +21,6 @@ import { recordDetails, recordQuery, wholeRecord } from "./record-details.js";
  */
 
 const MAX_OPEN = 10;
-const COLLATOR = new Intl.Collator("en", { numeric: true });
 
 /** @param {import("./record-reading.js").Records} page @param {Query} query */
 export function recordTable(page, query) {
@@ -38,7 +37,7 @@ export function recordTable(page, query) {
     return [summaryRow(id, record, columns, true), h("tr.expanded", { key: `${id} open` }, cell)];
   });
   if (isLoaded) finishLoading();
-  const head = h("tr", null, h("th.toggle", { "aria-label": "Expand" }), columns.map(heading));
+  const head = h("tr", null, h("th.toggle", { "aria-label": "Expand" }), headings(columns));
   const props = { "--fields": page.columns.length };
   const table = h("table.records", props, h("thead", null, head), h("tbody", null, rows));
   return h("div.scrolls", { key: "table" }, table);
@@ -116,13 +115,17 @@ function summaryRow(id, record, columns, isOpen) {
   return h("tr.summary", { key: id, class: isOpen && "open", onclick }, toggle, cells);
 }
 
-/** A click sorts upwards, then downwards, and then restores the order of the log. @param {Column} column */
-function heading({ title, kind }) {
-  const [sortedBy, direction] = place().sort ?? [];
-  const sign = sortedBy === title ? direction : 0;
-  const sort = () => remember({ sort: sign === -1 ? undefined : [title, sign ? -1 : 1] });
-  const state = { class: kind, "aria-sort": sign ? (sign > 0 ? "ascending" : "descending") : null };
-  return h("th", state, button(title, sort, { title: `Sort this page by ${title}` }));
+/** @param {Column[]} columns */
+function headings(columns) {
+  const [sortedBy, sign = 0] = place().sort ?? [];
+  /** @type {import("./sorting.js").Order} */
+  const order = {
+    column: columns.findIndex(({ title }) => title === sortedBy),
+    sign,
+    change: (column, sign) =>
+      remember({ sort: sign ? [columns[column]?.title ?? "", sign] : undefined }),
+  };
+  return columns.map(({ title, kind }, index) => sortingHeading(title, index, order, 1, kind));
 }
 
 /** @param {LogRecord[]} records @param {Column[]} columns */
@@ -131,9 +134,7 @@ function sorted(records, columns) {
   const text = columns.find((column) => column.title === title)?.text;
   if (!text) return records;
   return records.toSorted((first, second) => {
-    const [one = "", other = ""] = [first, second].map((each) => text(each) ?? "");
-    const number = (/** @type {string} */ cell) => Number(cell.replaceAll('"', ""));
-    // The collator orders integers that are too large to differ as doubles.
-    return sign * (number(one) - number(other) || COLLATOR.compare(one, other));
+    const [one = "", other = ""] = [first, second].map((each) => text(each)?.replaceAll('"', ""));
+    return sign * compare(one, other);
   });
 }

@@ -1,4 +1,4 @@
-// The forms for resetting and deleting a group's offsets. A reset first shows a plan, and then
+// The forms for resetting and deleting a group's offsets. A reset first shows a plan and then
 // commits exactly the planned offsets.
 
 import { h } from "../core/dom.js";
@@ -17,8 +17,8 @@ const TARGETS = {
 };
 const MAX_ROWS = 200;
 
-/** @param {string} id @param {GroupView} group */
-export function resetOffsets(id, { topics, type }) {
+/** @param {string} id @param {GroupView} group @param {Position} [only] the partition to reset */
+export function resetOffsets(id, { topics, type }, only) {
   const choices = {
     "": "All of the group's topics",
     ...Object.fromEntries(topics.map((t) => [t, t])),
@@ -26,16 +26,22 @@ export function resetOffsets(id, { topics, type }) {
   const when = { name: "time", type: "datetime-local", step: 1, required: true };
   const number = { name: "number", pattern: "-?[0-9]+", required: true };
   openForm({
-    title: `Reset the offsets of ${id}`,
+    title: `Reset the ${only ? `offset in ${only.topic}-${only.partition}` : "offsets"} of ${id}`,
     body: ({ to }) => [
-      field("Topic", select(choices, { name: "topic", value: "" })),
+      !only && field("Topic", select(choices, { name: "topic", value: "" })),
       field("Reset to", select(TARGETS, { name: "to" })),
       to === "time" && field(`Time in ${ZONE}`, h("input", when)),
       (to === "offset" || to === "shift") && field("Number", h("input", number)),
     ],
     action: "Preview the reset",
     submit: async ({ topic, to, time, number }) => {
-      const plan = await post("group/plan", { id, topic, to, number: number ?? fromField(time) });
+      const where = { topic: only?.topic ?? topic, partition: only?.partition };
+      const plan = await post("group/plan", {
+        id,
+        ...where,
+        to,
+        number: number ?? fromField(time),
+      });
       confirm(id, type, plan.moves);
     },
   });

@@ -3,6 +3,7 @@
 import { address, here } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { mayChangeTopic } from "../core/live.js";
+import { readAgain } from "../core/position.js";
 import { post } from "../core/server.js";
 import { button, field, tabs } from "./controls.js";
 import { openForm } from "./dialog.js";
@@ -15,6 +16,7 @@ export function topicFrame(name) {
   const actions = mayChangeTopic(name) && [
     button("Write a record", () => writeRecord(name)),
     button("Add partitions", () => grow(name)),
+    button("Empty", () => empty(name), { class: "risky" }),
     button("Delete", () => remove(name), { class: "risky" }),
   ];
   return [
@@ -23,6 +25,7 @@ export function topicFrame(name) {
       ["Records", address("records", { name }), view.startsWith("record")],
       ["Partitions", address("topic", { name }), view === "topic"],
       ["Configs", address("configs", { name }), view === "configs"],
+      ["Dead letters", address("dead-letters", { name }), view === "dead-letters"],
     ),
   ];
 }
@@ -43,13 +46,34 @@ function grow(name) {
   });
 }
 
+function confirmation() {
+  return field("Type the topic's name to confirm", h("input", { name: "confirm", required: true }));
+}
+
+/** @param {string} name */
+function empty(name) {
+  const text =
+    "This deletes all records of the topic, and cannot be undone. The topic keeps its partitions " +
+    "and configs, and offsets continue where they are. Groups lose what they have not read yet.";
+  openForm({
+    title: `Empty ${name}?`,
+    body: () => [h("p", null, text), confirmation()],
+    action: "Delete all records",
+    destroys: true,
+    submit: async (values) => {
+      await post("topic/empty", { name, ...values });
+      readAgain();
+    },
+  });
+}
+
 /** @param {string} name */
 function remove(name) {
   openForm({
     title: `Delete ${name}?`,
     body: () => [
       h("p", null, "This deletes all records of the topic on every broker. This cannot be undone."),
-      field("Type the topic's name to confirm", h("input", { name: "confirm", required: true })),
+      confirmation(),
     ],
     action: "Delete the topic",
     destroys: true,

@@ -41,7 +41,7 @@ export function accessView(query) {
   ]);
   const rows = (/** @type {Listing} */ list) =>
     table(
-      shown.titles,
+      Object.fromEntries(shown.titles.entries()),
       list.rows.map((row) => [row.join(" "), ...row]),
       list.refusal ?? (query.filter ? "Nothing matches the filter." : shown.none),
     );

@@ -1,5 +1,6 @@
 // The cluster view, with a health summary, the brokers, rate charts, the quorum and the timeline.
 
+import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { bytes, count, plural, short } from "../core/format.js";
 import { live } from "../core/live.js";
@@ -58,6 +59,7 @@ function overview(cluster) {
       broker,
       h("p.muted", null, [broker.address, broker.rack].filter(Boolean).join(" · ")),
       h("p.muted", null, holdings(broker, rates?.sizes[broker.id])),
+      h("p", null, h("a", { href: address("broker", { id: broker.id }) }, "Configs and disks")),
     ),
   );
   const quiet =

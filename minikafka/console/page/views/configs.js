@@ -1,11 +1,13 @@
-// The view of a topic's configs and their sources. Each change affects one config.
+// The view of a topic's configs and their sources. Each change affects only one config.
 
 import { h } from "../core/dom.js";
 import { live, mayChange } from "../core/live.js";
 import { post } from "../core/server.js";
-import { button, field, filter } from "../parts/controls.js";
+import { configTable, configValue, documentationOf } from "../parts/config-table.js";
+import { button, field } from "../parts/controls.js";
 import { openForm } from "../parts/dialog.js";
-import { badge, card, loaded, notice, table } from "../parts/panels.js";
+import { readable } from "../parts/figures.js";
+import { loaded, notice } from "../parts/panels.js";
 import { topicFrame } from "../parts/topic-frame.js";
 
 const DELETING = /^(local\.)?retention\.|^cleanup\.policy$/;
@@ -15,27 +17,8 @@ export function configsView(query) {
   const { name = "" } = query;
   /** @type {import("../core/live.js").Live<Config[]>} */
   const configs = live("topic/configs", { name }, 5000);
-  const rows = (/** @type {Config[]} */ all) =>
-    table(
-      ["Config", "Value", "Source", ""],
-      all
-        .filter((config) => config.name.includes(query.filter ?? ""))
-        .map((config) => [
-          config.name,
-          config.name,
-          shown(config.value),
-          config.isOwn ? badge("info", config.source) : h("span.muted", null, config.source),
-          mayChange() && actions(name, config),
-        ]),
-      "No config matches the filter.",
-    );
-  const search = filter("Filter by name", query);
-  return [topicFrame(name), loaded(configs, (all) => card("Configs", search, rows(all)))];
-}
-
-/** @param {string | null} value */
-function shown(value) {
-  return value || h("span.absent", null, value === null ? "none" : "empty");
+  const buttons = mayChange() ? (/** @type {Config} */ config) => actions(name, config) : undefined;
+  return [topicFrame(name), loaded(configs, (all) => configTable(all, query, buttons))];
 }
 
 /** @param {string} name @param {Config} config */
@@ -52,11 +35,13 @@ function actions(name, config) {
 /** @param {Config} config @param {string | null} value */
 function preview(config, value) {
   const warning = DELETING.test(config.name) && " Records outside the new limits will be deleted.";
+  const meaning = readable(config.name, value?.split(" ")[0] ?? null);
   const words = [
     "The value changes from ",
-    h("b", null, shown(config.value)),
+    h("b", null, configValue(config.value)),
     " to ",
-    h("b", null, shown(value)),
+    h("b", null, configValue(value)),
+    meaning && `, which is ${meaning}`,
   ];
   return notice(warning ? "warn" : "info", words, ". Other configs are not affected.", warning);
 }
@@ -64,11 +49,10 @@ function preview(config, value) {
 /** @param {string} name @param {Config} config */
 function change(name, config) {
   const input = h("input", { name: "value", value: config.value });
-  const documentation = config.documentation?.replace(/<\/?[a-z][^>]*>/g, "");
   openForm({
     title: `Change ${config.name}`,
     body: ({ value }) => [
-      field("Value", input, documentation),
+      field("Value", input, documentationOf(config)),
       preview(config, value ?? config.value),
     ],
     action: "Change",

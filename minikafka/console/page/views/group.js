@@ -9,15 +9,16 @@ import { post } from "../core/server.js";
 import { chart } from "../parts/chart.js";
 import { button, pager } from "../parts/controls.js";
 import { openForm } from "../parts/dialog.js";
-import { card, heading, loaded, table, topicLink } from "../parts/panels.js";
+import { figure, total } from "../parts/figures.js";
+import { badge, card, facts, heading, loaded, table, topicLink } from "../parts/panels.js";
 import { deleteOffsets, resetOffsets } from "../parts/reset-form.js";
 import { timeline } from "../parts/timeline.js";
-import { stateBadge } from "./groups.js";
+import { lostCell, stateBadge } from "./groups.js";
 
 /** @param {Query} query */
-export function groupView({ id = "", page }) {
+export function groupView({ id = "", page, sort }) {
   /** @type {import("../core/live.js").Live<GroupView>} */
-  const group = live("group", { id, page }, 500);
+  const group = live("group", { id, page, sort }, 500);
   const { value } = group;
   const kind =
     value && [value.type && `${value.type} group`, value.assignor].filter(Boolean).join(" · ");
@@ -27,13 +28,13 @@ export function groupView({ id = "", page }) {
       kind,
       value && mayChange() && actions(id, value),
     ),
-    loaded(group, details),
+    loaded(group, (value) => details(id, value)),
   ];
 }
 
 /** @param {string} id @param {GroupView} group */
 function actions(id, group) {
-  const idle = group.memberCount ? { disabled: true, title: "Stop the group's members first" } : {};
+  const idle = whenIdle(group);
   const remove = () =>
     openForm({
       title: `Delete ${id}?`,
@@ -53,11 +54,45 @@ function actions(id, group) {
   ];
 }
 
-/** @param {GroupView} group */
-function details(group) {
+/** Return the properties of a button that needs a group without members. @param {GroupView} group */
+function whenIdle({ memberCount }) {
+  return memberCount ? { disabled: true, title: "Stop the group's members first" } : {};
+}
+
+/** @param {GroupView} group @param {boolean} isQueue */
+function summary({ lag, lost, isPartial, memberCount, topics, causes }, isQueue) {
+  const reasons = causes.map(({ title, text }) =>
+    h("li", { key: title }, badge("warn", title), text),
+  );
+  const loss =
+    Number(lost) > 0 &&
+    h(
+      "li",
+      { key: "lost" },
+      badge("bad", "records lost"),
+      `Retention or an operator deleted ${plural(lost ?? 0, "offset")} that the group had not ` +
+        "committed. They do not count as lag, because they can no longer be read.",
+    );
+  return h(
+    "section.card",
+    { key: "summary" },
+    facts(
+      [isQueue ? "Backlog" : "Lag", total(lag, isPartial)],
+      ["Lost", total(lost, isPartial)],
+      ["Members", count(memberCount)],
+      ["Topics", count(topics.length)],
+    ),
+    (reasons.length > 0 || loss) &&
+      h("ul.causes", { "aria-label": "Why it is behind" }, reasons, loss),
+  );
+}
+
+/** @param {string} id @param {GroupView} group */
+function details(id, group) {
   const isQueue = group.type === "share";
   const steps = timeline(group.timeline, "The steps of each rebalance will appear here.");
   return [
+    summary(group, isQueue),
     h(
       "div.columns",
       { key: "now" },
@@ -69,7 +104,7 @@ function details(group) {
       ),
       card("Rebalances", null, steps),
     ),
-    card("Partitions", null, positions(group, isQueue)),
+    card("Partitions", null, positions(id, group, isQueue)),
     pager(group),
   ];
 }
@@ -90,21 +125,39 @@ function members(group) {
   );
 }
 
-/** @param {GroupView} group @param {boolean} isQueue */
-function positions(group, isQueue) {
+/** @param {string} id @param {GroupView} group @param {boolean} isQueue */
+function positions(id, group, isQueue) {
   const most = Math.max(1, ...group.rows.map(({ lag }) => Number(lag)));
-  const [position, behind] = isQueue ? ["#Start offset", "#Backlog"] : ["#Committed", "#Lag"];
+  const columns = {
+    partition: "Partition",
+    lag: isQueue ? "#Backlog" : "#Lag",
+    meter: "",
+    lost: "#Lost",
+    committed: isQueue ? "#Start offset" : "#Committed",
+    end: "#End offset",
+    member: "Member",
+    reset: "",
+  };
+  const none = h("span.muted", null, "none");
   return table(
-    ["Partition", "Member", position, "#End offset", behind, ""],
-    group.rows.map(({ topic, partition, committed, end, lag, owners }) => [
-      `${topic}-${partition}`,
-      topicLink(topic, `${topic}-${partition}`),
-      owners.join(", ") || h("span.muted", null, "unassigned"),
-      count(committed),
-      count(end),
-      count(lag),
-      h("div.meter", { "--share": `${(Number(lag) / most) * 100}%` }),
-    ]),
+    columns,
+    group.rows.map((row) => {
+      const { topic, partition, committed, end, lag, lost, owners } = row;
+      const name = `${topic}-${partition}`;
+      const props = { class: "quiet", "aria-label": `Reset ${name}`, ...whenIdle(group) };
+      const reset = button("Reset", () => resetOffsets(id, group, row), props);
+      return [
+        name,
+        topicLink(topic, name),
+        committed === null ? none : figure(lag),
+        lag !== null && h("div.meter", { "--share": `${(Number(lag) / most) * 100}%` }),
+        committed === null ? none : lostCell(lost),
+        committed === null ? none : count(committed),
+        figure(end),
+        owners.join(", ") || h("span.muted", null, "unassigned"),
+        mayChange() && h("div.row.end", null, reset),
+      ];
+    }),
     "The group has no committed offsets and no assigned partitions.",
   );
 }

@@ -4,9 +4,22 @@ import { h } from "../core/dom.js";
 import { count, plural } from "../core/format.js";
 import { live } from "../core/live.js";
 import { filter, pager } from "../parts/controls.js";
-import { badge, groupLink, heading, loaded, table } from "../parts/panels.js";
+import { total, unknown } from "../parts/figures.js";
+import { badge, groupLink, heading, loaded, table, topicLink } from "../parts/panels.js";
 
 /** @template T @typedef {import("../core/live.js").Live<T>} Live */
+/** @typedef {import("../core/dom.js").Child} Child */
+
+const COLUMNS = {
+  id: "Group",
+  lag: "#Lag",
+  lost: "#Lost",
+  cause: "Why it is behind",
+  state: "State",
+  members: "#Members",
+  topics: "Topics",
+  type: "Type",
+};
 
 /** @param {string} state */
 export function stateBadge(state) {
@@ -14,31 +27,54 @@ export function stateBadge(state) {
   return badge(["Empty", "Dead", ""].includes(state) ? "plain" : "warn", state || "unknown");
 }
 
+/** Show how many offsets were deleted unread. @param {Long | null} lost */
+export function lostCell(lost) {
+  if (lost === null) return unknown();
+  return lost === "0" ? h("span.muted", null, "0") : badge("bad", count(lost));
+}
+
 /** @param {Query} query */
 export function groupsView(query) {
-  const groups = /** @type {Live<Incomplete & Paged<GroupRow>>} */ (live("groups", query, 2000));
+  const groups = /** @type {Live<GroupList>} */ (live("groups", query));
   return [
-    heading(
-      "Groups",
-      groups.value && plural(groups.value.total, "group"),
-      filter("Filter by name", query),
-    ),
+    heading("Groups", groups.value && size(groups.value), filter("Filter by name", query)),
     loaded(groups, (list) => [h("section.card", null, rows(list, query)), pager(list)]),
   ];
 }
 
-/** @param {Paged<GroupRow>} list @param {Query} query */
+/** @param {GroupList} list */
+function size({ total, isComplete }) {
+  if (isComplete) return plural(total, "group");
+  return total ? `At least ${plural(total, "group")}` : "The number of groups is unknown.";
+}
+
+/** @param {GroupList} list @param {Query} query */
 function rows(list, query) {
-  const lags = new Map(/** @type {Live<ByName>} */ (live("groups/lags", query, 2000)).value);
+  const none = query.filter ? "No group matches the filter." : "No groups were found.";
   return table(
-    ["Group", "State", "Type", "#Lag"],
-    list.rows.map(({ id, state, type }) => [
-      id,
-      groupLink(id),
-      stateBadge(state),
-      type,
-      count(lags.get(id)),
-    ]),
-    query.filter ? "No group matches the filter." : "No groups were found.",
+    COLUMNS,
+    list.rows.map(({ id, state, type, figures }) => {
+      const cell = (/** @type {(known: GroupFigures) => Child} */ show) =>
+        figures ? show(figures) : unknown(list.isPending);
+      return [
+        id,
+        groupLink(id),
+        cell(({ lag, isPartial }) => total(lag, isPartial)),
+        cell(({ lost }) => lostCell(lost)),
+        figures?.cause && badge("warn", figures.cause),
+        stateBadge(state),
+        cell(({ members }) => count(members)),
+        cell(topicNames),
+        type,
+      ];
+    }),
+    list.isComplete ? none : "The groups could not be listed.",
   );
+}
+
+/** @param {GroupFigures} figures */
+function topicNames({ topics, topicCount }) {
+  if (!topicCount) return h("span.muted", null, "none");
+  const more = topicCount > topics.length && ` and ${count(topicCount - topics.length)} more`;
+  return [topics.map((name, index) => [index > 0 && ", ", topicLink(name)]), more];
 }

@@ -4,7 +4,7 @@
 import { changed } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { count, plural } from "../core/format.js";
-import { finishLoading, place, remember, turnTo } from "../core/position.js";
+import { finishLoading, place, readAgain, turnTo } from "../core/position.js";
 import { download } from "../core/server.js";
 import { button } from "../parts/controls.js";
 import { attempt, openForm } from "../parts/dialog.js";
@@ -32,11 +32,10 @@ function list(page, query) {
   const hasRecords = page.records.length > 0;
   if (!hasRecords && !page.isBusy) finishLoading();
   const save = () => exportPage(page, query.name ?? "");
-  const refresh = () => remember({ ends: undefined, refreshes: (place().refreshes ?? 0) + 1 });
   const newer = page.newer !== "0" && plural(page.newer, "newer offset");
   const actions = [
     newer && h("span.muted", null, newer),
-    !isFollowing && button([icon("refresh"), "Refresh"], refresh, { class: "quiet small" }),
+    !isFollowing && button([icon("refresh"), "Refresh"], readAgain, { class: "quiet small" }),
     hasRecords && button([icon("download"), "Export this page"], save, { class: "quiet small" }),
   ];
   const status = isFollowing ? "Waiting for new records" : progress(page, query);

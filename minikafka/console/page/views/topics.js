@@ -7,13 +7,28 @@ import { live, mayChange } from "../core/live.js";
 import { post } from "../core/server.js";
 import { button, field, filter, pager } from "../parts/controls.js";
 import { openForm } from "../parts/dialog.js";
+import { binaryBytes, figure, readable, unknown } from "../parts/figures.js";
 import { badge, heading, loaded, table, topicLink } from "../parts/panels.js";
 
 /** @template T @typedef {import("../core/live.js").Live<T>} Live */
 
+const COLUMNS = {
+  name: "Topic",
+  status: "Status",
+  records: "#Records",
+  bytes: "#Size, all replicas",
+  partitions: "#Partitions",
+  replicas: "#Replicas",
+  policy: "Cleanup policy",
+  retention: "Retention",
+};
+const COUNTING =
+  "Records are counted by their offsets, so the count includes transaction markers and the " +
+  "records that compaction has removed.";
+
 /** @param {Query} query */
 export function topicsView(query) {
-  const topics = /** @type {Live<Paged<TopicRow>>} */ (live("topics", query, 2000));
+  const topics = /** @type {Live<TopicList>} */ (live("topics", query));
   const toggle = { href: changed({ internal: query.internal ? null : 1, page: null }) };
   return [
     heading(
@@ -23,25 +38,48 @@ export function topicsView(query) {
       h("a.button", toggle, query.internal ? "Hide internal" : "Show internal"),
       mayChange() && button("New topic", create, { class: "primary" }),
     ),
-    loaded(topics, (list) => [h("section.card", null, rows(list, query)), pager(list)]),
+    loaded(topics, (list) => [
+      h("section.card", null, rows(list, query)),
+      list.total > 0 && h("p.footnote", null, COUNTING),
+      pager(list),
+    ]),
   ];
 }
 
-/** @param {Paged<TopicRow>} list @param {Query} query */
+/** @param {TopicList} list @param {Query} query */
 function rows(list, query) {
-  const sizes = new Map(/** @type {Live<ByName>} */ (live("topics/sizes", query, 3000)).value);
+  const isPending = (/** @type {string} */ name) => list.pending.includes(name);
   return table(
-    ["Topic", "Status", "#Partitions", "#Replicas", "#Size, all replicas"],
+    COLUMNS,
     list.rows.map((topic) => [
       topic.name,
       topicLink(topic.name),
       condition(topic),
+      figure(topic.records, (number) => recordCount(topic, number), isPending("records")),
+      figure(topic.bytes, bytes, isPending("bytes")),
       count(topic.partitions),
       topic.replicas,
-      bytes(sizes.get(topic.name)),
+      topic.policy ?? unknown(isPending("policy")),
+      topic.policy === null ? unknown(isPending("policy")) : retention(topic),
     ]),
     query.filter ? "No topic matches the filter." : "This cluster has no topics yet.",
   );
+}
+
+/** @param {TopicRow} topic @param {Long | number} number */
+function recordCount({ policy }, number) {
+  const isUpperBound = policy?.includes("compact") && Number(number) > 0;
+  return [isUpperBound && h("span.muted", null, "at most "), count(number)];
+}
+
+/** @param {TopicRow} topic */
+function retention({ policy, retentionMs, retentionBytes }) {
+  if (!policy?.includes("delete")) return policy ? "latest per key" : "unlimited";
+  const limits = [
+    Number(retentionMs) >= 0 && (readable("retention.ms", retentionMs) ?? `${retentionMs} ms`),
+    Number(retentionBytes) >= 0 && `${binaryBytes(Number(retentionBytes))} per partition`,
+  ];
+  return limits.filter((each) => each && each !== "unlimited").join(", or ") || "unlimited";
 }
 
 /** @param {TopicRow} topic */

@@ -5,6 +5,7 @@ import { h } from "../core/dom.js";
 import { count, duration, plural } from "../core/format.js";
 import { live } from "../core/live.js";
 import { badge, card, heading, loaded, table, topicLink } from "../parts/panels.js";
+import { sortedAs } from "../parts/sorting.js";
 
 const MEANING = "A consumer with read_committed cannot read past the last stable offset.";
 
@@ -51,8 +52,8 @@ function open({ open: all, now }) {
       each.partitions,
       each.producer,
       each.epoch,
-      duration(now - each.started),
-      duration(each.timeoutMs),
+      sortedAs(now - each.started, duration(now - each.started)),
+      sortedAs(each.timeoutMs, duration(each.timeoutMs)),
     ]),
     "No transaction is open.",
   );

@@ -1,0 +1,188 @@
+// The list of the dead letters in a topic, and the forms for sending them back.
+
+import { address, changed, encode } from "../core/address.js";
+import { h } from "../core/dom.js";
+import { count, moment, plural } from "../core/format.js";
+import { live, mayChangeTopic, redraw, refresh, repeated } from "../core/live.js";
+import { get, post } from "../core/server.js";
+import { button, entered, field } from "../parts/controls.js";
+import { openForm, report } from "../parts/dialog.js";
+import { figure } from "../parts/figures.js";
+import { empty, groupLink, loaded, notice, table } from "../parts/panels.js";
+import { sortedAs } from "../parts/sorting.js";
+import { topicFrame } from "../parts/topic-frame.js";
+
+/** @typedef {import("../core/dom.js").Child} Child */
+
+const CRITERIA = { cause: "Cause contains", origin: "Original topic", group: "Group" };
+const LIKELY_NAME = /dead|dlq|dlt/i;
+/** The positions that are ticked in the list that `key` identifies. */
+let ticked = { key: "", places: /** @type {Set<string>} */ (new Set()) };
+
+/** @param {Query} query */
+export function deadLettersView(query) {
+  const key = `dead-letters${encode(query)}`;
+  if (ticked.key !== key) ticked = { key, places: new Set() };
+  /** @type {import("../core/live.js").Live<DeadLetterPage>} */
+  const page = repeated(key, key, Infinity, (signal) => get("dead-letters", query, signal));
+  const fields = Object.entries(CRITERIA).map(([name, label]) => {
+    const onchange = (/** @type {Event} */ event) => {
+      location.hash = changed({ [name]: entered(event).trim() || null, cursor: null });
+    };
+    const type = name === "cause" ? "search" : "text";
+    return field(label, h("input", { type, value: query[name] ?? "", onchange }));
+  });
+  return [
+    topicFrame(query.name ?? ""),
+    h("div.toolbar", { key: "criteria" }, fields),
+    loaded(page, (value) => [list(value, query), pager(value, query)]),
+  ];
+}
+
+/** @param {DeadLetterPage} page @param {Query} query */
+function list(page, query) {
+  const { name = "", cause, origin, group, cursor } = query;
+  const mayResend = mayChangeTopic(name) && (page.rows.length > 0 || Boolean(cursor));
+  const isFiltered = Boolean(cause || origin || group);
+  const places = [...ticked.places];
+  const some = () => resendForm({ name, places: places.join() });
+  const all = () => resendForm({ name, cause, origin, group });
+  const actions = [
+    button("Refresh", refresh, { class: "quiet small" }),
+    mayResend && [
+      button("Resend selected", some, { class: "small", disabled: !places.length }),
+      button(isFiltered ? "Resend all matches" : "Resend all", all, { class: "small" }),
+    ],
+  ];
+  const status = [
+    h("b", null, plural(page.rows.length, "dead letter"), page.next && " on this page"),
+    page.others > 0 && h("span.muted", null, `${plural(page.others, "other record")} skipped`),
+  ];
+  const top = h("header", null, h("div.row", null, status), h("div.row", null, actions));
+  const titles = ["Position", "Cause", "Original record", "Key", "Group", "#Attempts", "Time"];
+  const rows = page.rows.map((letter) => row(name, letter, mayResend));
+  const content = rows.length ? table(titles, rows, "") : whyEmpty(page, name, isFiltered);
+  return h("section.card.letters-list", { key: "letters" }, top, content);
+}
+
+/**
+ * @param {string} name @param {DeadLetter} letter @param {boolean} mayResend
+ * @returns {[string, ...Child[]]}
+ */
+function row(name, letter, mayResend) {
+  const { partition, offset, origin, timestamp } = letter;
+  const place = `${partition}:${offset}`;
+  const onchange = () => {
+    if (!ticked.places.delete(place)) ticked.places.add(place);
+    redraw();
+  };
+  const box = { type: "checkbox", checked: ticked.places.has(place), onchange };
+  const link = h("a", { href: address("record", { name, partition, offset }) }, place);
+  const isLocated = origin.partition !== null && origin.offset !== null;
+  const where = `${origin.name}-${origin.partition}@${origin.offset}`;
+  return [
+    place,
+    h(
+      "div.check",
+      null,
+      mayResend && h("input", { ...box, "aria-label": `Select ${place}` }),
+      link,
+    ),
+    letter.cause ?? h("span.muted", null, "not recorded"),
+    isLocated ? h("a", { href: address("record", origin) }, where) : origin.name,
+    letter.key === null ? h("span.absent", null, "null") : h("span.content", null, letter.key),
+    letter.group !== null && groupLink(letter.group),
+    figure(letter.attempts),
+    sortedAs(timestamp, h("time", null, moment(timestamp))),
+  ];
+}
+
+/** @param {DeadLetterPage} page @param {string} name @param {boolean} isFiltered */
+function whyEmpty({ next, missing }, name, isFiltered) {
+  if (missing.length) return empty("No dead letters are in the records that could be read.");
+  if (isFiltered) return empty(`No dead letter ${next ? "on this page " : ""}matches.`);
+  // A user may look for a topic's dead letters in the topic itself.
+  const similar = /** @type {TopicList | null} */ (live("topics", { filter: name }, 30_000).value);
+  const links = (similar?.rows ?? [])
+    .filter((topic) => LIKELY_NAME.test(topic.name.replace(name, "")))
+    .map(({ name }) => [" ", h("a", { href: address("dead-letters", { name }) }, name)]);
+  return empty(
+    next ? "These records are not dead letters." : "This topic holds no dead letters.",
+    " Records that consumers fail to process are stored in a topic of their own.",
+    links.length > 0 && [" Try", links, "."],
+  );
+}
+
+/** @param {DeadLetterPage} page @param {Query} query */
+function pager({ next }, { cursor }) {
+  if (!next && !cursor) return null;
+  return h(
+    "nav.pager",
+    { "aria-label": "Pages" },
+    h("a.button", { href: cursor && changed({ cursor: null }) }, "First page"),
+    h("a.button", { href: next && changed({ cursor: next }) }, "Next page"),
+  );
+}
+
+/** @param {Changes} choice */
+function resendForm(choice) {
+  const target = h("input", { name: "to", placeholder: "each record's original topic" });
+  const hint = "Every group that reads the topic receives the records again.";
+  openForm({
+    title: "Resend dead letters",
+    body: () => field("Target topic", target, hint),
+    action: "Preview the resend",
+    submit: async ({ to }) => {
+      /** @type {ResendPlan} */
+      const plan = await post("dead-letters/plan", { ...choice, to });
+      confirm({ ...choice, to, before: plan.before }, plan);
+    },
+  });
+}
+
+/** @param {Changes} choice @param {ResendPlan} plan */
+function confirm(choice, plan) {
+  /** @type {[number, string, string][]} */
+  const reasons = [
+    [plan.duplicates, "dead letter", "that only repeated another one"],
+    [plan.withoutOrigin, "record", "without dead-letter headers"],
+    [plan.withoutContent, "dead letter", "without the original key and value"],
+    [plan.undeliverable, "dead letter", "for a topic that is missing or unavailable"],
+  ];
+  const skipped = reasons.map(
+    ([number, noun, why]) => number > 0 && h("p", null, `Skipping ${plural(number, noun)} ${why}.`),
+  );
+  const gaps = plan.missing.length > 0 && notice("warn", "Not included: ", plan.missing.join(" "));
+  if (!plan.total) return report("There is nothing to resend", () => [skipped, gaps]);
+  const warning =
+    `The dead letters stay in ${choice.name}, so resending them again would duplicate the ` +
+    "records. Closing this browser tab stops the resend.";
+  openForm({
+    title: `Resend ${plural(plan.total, "dead letter")}?`,
+    body: () => [byTopic(plan.topics), skipped, gaps, h("p.muted", null, warning)],
+    action: "Resend",
+    submit: async () => outcome(await post("dead-letters/resend", choice)),
+  });
+}
+
+/** @param {ResendOutcome} result */
+function outcome({ topics, total, rejected, failure, lastPosition, missing }) {
+  ticked.places.clear();
+  const stopped =
+    `The resend stopped ${lastPosition ? `after ${lastPosition}` : "at its start"}: ${failure}. ` +
+    "Some later records may have been written too.";
+  report(`Resent ${plural(total, "dead letter")}`, () => [
+    total > 0 && byTopic(topics),
+    failure && notice("bad", stopped),
+    rejected > 0 && notice("bad", `The brokers rejected ${plural(rejected, "record")}.`),
+    missing.length > 0 && notice("warn", missing.join(" ")),
+  ]);
+}
+
+/** @param {ResendPlan["topics"]} topics */
+function byTopic(topics) {
+  const rows = topics.map(
+    ([name, n]) => /** @type {[string, ...Child[]]} */ ([name, name, count(n)]),
+  );
+  return table(["Topic", "#Records"], rows, "");
+}

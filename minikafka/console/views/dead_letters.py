@@ -1,0 +1,190 @@
+"""Request handlers that list the dead letters in a topic and send them back."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from contextlib import aclosing, asynccontextmanager
+from typing import Any, Final
+
+from minikafka.console.arguments import (
+    INT64_MAX,
+    ROWS_PER_PAGE,
+    Arguments,
+    Json,
+    RequestError,
+    long,
+    places_text,
+)
+from minikafka.console.views.topic_changes import ordinary_topic
+from minikafka.console.watching.session import Session, describe_gaps
+from minikafka.operations import Survey, offsets_at
+from minikafka.operations.dead_letters import (
+    DeadLetter,
+    OffsetRange,
+    Resender,
+    ResendPlan,
+    Scan,
+    Selection,
+    open_scan,
+    plan_resend,
+)
+from minikafka_client import LATEST, ClientError, TopicPartition
+
+_STEP_S: Final = 2
+_FOREIGN_RECORDS_MAX: Final = 1000
+"""After this many records without dead-letter headers, a page ends early. Otherwise, opening the
+list for an ordinary topic would read as much of it as time permits.
+"""
+_CHARACTERS: Final = 500
+_TOPICS_SHOWN: Final = 50
+_TIMEOUT_S: Final = 15
+
+
+async def listing(session: Session, arguments: Arguments) -> Json:
+    """Return the dead letters that match `origin`, `group` and `cause`, by partition and offset.
+
+    A page ends after two seconds even if it is not full. Pass its `next` field as the `cursor`
+    argument to continue. `others` counts the records that were skipped for having no origin.
+    """
+    topic = (await session.topology()).topic(arguments.text("name"))
+    partition, offset = next(iter(arguments.places("cursor")), (0, 0))
+    ranges = [
+        OffsetRange(number, offset if number == partition else 0, INT64_MAX)
+        for number in topic.partitions
+        if number >= partition
+    ]
+    if not ranges:
+        raise RequestError(f"The topic {topic.name} has no partition {partition}.")
+    wanted, now_s = _selection(arguments, ()), asyncio.get_running_loop().time
+    rows: list[Json] = []
+    others, following, until_s = 0, None, None
+    # The criteria are applied here, because the scan would not return until it has a match.
+    async with (
+        _scan(session, topic.name, Selection(ranges=ranges)) as scan,
+        aclosing(scan.letters()) as letters,
+    ):
+        async for letter in letters:
+            until_s = until_s or now_s() + _STEP_S
+            if len(rows) == ROWS_PER_PAGE or others == _FOREIGN_RECORDS_MAX or now_s() > until_s:
+                following = letter.position
+                break
+            if letter.origin is None:
+                others += 1
+            elif wanted.matches(letter):
+                rows.append(_row(letter))
+    missing = describe_gaps(scan.survey.gaps)
+    return {"rows": rows, "next": following, "others": others, "missing": missing}
+
+
+async def plan(session: Session, arguments: Arguments) -> Json:
+    """Count the dead letters that `resend` would send to each topic, without sending any.
+
+    The arguments are those of `resend`, except that `before` is returned instead of given.
+    """
+    topic, before = (await session.topology()).topic(arguments.text("name")), {}
+    survey = await session.survey()
+    if not arguments.has("places"):
+        partitions = [TopicPartition(topic.name, number) for number in topic.partitions]
+        ends = await offsets_at(survey, partitions, LATEST)
+        before = {each.partition: found.offset for each, found in ends.items()}
+        if not before:
+            raise RequestError(" ".join(describe_gaps(survey.gaps)))
+    async with _scan(session, topic.name, _chosen(arguments, before)) as scan:
+        planned = await _plan(scan, arguments)
+    return {
+        "topics": planned.counts.most_common(_TOPICS_SHOWN),
+        "total": planned.counts.total(),
+        "duplicates": planned.duplicates,
+        "withoutOrigin": planned.without_origin,
+        "withoutContent": planned.without_content,
+        "undeliverable": planned.undeliverable,
+        "before": places_text(before),
+        "missing": describe_gaps([*survey.gaps, *scan.survey.gaps]),
+    }
+
+
+async def resend(session: Session, arguments: Arguments) -> Json:
+    """Send dead letters to their original topics, or to the topic `to`.
+
+    `places` lists the dead letters. Without it, all that match the criteria of `listing` are sent,
+    up to the offsets `before`, so dead letters that arrived after the preview are left out.
+
+    A failure while sending is part of the result instead of an error. The user must learn how many
+    records were sent, because repeating the request would send them again.
+    """
+    topic, selection = arguments.text("name"), _chosen(arguments, dict(arguments.places("before")))
+    failure = None
+    async with _scan(session, topic, selection) as scan:
+        planned = await _plan(scan, arguments)
+        client = _client(session) | {"delivery_timeout_ms": 1000 * _TIMEOUT_S}
+        resender = Resender(scan, planned, client)
+        try:
+            await resender.resend()
+        except ClientError as error:
+            failure = str(error)
+    return {
+        "topics": resender.resent.most_common(_TOPICS_SHOWN),
+        "total": resender.resent.total(),
+        "rejected": resender.failed,
+        "failure": failure,
+        "lastPosition": resender.last_position,
+        "missing": describe_gaps(scan.survey.gaps),
+    }
+
+
+def _selection(arguments: Arguments, ranges: Sequence[OffsetRange]) -> Selection:
+    origin, group, cause = (arguments.text(n, "") or None for n in ("origin", "group", "cause"))
+    return Selection(ranges=ranges, origin_topic=origin, group=group, cause=cause)
+
+
+def _chosen(arguments: Arguments, before: dict[int, int]) -> Selection:
+    if places := arguments.places("places"):
+        return Selection(ranges=[OffsetRange(number, at, at) for number, at in places])
+    if not before:
+        raise RequestError("Either the argument places or the argument before is required.")
+    # A range of one offset would require a dead letter there, so the ranges start below zero.
+    return _selection(arguments, [OffsetRange(n, -2, end - 1) for n, end in before.items()])
+
+
+async def _plan(scan: Scan, arguments: Arguments) -> ResendPlan:
+    to_topic = arguments.text("to", "").strip() or None
+    if to_topic == arguments.text("name"):
+        raise RequestError("The target must be a topic other than the dead-letter topic.")
+    planned = await plan_resend(scan, to_topic)
+    for topic in planned.counts:
+        ordinary_topic(topic, "write to")
+    return planned
+
+
+@asynccontextmanager
+async def _scan(session: Session, topic: str, selection: Selection) -> AsyncIterator[Scan]:
+    survey = Survey(await session.admin("records"), _TIMEOUT_S)
+    async with session.reads, open_scan(survey, topic, selection, _client(session)) as scan:
+        yield scan
+
+
+def _client(session: Session) -> dict[str, Any]:
+    options = {"bootstrap": session.options.bootstrap, **session.connection()}
+    del options["allow_auto_create_topics"]  # The scan and the resender turn it off themselves.
+    return options
+
+
+def _row(letter: DeadLetter) -> Json:
+    record, origin = letter.record, letter.origin
+    assert origin is not None, "only records with an origin are listed"
+    key = None if letter.key is None else letter.key[:_CHARACTERS].decode(errors="backslashreplace")
+    return {
+        "partition": record.partition,
+        "offset": long(record.offset),
+        "timestamp": long(record.timestamp_ms),
+        "origin": {
+            "name": origin.topic,
+            "partition": origin.partition,
+            "offset": long(origin.offset),
+        },
+        "group": letter.group and letter.group[:_CHARACTERS],
+        "attempts": long(letter.attempts),
+        "key": key,
+        "cause": letter.cause and letter.cause[:_CHARACTERS],
+    }

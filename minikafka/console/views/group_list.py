@@ -1,0 +1,165 @@
+"""Request handlers that list groups with their members, topics and lag."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from operator import attrgetter
+from typing import Any, Final, NamedTuple
+
+from minikafka.console.arguments import Arguments, Json, long
+from minikafka.console.views.lag_causes import lag_causes
+from minikafka.console.watching.query_cache import Query
+from minikafka.console.watching.session import Session, describe_gaps
+from minikafka.operations import GroupLag, list_groups
+from minikafka.operations.groups import lags_of_listed
+from minikafka_client import GroupListing
+
+_LISTED_A_SECOND: Final = 500
+_DESCRIBED_A_SECOND: Final = 5
+_BATCHED_A_SECOND: Final = 100
+_PARTITIONS_A_SECOND: Final = 300
+_GROUPS_AT_ONCE: Final = 1000
+_TOPICS_SHOWN: Final = 3
+_FIGURES: Final = ("members", "topics", "lag", "lost", "cause")
+
+
+class _Summary(NamedTuple):
+    """The figures of one group. Only these are cached, however many partitions the group has."""
+
+    members: int
+    topics: list[str]
+    topic_count: int
+    lag: int | None
+    lost: int | None
+    is_partial: bool
+    cause: str | None
+
+
+class _Summaries(NamedTuple):
+    of_groups: Mapping[str, _Summary]
+    missing: list[str]
+    ttl_s: float
+
+
+def listing_query(session: Session) -> Query[tuple[list[GroupListing], list[str]]]:
+    """Return a cacheable query that lists all groups, sorted by name. The query's result also has
+    notes about any groups that could not be listed.
+    """
+
+    async def ask() -> tuple[list[GroupListing], list[str]]:
+        survey = await session.survey()
+        return await list_groups(survey), describe_gaps(survey.gaps)
+
+    return Query("groups", ask, lambda found: max(1, len(found[0]) / _LISTED_A_SECOND))
+
+
+async def listing(session: Session, arguments: Arguments) -> Json:
+    """Return one page of the list of groups, in the order that the `sort` argument selects.
+
+    A row's `figures` are null if they are unknown, or if `isPending` says that they have not
+    arrived yet. `isComplete` is false if some groups could not be listed.
+    """
+    groups, paging, query = await _listed(session, arguments)
+    found = await session.cache.get_briefly(query)
+    summaries = found.of_groups if found else {}
+    rows = [
+        {"id": each.group_id, "type": _type(each), "state": each.state}
+        | {"figures": _figures(summaries.get(each.group_id))}
+        for each in groups
+    ]
+    missing = paging["missing"] or (found.missing if found else [])
+    state = {"isPending": found is None, "isComplete": not paging["missing"], "missing": missing}
+    return {"rows": rows, **paging, **state}
+
+
+async def lags(session: Session, arguments: Arguments) -> list[tuple[str, str | None]]:
+    """Return the name and total lag of each group on the requested page of the list of groups."""
+    groups, _, query = await _listed(session, arguments)
+    found = (await session.cache.get(query)).of_groups
+    return [(g.group_id, long(found[g.group_id].lag)) for g in groups if g.group_id in found]
+
+
+async def _listed(
+    session: Session, arguments: Arguments
+) -> tuple[Sequence[GroupListing], Json, Query[_Summaries]]:
+    """Return the requested page, and a query that covers its groups. The query covers all groups
+    only if one of its figures sorts the list.
+    """
+    groups, missing = await session.cache.get(listing_query(session))
+    keys: dict[str, Callable[[GroupListing], Any]] = {
+        "id": lambda group: group.group_id.casefold(),
+        "state": attrgetter("state"),
+        "type": _type,
+    }
+    query, figures = None, {}
+    if (field := arguments.sort_field) in _FIGURES:
+        query = _summaries_query(session, groups, "all")
+        found = (await session.cache.get(query)).of_groups
+        figures = {name: getattr(summary, field) for name, summary in found.items()}
+    keys |= dict.fromkeys(_FIGURES, lambda group: figures.get(group.group_id))
+    matching = (each for each in groups if arguments.matches(each.group_id))
+    rows, paging = arguments.page_of(arguments.in_order(matching, keys))
+    query = query or _summaries_query(session, rows, tuple(each.group_id for each in rows))
+    return rows, paging | {"missing": missing}, query
+
+
+def _summaries_query(
+    session: Session, groups: Sequence[GroupListing], key: object
+) -> Query[_Summaries]:
+    async def ask() -> _Summaries:
+        survey, summaries, ttl_s = await session.survey(), {}, 0.0
+        for start in range(0, len(groups), _GROUPS_AT_ONCE):
+            for each in await lags_of_listed(survey, groups[start : start + _GROUPS_AT_ONCE]):
+                summaries[each.group.group_id] = _summary(each)
+                # Groups without members are fetched in batches, which is cheaper.
+                a_second = _DESCRIBED_A_SECOND if each.group.members else _BATCHED_A_SECOND
+                ttl_s += 1 / a_second + cost_s(each)
+        return _Summaries(summaries, describe_gaps(survey.gaps), max(1, ttl_s))
+
+    return Query(("group summaries", key), ask, attrgetter("ttl_s"))
+
+
+def _summary(group: GroupLag) -> _Summary:
+    topics = sorted({each.topic_partition.topic for each in group.partitions})
+    return _Summary(
+        members=len(group.group.members),
+        topics=topics[:_TOPICS_SHOWN],
+        topic_count=len(topics),
+        lag=known_lag(group),
+        lost=group.shown_lost,
+        is_partial=is_partial(group),
+        cause=next((each.title for each in lag_causes(group)), None),
+    )
+
+
+def _figures(summary: _Summary | None) -> Json | None:
+    if summary is None:
+        return None
+    return {
+        "members": summary.members,
+        "topics": summary.topics,
+        "topicCount": summary.topic_count,
+        "lag": long(summary.lag),
+        "lost": long(summary.lost),
+        "isPartial": summary.is_partial,
+        "cause": summary.cause,
+    }
+
+
+def _type(group: GroupListing) -> str:
+    return group.group_type or "classic"
+
+
+def known_lag(group: GroupLag) -> int | None:
+    """Return a group's total lag, or None if it is unknown or the group has no offsets."""
+    return group.shown_lag if group.partitions else None
+
+
+def is_partial(group: GroupLag) -> bool:
+    """Return whether a group's totals leave out a partition whose offsets are unknown."""
+    return any(each.end_offset is None for each in group.partitions)
+
+
+def cost_s(group: GroupLag) -> float:
+    """Return how long a description of the group should be cached, given its size."""
+    return (len(group.partitions) + len(group.group.members)) / _PARTITIONS_A_SECOND

@@ -1,0 +1,132 @@
+"""Explains why a group is behind, from its members, its offsets and their recent history."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from minikafka.console.watching.history import some_of
+from minikafka.operations import GroupLag, PartitionProgress
+from minikafka.operations.group_kinds import SHARE
+from minikafka.operations.topics import partition_name
+from minikafka.wording import counted
+from minikafka_client import TopicPartition
+
+_WINDOW_MS: Final = 60_000
+_WINDOW_MIN_MS: Final = 12_000
+"""Clients commit every five seconds by default, so a shorter period says nothing about speed."""
+_COMMIT_INTERVAL_S: Final = 5
+_SKEWED_SHARE: Final = 0.8
+_SKEWED_LAG_MIN: Final = 100
+_REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
+
+_Points = Sequence[tuple[int, float | None]]
+
+
+class Cause(NamedTuple):
+    """A reason for lag, as a few words for a list and as sentences for the group's page."""
+
+    title: str
+    text: str
+
+
+class Trend(NamedTuple):
+    """By how many offsets a group's commits and its lag have grown in the last `seconds`."""
+
+    seconds: float
+    committed: float
+    lag: float
+
+
+def trend_of(commits: _Points, lags: _Points) -> Trend | None:
+    """Compare the newest sample with the oldest one of the last minute, or return None if there is
+    too little history. A gap or a reset of the offsets starts the history again.
+
+    Both series must have been sampled at the same times.
+    """
+    window: list[tuple[int, float, float]] = []
+    for (at_ms, committed), (_, lag) in zip(reversed(commits), reversed(lags), strict=False):
+        if committed is None or lag is None or (window and committed > window[-1][1]):
+            break
+        window.append((at_ms, committed, lag))
+        if window[0][0] - at_ms >= _WINDOW_MS:
+            break
+    if not window or window[0][0] - window[-1][0] < _WINDOW_MIN_MS:
+        return None
+    elapsed_ms, committed, lag = (new - old for new, old in zip(window[0], window[-1], strict=True))
+    return Trend(elapsed_ms / 1000, committed, lag)
+
+
+def lag_causes(
+    group: GroupLag, trend: Trend | None = None, blocked: Collection[TopicPartition] = ()
+) -> Iterator[Cause]:
+    """Yield the reasons for a group's lag, the most decisive one first.
+
+    `blocked` holds the partitions in which the group has reached an open transaction.
+    """
+    behind = [each for each in group.partitions if each.lag]
+    if not behind:
+        return
+    if not group.group.members:
+        yield Cause("no members", "No consumer is running in this group, so nothing is consumed.")
+        return
+    if group.group.state in _REBALANCING:
+        text = "The group is rebalancing. A partition is not consumed while it changes its owner."
+        yield Cause("rebalancing", text)
+    elif unassigned := [each for each in behind if each.member_id is None]:
+        yield Cause(
+            "unassigned partitions",
+            f"No member consumes {_names(unassigned)}. If the group no longer subscribes to a "
+            "topic, delete its offsets for that topic.",
+        )
+    if waiting := [each for each in behind if each.topic_partition in blocked]:
+        yield Cause(
+            "open transaction",
+            f"The group has reached an open transaction in {_names(waiting)}. With "
+            "read_committed, it cannot continue there until the transaction ends.",
+        )
+    if trend is not None:
+        yield from _speed(group, trend)
+    worst = max(behind, key=lambda each: each.lag or 0)
+    share = (worst.lag or 0) / group.total_lag
+    if (
+        len(group.partitions) > 1
+        and worst.member_id is not None
+        and worst not in waiting
+        and group.total_lag >= _SKEWED_LAG_MIN
+        and share >= _SKEWED_SHARE
+    ):
+        yield Cause(
+            "mostly one partition",
+            f"{_names([worst])} has {share:.0%} of the lag. It may receive most of the records, "
+            "or its member may be stuck on one record.",
+        )
+
+
+def _speed(group: GroupLag, trend: Trend) -> Iterator[Cause]:
+    period = counted(round(trend.seconds), "second")
+    consumed, produced = (n / trend.seconds for n in (trend.committed, trend.committed + trend.lag))
+    if not trend.committed:
+        if group.total_lag > trend.lag:  # Otherwise, the records may have just arrived.
+            yield Cause(
+                "no progress",
+                f"The group's offsets have not moved for {period}. Its members may be stuck on a "
+                "record or paused, or they may commit rarely.",
+            )
+    # The lag rises and falls between two commits, so a smaller change is not a trend.
+    elif abs(trend.lag) > consumed * _COMMIT_INTERVAL_S:
+        rates = (
+            f"In the last {period}, the group consumed {consumed:,.1f} offsets per second, and "
+            f"{max(0, produced):,.1f} per second were written."
+        )
+        if trend.lag < 0:
+            yield Cause("catching up", f"{rates} It is catching up.")
+        elif group.group_type == SHARE or len(group.group.members) < len(group.partitions):
+            yield Cause("too slow", f"{rates} Add members, or process records faster.")
+        else:
+            advice = "More members would get no partition, so process records faster."
+            yield Cause("too slow", f"{rates} {advice}")
+
+
+def _names(partitions: Sequence[PartitionProgress]) -> str:
+    return some_of([partition_name(each.topic_partition) for each in partitions])

@@ -1,0 +1,155 @@
+"""Request handlers that list a schema registry's subjects, compare versions and check a schema."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Mapping
+from http import HTTPStatus
+from typing import Any, Final
+
+from minikafka.console.arguments import INT32_MAX, Arguments, Json, RequestError
+from minikafka.console.views.differences import differences
+from minikafka.console.watching.query_cache import Query
+from minikafka.console.watching.session import Session
+from minikafka.records.json_text import check_json, indented
+from minikafka_client import SchemaRegistryError
+from minikafka_client.schema_registry import RegisteredSchema, Schema, SchemaRegistry
+from minikafka_client.schema_registry.lag import is_not_found
+
+_SUBJECTS_A_SECOND: Final = 10
+_REQUESTS_AT_ONCE: Final = 4
+_SHOWN_CHARACTERS: Final = 200_000
+_VERSIONS_SHOWN: Final = 500
+_ITEMS_SHOWN: Final = 50
+_REASON_CHARACTERS: Final = 2000
+_FIGURES: Final = ("type", "version", "schemaId", "compatibility")
+
+_Latest = tuple[Mapping[str, Json], list[str]]
+
+
+async def listing(session: Session, arguments: Arguments) -> Json:
+    """Return one page of subjects, each with its latest version and its compatibility level.
+
+    A row's `latest` is null if it is unknown, or if `isPending` says that it has not arrived yet.
+    """
+    registry = _registry(session)
+    subjects = await session.cache.get(
+        Query("subjects", registry.list_subjects, lambda found: 2 + len(found) / 1000)
+    )
+    query, figures = None, {}
+    if (field := arguments.sort_field) in _FIGURES:
+        query = _latest_query(registry, tuple(subjects))
+        figures = {name: each[field] for name, each in (await session.cache.get(query))[0].items()}
+    keys: dict[str, Callable[[str], Any]] = {"subject": str.casefold}
+    keys |= dict.fromkeys(_FIGURES, figures.get)
+    shown, paging = arguments.page_of(arguments.in_order(filter(arguments.matches, subjects), keys))
+    found = await session.cache.get_briefly(query or _latest_query(registry, tuple(shown)))
+    latest, missing = found or ({}, [])
+    rows = [{"subject": each, "latest": latest.get(each)} for each in shown]
+    return {"rows": rows, **paging, "isPending": found is None, "missing": missing}
+
+
+def _latest_query(registry: SchemaRegistry, subjects: tuple[str, ...]) -> Query[_Latest]:
+    async def ask() -> _Latest:
+        waiting, found, missing = deque(subjects), {}, []
+
+        async def work() -> None:
+            while waiting:
+                subject = waiting.popleft()
+                try:
+                    version = _identity(await registry.get_version(subject))
+                    level = await registry.get_compatibility(subject)
+                except SchemaRegistryError as error:
+                    missing.append(f"{subject}: {error}")
+                    if error.retriable:
+                        waiting.clear()
+                else:
+                    found[subject] = version | {"compatibility": level}
+
+        await asyncio.gather(*(work() for _ in range(_REQUESTS_AT_ONCE)))
+        return found, missing[:1]
+
+    return Query(("latest", subjects), ask, lambda _: max(4, len(subjects) / _SUBJECTS_A_SECOND))
+
+
+async def single(session: Session, arguments: Arguments) -> Json:
+    """Return a version of the subject `name`, and its differences from the version `against`.
+
+    The defaults are the latest version and the one that precedes it.
+    """
+    registry, subject = _registry(session), _subject(arguments)
+    try:
+        versions = await registry.list_versions(subject)
+        number = arguments.number_or("version", None, 1, INT32_MAX)
+        shown = await registry.get_version(subject, number or "latest")
+        previous = max((each for each in versions if each < shown.version), default=None)
+        against = arguments.number_or("against", previous, 1, INT32_MAX)
+        other = None if against is None else await registry.get_version(subject, against)
+    except SchemaRegistryError as error:
+        if is_not_found(error):
+            raise RequestError(str(error), HTTPStatus.NOT_FOUND) from None
+        raise
+    text = _text(shown.schema)
+    return _identity(shown) | {
+        "versions": sorted({*versions[-_VERSIONS_SHOWN:], shown.version, against or shown.version}),
+        "compatibility": await registry.get_compatibility(subject),
+        "text": text[:_SHOWN_CHARACTERS],
+        "isCut": len(text) > _SHOWN_CHARACTERS,
+        "references": [each._asdict() for each in shown.schema.references[:_ITEMS_SHOWN]],
+        "against": against,
+        "changes": [] if other is None else differences(_lines(other.schema), _lines(shown.schema)),
+    }
+
+
+async def check(session: Session, arguments: Arguments) -> Json:
+    """Return the reasons why the registry would reject `text` as a new version of the subject
+    `name`. Nothing is registered.
+
+    The candidate has the type and the references of the subject's version `version`.
+    """
+    registry, subject, text = _registry(session), _subject(arguments), arguments.text("text")
+    number = arguments.number_or("version", None, 1, INT32_MAX)
+    model = (await registry.get_version(subject, number or "latest")).schema
+    if model.schema_type != "PROTOBUF":
+        try:
+            check_json(text)
+        except ValueError as error:
+            raise RequestError(f"The schema cannot be checked, because {error}.") from None
+    candidate = Schema(text, model.schema_type, model.references)
+    reasons = await registry.incompatibilities(subject, candidate)
+    return {"reasons": [each[:_REASON_CHARACTERS] for each in reasons[:_ITEMS_SHOWN]]}
+
+
+def _registry(session: Session) -> SchemaRegistry:
+    if session.registry is None:
+        text = "Start the console with --schema-registry URL to see schemas."
+        raise RequestError(text, HTTPStatus.NOT_FOUND)
+    return session.registry
+
+
+def _subject(arguments: Arguments) -> str:
+    if not (name := arguments.text("name")):
+        raise RequestError("The argument name must not be empty.")
+    return name
+
+
+def _identity(found: RegisteredSchema) -> Json:
+    return {"version": found.version, "schemaId": found.schema_id, "type": found.schema.schema_type}
+
+
+def _text(schema: Schema) -> str:
+    """Return a schema's text, indented if it is JSON. A long text may be incomplete."""
+    try:
+        check_json(schema.text)
+    except ValueError:
+        return schema.text
+    return indented(schema.text, _SHOWN_CHARACTERS)
+
+
+def _lines(schema: Schema) -> list[str]:
+    """Return the lines to compare. Two versions may differ only in their references."""
+    references = schema.references[:_ITEMS_SHOWN]
+    return _text(schema)[:_SHOWN_CHARACTERS].splitlines() + [
+        f"reference {name}: {subject}, version {version}" for name, subject, version in references
+    ]

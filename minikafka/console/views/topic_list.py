@@ -1,0 +1,171 @@
+"""Request handlers that list topics with their record counts, sizes and retention."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from minikafka.console.arguments import Arguments, Json, long
+from minikafka.console.watching.logs import leader_offsets, sizes_query
+from minikafka.console.watching.query_cache import Query
+from minikafka.console.watching.session import Session, describe_gaps
+from minikafka.console.watching.topology import Topology, is_under_replicated
+from minikafka_client import LogMark, ResourceType, TopicDescription, TopicPartition
+
+_PARTITIONS_A_SECOND: Final = 150
+_DESCRIBED_A_SECOND: Final = 10
+_POLICY_KEYS: Final = ("cleanup.policy", "retention.ms", "retention.bytes")
+
+
+class _Policy(NamedTuple):
+    """The configs that decide how long a topic keeps records. A limit of -1 is no limit."""
+
+    cleanup: str
+    retention_ms: int
+    retention_bytes: int
+
+    @property
+    def retention(self) -> tuple[float, ...]:
+        """The limits that take effect, in a form that sorts longer retention last."""
+        limits = self[1:] if "delete" in self.cleanup else (-1, -1)
+        return tuple(float("inf") if limit < 0 else limit for limit in limits)
+
+
+_Counts = tuple[Mapping[str, int], list[str]]
+_Policies = tuple[Mapping[str, _Policy], list[str]]
+
+
+async def listing(session: Session, arguments: Arguments) -> Json:
+    """Return one page of the list of topics, in the order that the `sort` argument selects.
+
+    Figures that take requests to the brokers are null until they have arrived. `pending` names the
+    ones that are still on their way, so any other null is unknown.
+    """
+    topology = await session.topology()
+    topics, paging = await _listed(session, topology, arguments)
+    page, everything = tuple(each.name for each in topics), tuple(topology.topics)
+    field, cache = arguments.sort_field, session.cache
+    counted = await cache.get_briefly(
+        _counts_query(session, topology, everything if field == "records" else page)
+    )
+    described = await cache.get_briefly(
+        _policies_query(session, everything if field in ("policy", "retention") else page)
+    )
+    measured = await cache.get_briefly(sizes_query(session))
+    (counts, uncounted), (policies, undescribed) = counted or ({}, []), described or ({}, [])
+    sizes = measured.of_topics if measured else {}
+    rows = [
+        _row(topic, policies.get(topic.name))
+        | {"records": long(counts.get(topic.name)), "bytes": long(sizes.get(topic.name))}
+        for topic in topics
+    ]
+    awaited = {"records": counted, "policy": described, "bytes": measured}
+    pending = [name for name, found in awaited.items() if found is None]
+    return {"rows": rows, **paging, "pending": pending, "missing": uncounted or undescribed}
+
+
+async def sizes(session: Session, arguments: Arguments) -> list[tuple[str, str | None]]:
+    """Return the name and the size in bytes of the topic given by the `name` argument. Without that
+    argument, return them for each topic on the requested page of the topic list.
+    """
+    known = (await session.cache.get(sizes_query(session))).of_topics
+    if arguments.has("name"):
+        names = [arguments.text("name")]
+    else:
+        topics, _ = await _listed(session, await session.topology(), arguments)
+        names = [topic.name for topic in topics]
+    return [(name, long(known.get(name))) for name in names]
+
+
+async def _listed(
+    session: Session, topology: Topology, arguments: Arguments
+) -> tuple[Sequence[TopicDescription], Json]:
+    """Return the requested page. Only the figure that sorts the list is fetched for all topics."""
+    figures: Mapping[str, Any] = {}
+    everything, field = tuple(topology.topics), arguments.sort_field
+    if field == "records":
+        figures, _ = await session.cache.get(_counts_query(session, topology, everything))
+    elif field == "bytes":
+        figures = (await session.cache.get(sizes_query(session))).of_topics
+    elif field in ("policy", "retention"):
+        policies, _ = await session.cache.get(_policies_query(session, everything))
+        figures = {n: p.cleanup if field == "policy" else p.retention for n, p in policies.items()}
+    keys: dict[str, Callable[[TopicDescription], Any]] = {
+        "name": lambda topic: topic.name.casefold(),
+        "status": lambda topic: [-count for count in _problem_counts(topic)],
+        "partitions": lambda topic: len(topic.partitions),
+        "replicas": _replication_factor,
+    }
+    keys |= dict.fromkeys(
+        ("records", "bytes", "policy", "retention"), lambda topic: figures.get(topic.name)
+    )
+    shown = [
+        topic
+        for name, topic in topology.topics.items()
+        if arguments.matches(name) and (arguments.has("internal") or not topic.is_internal)
+    ]
+    return arguments.page_of(arguments.in_order(shown, keys))
+
+
+def _row(topic: TopicDescription, policy: _Policy | None) -> Json:
+    offline, under_replicated = _problem_counts(topic)
+    return {
+        "name": topic.name,
+        "partitions": len(topic.partitions),
+        "replicas": _replication_factor(topic),
+        "underReplicated": under_replicated,
+        "offline": offline,
+        "policy": policy and policy.cleanup,
+        "retentionMs": policy and long(policy.retention_ms),
+        "retentionBytes": policy and long(policy.retention_bytes),
+    }
+
+
+def _replication_factor(topic: TopicDescription) -> int:
+    return max((len(each.replicas) for each in topic.partitions.values()), default=0)
+
+
+def _problem_counts(topic: TopicDescription) -> tuple[int, int]:
+    """Return the number of partitions without a leader, and the number of under-replicated ones."""
+    partitions = topic.partitions.values()
+    return sum(each.leader < 0 for each in partitions), sum(map(is_under_replicated, partitions))
+
+
+def _counts_query(session: Session, topology: Topology, names: tuple[str, ...]) -> Query[_Counts]:
+    """Return a cacheable query for the number of offsets in each topic. A topic is omitted if any
+    of its partitions is unavailable, because the sum of the others would be misleading.
+    """
+    topics = [topology.topics[name] for name in names]
+
+    async def ask() -> _Counts:
+        survey = await session.survey("sizes")
+        owned = {t.name: [TopicPartition(t.name, n) for n in t.partitions] for t in topics}
+        partitions = [each for own in owned.values() for each in own]
+        starts = await leader_offsets(survey, topology, partitions, LogMark.LOG_START)
+        ends = await leader_offsets(survey, topology, [*starts], LogMark.HIGH_WATERMARK)
+        counts = {
+            name: sum(max(0, ends[each] - starts[each]) for each in own)
+            for name, own in owned.items()
+            if all(each in ends for each in own)
+        }
+        return counts, describe_gaps(survey.gaps)
+
+    ttl_s = max(1, sum(len(each.partitions) for each in topics) / _PARTITIONS_A_SECOND)
+    return Query(("record counts", names), ask, lambda _: ttl_s)
+
+
+def _policies_query(session: Session, names: tuple[str, ...]) -> Query[_Policies]:
+    async def ask() -> _Policies:
+        survey = await session.survey()
+        describe = partial(survey.admin.describe_configs, ResourceType.TOPIC, keys=_POLICY_KEYS)
+
+        async def policy(name: str, timeout_ms: float) -> _Policy:
+            configs = await describe(name, timeout_ms=timeout_ms)
+            cleanup, *limits = (configs[k].value if k in configs else None for k in _POLICY_KEYS)
+            return _Policy(cleanup or "", *(int(each or -1) for each in limits))
+
+        found = await survey.each(names, "The configs of {}".format, policy)
+        return found, describe_gaps(survey.gaps)
+
+    return Query(("policies", names), ask, lambda _: max(4, len(names) / _DESCRIBED_A_SECOND))
