@@ -108,7 +108,7 @@ async def check(session: Session, arguments: Arguments) -> Json:
 
     The candidate has the type and the references of the subject's version `version`.
     """
-    registry, subject, text = _registry(session), _subject(arguments), arguments.text("text")
+    subject, text, registry = _subject(arguments), arguments.text("text"), _registry(session)
     number = arguments.number_or("version", None, 1, INT32_MAX)
     model = (await registry.get_version(subject, number or "latest")).schema
     if model.schema_type != "PROTOBUF":

@@ -97,11 +97,16 @@ def test_malformed_requests_are_rejected_without_a_server_error(console, topic):
         "keyAs",
         "filter",
         "columns",
+        "sort",
+        "id",
     )
     for path in (
         "topic",
         "groups",
         "access",
+        "topics",
+        "broker",
+        "schema",
         *(each for each in VIEWS if each.startswith("record")),
     ):
         for value in ("-1", "x", "9" * 30, "1:", "%00", "%ff", "%C2%B2"):

@@ -56,13 +56,14 @@ def test_filter_finds_every_match_however_short_its_steps_are(console, topic, pr
     assert found[0]["columns"] == ["5", None]
 
 
-def test_start_position_reads_forwards_and_may_be_in_seconds(console, topic, producer, admin):
+def test_start_position_is_included_and_may_be_in_seconds(console, topic, producer, admin):
     name, start_s = topic(configs="retention.ms=-1"), 1_767_225_600
     for hour in range(4):
         producer.send(name, b"v", timestamp_ms=(start_s + 3600 * hour) * 1000)
-    assert offsets(console, name, offset=2) == [2, 3]
-    assert offsets(console, name, offset=2, order="newest") == [2, 1, 0]
-    assert offsets(console, name, time=start_s + 5400) == [2, 3]
+    assert offsets(console, name, offset=2, order="oldest") == [2, 3]
+    assert offsets(console, name, offset=2) == [2, 1, 0]
+    assert offsets(console, name, time=start_s + 5400, order="oldest") == [2, 3]
+    assert offsets(console, name, time=start_s + 5400) == [1, 0]
     plan = console.post("group/plan", id=name, topic=name, to="time", number=start_s + 5400)
     assert '"new": "2"' in json.dumps(plan)
     pinned = console.get("records", name=name, before="0:3")
