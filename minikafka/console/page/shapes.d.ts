@@ -178,7 +178,12 @@ type ResendOutcome = Resent & {
   lastPosition: string | null;
 };
 
-type SchemaVersion = { version: number; schemaId: number; type: string; compatibility: string };
+type SchemaVersion = {
+  version: number;
+  schemaId: number;
+  type: string;
+  compatibility: string | null;
+};
 type SubjectList = Incomplete &
   Paged<{ subject: string; latest: SchemaVersion | null }> & { isPending: boolean };
 type SchemaView = SchemaVersion & {
@@ -228,6 +233,7 @@ type GroupView = Incomplete &
     members: Member[];
     memberCount: number;
     topics: string[];
+    isMeasuring: boolean;
     causes: { title: string; text: string }[];
     lags: Point[];
     timeline: TimelineEvent[];

@@ -46,7 +46,7 @@ async def single(session: Session, arguments: Arguments) -> Json:
         lambda: _observe(session, name, history),
         lambda found: max(0.3, cost_s(found[0])),
     )
-    found, causes, missing = await session.cache.get(query)
+    found, causes, missing = await session.cache.get(session.cache.follow(query))
     group, partitions = found.group, found.partitions
     names = member_names(group.members)
     owners: dict[TopicPartition, list[str]] = {}
@@ -73,6 +73,7 @@ async def single(session: Session, arguments: Arguments) -> Json:
         "lag": long(known_lag(found)),
         "lost": long(found.shown_lost),
         "isPartial": is_partial(found),
+        "isMeasuring": trend_of(history.commits.points, history.lags.points) is None,
         "causes": [each._asdict() for each in causes],
         "lags": list(history.lags.points),
         "timeline": history.timeline.shown(),

@@ -113,19 +113,25 @@ def _speed(group: GroupLag, trend: Trend) -> Iterator[Cause]:
                 f"The group's offsets have not moved for {period}. Its members may be stuck on a "
                 "record or paused, or they may commit rarely.",
             )
-    # The lag rises and falls between two commits, so a smaller change is not a trend.
-    elif abs(trend.lag) > consumed * _COMMIT_INTERVAL_S:
-        rates = (
-            f"In the last {period}, the group consumed {consumed:,.1f} offsets per second, and "
-            f"{max(0, produced):,.1f} per second were written."
-        )
-        if trend.lag < 0:
-            yield Cause("catching up", f"{rates} It is catching up.")
-        elif group.group_type == SHARE or len(group.group.members) < len(group.partitions):
-            yield Cause("too slow", f"{rates} Add members, or process records faster.")
-        else:
-            advice = "More members would get no partition, so process records faster."
-            yield Cause("too slow", f"{rates} {advice}")
+        return
+    rates = (
+        f"In the last {period}, the group consumed {consumed:,.1f} offsets per second, and "
+        f"{max(0, produced):,.1f} per second were written."
+    )
+    has_room = group.group_type == SHARE or len(group.group.members) < len(group.partitions)
+    advice = (
+        "Add members, or process records faster."
+        if has_room
+        else "More members would get no partition, so process records faster."
+    )
+    # The lag rises and falls by this much between two commits.
+    usual = consumed * _COMMIT_INTERVAL_S
+    if trend.lag > usual:
+        yield Cause("too slow", f"{rates} {advice}")
+    elif trend.lag < -usual:
+        yield Cause("catching up", rates)
+    elif group.total_lag > 2 * usual:
+        yield Cause("not catching up", f"{rates} {advice}")
 
 
 def _names(partitions: Sequence[PartitionProgress]) -> str:

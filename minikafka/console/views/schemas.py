@@ -59,7 +59,7 @@ def _latest_query(registry: SchemaRegistry, subjects: tuple[str, ...]) -> Query[
                 subject = waiting.popleft()
                 try:
                     version = _identity(await registry.get_version(subject))
-                    level = await registry.get_compatibility(subject)
+                    level = await _level(registry, subject)
                 except SchemaRegistryError as error:
                     missing.append(f"{subject}: {error}")
                     if error.retriable:
@@ -93,7 +93,7 @@ async def single(session: Session, arguments: Arguments) -> Json:
     text = _text(shown.schema)
     return _identity(shown) | {
         "versions": sorted({*versions[-_VERSIONS_SHOWN:], shown.version, against or shown.version}),
-        "compatibility": await registry.get_compatibility(subject),
+        "compatibility": await _level(registry, subject),
         "text": text[:_SHOWN_CHARACTERS],
         "isCut": len(text) > _SHOWN_CHARACTERS,
         "references": [each._asdict() for each in shown.schema.references[:_ITEMS_SHOWN]],
@@ -119,6 +119,22 @@ async def check(session: Session, arguments: Arguments) -> Json:
     candidate = Schema(text, model.schema_type, model.references)
     reasons = await registry.incompatibilities(subject, candidate)
     return {"reasons": [each[:_REASON_CHARACTERS] for each in reasons[:_ITEMS_SHOWN]]}
+
+
+async def _level(registry: SchemaRegistry, subject: str) -> str | None:
+    """Return a subject's compatibility level, or None if the registry does not reveal it.
+
+    Older registries respond with 404 for a subject that has no level of its own.
+    """
+    for name in (subject, None):
+        try:
+            return await registry.get_compatibility(name)
+        except SchemaRegistryError as error:
+            if error.retriable:
+                raise
+            if error.status != HTTPStatus.NOT_FOUND:
+                break
+    return None
 
 
 def _registry(session: Session) -> SchemaRegistry:

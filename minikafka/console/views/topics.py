@@ -10,7 +10,7 @@ from minikafka.console.arguments import Arguments, Json, long
 from minikafka.console.views.configs import config_rows
 from minikafka.console.views.group_list import listing_query
 from minikafka.console.watching.history import Rate
-from minikafka.console.watching.logs import describe_partitions, sizes_query
+from minikafka.console.watching.logs import describe_partitions, replica_offsets, sizes_query
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.operations import Survey
@@ -19,6 +19,7 @@ from minikafka_client import (
     ConfigEntry,
     ConfigSource,
     GroupListing,
+    LogMark,
     ResourceType,
     TopicDescription,
     TopicPartition,
@@ -65,8 +66,7 @@ async def partitions(session: Session, arguments: Arguments) -> Json:
     readers = await session.cache.get_briefly(_readers_query(session, topic_partitions))
     rows = await describe_partitions(session, topology, topic_partitions, known)
     rate = session.history.topics.get((name, paging["page"]), Rate)
-    ends = zip(topic_partitions, (row["highWatermark"] for row in rows), strict=True)
-    rate.add(session.now_ms(), {each: int(end) for each, end in ends if end is not None})
+    session.cache.peek(session.cache.follow(_rate_query(session, topic_partitions, rate)))
     minimum = settings.get("min.insync.replicas")
     return {
         "rows": rows,
@@ -76,6 +76,21 @@ async def partitions(session: Session, arguments: Arguments) -> Json:
         "records": list(rate.series.points),
         "timeline": session.history.timeline.shown(name),
     }
+
+
+def _rate_query(
+    session: Session, topic_partitions: list[TopicPartition], rate: Rate[TopicPartition]
+) -> Query[None]:
+    """Return a cacheable query that adds a point to the chart of the records that are written."""
+
+    async def ask() -> None:
+        topology = await session.topology()
+        existing = [each for each in topic_partitions if each in topology.partitions]
+        found = await replica_offsets(session, topology, existing, LogMark.HIGH_WATERMARK)
+        ends = {each: end for (_, each), end in found.items()}
+        rate.add(session.now_ms(), {each: ends.get(each) for each in topic_partitions})
+
+    return Query(("rate", *topic_partitions), ask, lambda _: 0.5)
 
 
 def _readers_query(session: Session, topic_partitions: list[TopicPartition]) -> Query[Json]:

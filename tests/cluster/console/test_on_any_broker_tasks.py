@@ -14,6 +14,7 @@ def values(console, name: str) -> list[str]:
     return [each["value"]["text"] for each in console.everything(name, order="oldest")]
 
 
+@pytest.mark.slow
 def test_topics_are_sorted_across_pages(console, topic, producer):
     name = topic(2, "retention.ms=1000000\ncleanup.policy=compact")
     for number in range(51):
@@ -87,6 +88,23 @@ def test_groups_are_sorted_by_lag_and_one_partition_is_reset(console, topic, adm
     assert plan == {"moves": [{"topic": name, "partition": 0, "old": "1", "new": "60"}]}
     with pytest.raises(Refused, match="There is no partition"):
         console.post("group/plan", id=group, topic=name, partition=2, to="latest")
+
+
+@pytest.mark.slow
+def test_charts_continue_while_only_another_page_is_open(console, topic, admin):
+    name = topic()
+    admin.alter_group_offsets(name, {TopicPartition(name, 0): 0})
+    console.until(lambda view: view["lags"], "group", id=name)
+    started_ms = console.get("transactions")["now"]
+
+    def is_later(view: dict) -> bool:
+        console.get("about")
+        return view["now"] > started_ms + 13_000  # A pause of more than 10 seconds is a gap.
+
+    console.until(is_later, "transactions")
+    charts = console.get("rates")["records"], console.get("topic", name=name)["records"]
+    for points in (*charts, console.get("group", id=name)["lags"]):
+        assert any(started_ms + 1000 < at_ms < started_ms + 13_000 for at_ms, _ in points)
 
 
 def test_open_transaction_is_named_as_the_cause_of_lag(console, topic, admin, shared_broker):

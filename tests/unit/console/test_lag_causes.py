@@ -29,6 +29,7 @@ def group(*lags: int, owner: str | None = "m", state: str = "Stable") -> GroupLa
         (group(50, 50), Trend(30, 0, 100), []),
         (group(500, 500), Trend(30, 300, 200), ["too slow"]),
         (group(500, 500), Trend(30, 300, -200), ["catching up"]),
+        (group(500, 500), Trend(30, 300, 10), ["not catching up"]),
         (group(25, 25), Trend(30, 300, 50), []),
     ],
 )

@@ -33,7 +33,7 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--schema-registry",
         metavar="URL",
-        help="decode records with this schema registry; the URL may start with "
+        help="the schema registry for records and schemas; the URL may start with "
         "https://USER:PASSWORD@",
     )
     return found

@@ -39,10 +39,10 @@ export function total(value, isPartial) {
 export function readable(name, value) {
   if (value === null || !/^-?\d+$/.test(value)) return null;
   const words = name.split(".");
+  if (value === LONG_MAX || (value === "-1" && words.includes("retention"))) return "unlimited";
   const unit = ["bytes", "ms", "seconds", "minutes", "hours"].find((each) => words.includes(each));
   const isSize = unit === "bytes" || /\.(buffer|message\.max)\.size$/.test(name);
   if (!unit && !isSize) return null;
-  if (value === LONG_MAX || (value === "-1" && words.includes("retention"))) return "unlimited";
   if (Number(value) < (unit === "ms" || isSize ? 1000 : 1)) return null;
   if (isSize) return binaryBytes(Number(value)) + (name.includes("per.second") ? "/s" : "");
   return duration(Number(value) * ({ seconds: 1e3, minutes: 6e4, hours: 36e5 }[unit ?? ""] ?? 1));

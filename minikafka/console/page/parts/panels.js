@@ -54,8 +54,9 @@ export function table(columns, rows, whenEmpty) {
   const [titles, isLocal] = [Object.values(columns), Array.isArray(columns)];
   const order = isLocal ? localOrder(titles) : serverOrder(Object.keys(columns));
   const kinds = titles.map((title) => ({ class: title.startsWith("#") && "number" }));
-  const head = titles.map((title, index) => {
-    const [text, kind] = [title.replace("#", ""), kinds[index]?.class];
+  const labels = titles.map((title) => title.replace("#", ""));
+  const head = labels.map((text, index) => {
+    const kind = kinds[index]?.class;
     if (!text || (isLocal && rows.length < 2)) return h("th", kinds[index], text);
     return sortingHeading(text, index, order, kind ? -1 : 1, kind);
   });
@@ -64,10 +65,15 @@ export function table(columns, rows, whenEmpty) {
     h(
       "tr",
       { key },
-      cells.map((cell, index) => h("td", kinds[index], cell)),
+      cells.map((cell, index) => h("td", { ...kinds[index], "data-title": labels[index] }, cell)),
     ),
   );
-  const whole = h("table", null, h("thead", null, h("tr", null, head)), h("tbody", null, body));
+  const whole = h(
+    "table.list",
+    null,
+    h("thead", null, h("tr", null, head)),
+    h("tbody", null, body),
+  );
   return h("div.scrolls", { key: "table" }, whole);
 }
 

@@ -34,7 +34,7 @@ export function deadLettersView(query) {
   });
   return [
     topicFrame(query.name ?? ""),
-    h("div.toolbar", { key: "criteria" }, fields),
+    h("div.toolbar.criteria", { key: "criteria" }, fields),
     loaded(page, (value) => [list(value, query), pager(value, query)]),
   ];
 }

@@ -60,19 +60,9 @@ function whenIdle({ memberCount }) {
 }
 
 /** @param {GroupView} group @param {boolean} isQueue */
-function summary({ lag, lost, isPartial, memberCount, topics, causes }, isQueue) {
-  const reasons = causes.map(({ title, text }) =>
-    h("li", { key: title }, badge("warn", title), text),
-  );
-  const loss =
-    Number(lost) > 0 &&
-    h(
-      "li",
-      { key: "lost" },
-      badge("bad", "records lost"),
-      `Retention or an operator deleted ${plural(lost ?? 0, "offset")} that the group had not ` +
-        "committed. They do not count as lag, because they can no longer be read.",
-    );
+function summary(group, isQueue) {
+  const { lag, lost, isPartial, memberCount, topics } = group;
+  const items = reasons(group);
   return h(
     "section.card",
     { key: "summary" },
@@ -82,9 +72,30 @@ function summary({ lag, lost, isPartial, memberCount, topics, causes }, isQueue)
       ["Members", count(memberCount)],
       ["Topics", count(topics.length)],
     ),
-    (reasons.length > 0 || loss) &&
-      h("ul.causes", { "aria-label": "Why it is behind" }, reasons, loss),
+    items.length > 0 && h("ul.causes", { "aria-label": "Why it is behind" }, items),
   );
+}
+
+/** @param {GroupView} group */
+function reasons({ causes, lag, lost, memberCount, isMeasuring, missing }) {
+  /** @type {(tone: Tone, title: string, text: string) => import("../core/dom.js").Child} */
+  const item = (tone, title, text) => h("li", { key: title }, badge(tone, title), text);
+  const items = causes.map(({ title, text }) => item("warn", title, text));
+  if (Number(lost) > 0) {
+    const text =
+      `Retention or an operator deleted ${plural(lost ?? 0, "offset")} that the group had not ` +
+      "committed. They do not count as lag, because they can no longer be read.";
+    items.push(item("bad", "records lost", text));
+  }
+  // A running group keeps this line without lag too, so that the page does not jump.
+  if (memberCount && lag !== null && !missing.length && !causes.length) {
+    items.push(
+      isMeasuring
+        ? item("plain", "measuring", "The group's speed is known after 12 seconds.")
+        : item("good", "keeping up", "The group commits about as fast as records are written."),
+    );
+  }
+  return items;
 }
 
 /** @param {string} id @param {GroupView} group */

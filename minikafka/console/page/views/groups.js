@@ -1,5 +1,6 @@
 // The list of groups of all types, with their members, topics and lag.
 
+import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { count, plural } from "../core/format.js";
 import { live } from "../core/live.js";
@@ -10,6 +11,7 @@ import { badge, groupLink, heading, loaded, table, topicLink } from "../parts/pa
 /** @template T @typedef {import("../core/live.js").Live<T>} Live */
 /** @typedef {import("../core/dom.js").Child} Child */
 
+const NOTABLE_LAG = 100;
 const COLUMNS = {
   id: "Group",
   lag: "#Lag",
@@ -61,7 +63,7 @@ function rows(list, query) {
         groupLink(id),
         cell(({ lag, isPartial }) => total(lag, isPartial)),
         cell(({ lost }) => lostCell(lost)),
-        figures?.cause && badge("warn", figures.cause),
+        figures && cause(id, figures),
         stateBadge(state),
         cell(({ members }) => count(members)),
         cell(topicNames),
@@ -70,6 +72,13 @@ function rows(list, query) {
     }),
     list.isComplete ? none : "The groups could not be listed.",
   );
+}
+
+/** @param {string} id @param {GroupFigures} figures */
+function cause(id, { cause, lag }) {
+  if (cause) return badge("warn", cause);
+  // Only the group's page has the history that shows whether its members are slow or stuck.
+  return Number(lag) >= NOTABLE_LAG && h("a", { href: address("group", { id }) }, "Find the cause");
 }
 
 /** @param {GroupFigures} figures */

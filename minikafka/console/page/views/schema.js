@@ -30,7 +30,7 @@ export function schemaView({ name = "", version, against }) {
   const check = value && mayChange() && button("Check compatibility", () => checkForm(name, value));
   const summary = value && [
     `${formatName(value.type)} · ${plural(value.versions.length, "version")} · `,
-    `compatibility ${value.compatibility}`,
+    `compatibility ${value.compatibility ?? "unknown"}`,
   ];
   return [heading(name, summary, check), loaded(schema, details)];
 }
@@ -97,8 +97,9 @@ function referenceTable(references) {
   );
 }
 
-/** Explain a compatibility level. @param {string} level */
+/** Explain a compatibility level. @param {string | null} level */
 function rule(level) {
+  if (!level) return "The check registers nothing.";
   const [direction = "", transitive] = level.split("_");
   const versions = transitive ? "all earlier versions" : "the latest version";
   const meaning = LEVELS[direction] ? `${LEVELS[direction]} ${versions}` : "Any schema is accepted";

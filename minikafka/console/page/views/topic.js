@@ -5,7 +5,6 @@ import { bytes, count, plural, short } from "../core/format.js";
 import { live } from "../core/live.js";
 import { chart } from "../parts/chart.js";
 import { pager } from "../parts/controls.js";
-import { figure } from "../parts/figures.js";
 import { card, empty, facts, groupLink, loaded } from "../parts/panels.js";
 import { legend, partitionFigure } from "../parts/replicas.js";
 import { timeline } from "../parts/timeline.js";
@@ -27,8 +26,8 @@ function partitions(name, topic) {
   const summary = facts(
     ["Partitions", count(topic.total)],
     ["Replicas", count(topic.rows[0]?.replicas.length)],
-    ["min.insync.replicas", figure(topic.minInSync)],
-    ["Size, all replicas", figure(sizes?.[0]?.[1] ?? null, bytes, !sizes)],
+    ["min.insync.replicas", count(topic.minInSync)],
+    ["Size, all replicas", bytes(sizes?.[0]?.[1])],
   );
   const written = topic.pages > 1 ? "Records written to these partitions" : "Records written";
   const changes = timeline(topic.timeline, "No leader or ISR has changed yet.");
@@ -48,7 +47,7 @@ function partitions(name, topic) {
       chart(written, topic.records, (value) => `${short(value)}/s`),
       card(
         "Groups",
-        readers && !readers.missing.length && plural(readers.total, "group"),
+        readers && plural(readers.total, "group"),
         loaded({ value: readers, error: null }, groups),
       ),
       card("Timeline", null, changes),
@@ -58,7 +57,6 @@ function partitions(name, topic) {
 
 /** @param {Readers} readers */
 function groups(readers) {
-  if (!readers.total && readers.missing.length) return empty("The groups are unknown.");
   if (!readers.total) return empty("No group has committed offsets for this topic.");
   const more = readers.total - readers.groups.length;
   const links = readers.groups.map(({ group }) => h("li", { key: group }, groupLink(group)));

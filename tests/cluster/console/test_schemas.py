@@ -1,0 +1,78 @@
+"""Tests the console's routes for schemas, with the built-in registry."""
+
+import asyncio
+from collections.abc import Iterator
+from functools import partial
+
+import pytest
+from harness.console import ConsoleClient, Refused
+from long_runs.console.samples import CURRENCY, ID, dead_letter_headers, invoice_schema
+
+from minikafka.console import open_console
+from minikafka.testing import Cluster
+from minikafka_client.schema_registry import Schema, SchemaRegistry
+
+SUBJECT = "a/b ü#<i>"
+PROTOBUF = 'syntax = "proto3";\nmessage Line { int32 count = 1; }\n'
+JSON_SCHEMA = '{"type": "object", "properties": {"id": {"type": "integer"}}}'
+
+
+async def register(url: str) -> None:
+    async with SchemaRegistry(url) as registry:
+        for fields in ((ID,), (ID, CURRENCY | {"name": "deleted"}), (ID, CURRENCY)):
+            await registry.register(SUBJECT, Schema(invoice_schema(*fields)))
+        await registry.delete_version(SUBJECT, 2)
+        await registry.register("avro-value", Schema(invoice_schema(ID)))
+        await registry.register("protobuf-value", Schema(PROTOBUF, "PROTOBUF"))
+        await registry.register("json-value", Schema(JSON_SCHEMA, "JSON"))
+
+
+@pytest.fixture(scope="module")
+def console() -> Iterator[ConsoleClient]:
+    with Cluster(1, registry=True, config={"broker.session.timeout.ms": 60_000}) as cluster:
+        asyncio.run(register(cluster.start_registry()))
+        with open_console(cluster) as running:
+            yield ConsoleClient(running.url)
+
+
+def test_subject_with_any_name_is_compared_across_a_deleted_version(console):
+    listed = console.until(lambda view: view["rows"][0]["latest"], "schemas", sort="-version")
+    latest = {"version": 3, "schemaId": 3, "type": "AVRO", "compatibility": "BACKWARD"}
+    assert listed["rows"][0] == {"subject": SUBJECT, "latest": latest}
+    view = console.get("schema", name=SUBJECT)
+    assert (view["versions"], view["against"]) == ([1, 3], 1)
+    assert ["added", '      "name": "currency",'] in view["changes"]
+    with pytest.raises(Refused) as refusal:
+        console.get("schema", name=SUBJECT, version=2)
+    assert refusal.value.status == 404
+
+
+def test_check_gives_reasons_and_registers_nothing(console):
+    check = partial(console.post, "schema/check", name="protobuf-value")
+    assert check(text=PROTOBUF.replace("}", "string note = 2; }")) == {"reasons": []}
+    assert check(text=PROTOBUF.replace("int32", "string"))["reasons"]
+    with pytest.raises(Refused, match="line 1, column 2"):
+        check(name=SUBJECT, text="{")
+    assert console.get("schema", name="protobuf-value")["versions"] == [1]
+
+
+@pytest.mark.parametrize(("name", "field"), [("avro", "id"), ("protobuf", "count"), ("json", "id")])
+def test_record_is_written_through_the_registry_and_found_by_a_field(console, name, field):
+    console.post("topic/create", name=name, partitions=1)
+    console.until(bool, "topic", name=name)
+    write = partial(console.post, "record/write", name=name, keyAs="null", checkSchema=True)
+    write(value=f'{{"{field}": 5}}', valueAs="registry")
+    with pytest.raises(Refused, match="have a schema"):
+        write(value="plain")
+    with pytest.raises(Refused, match="does not match schema"):
+        write(value=f'{{"{field}": "five"}}', valueAs="registry")
+    assert len(console.everything(name, filter=f"{field} = 5")) == 1
+
+
+def test_dead_letter_is_not_sent_to_the_topic_of_the_registry(console):
+    console.post("topic/create", name="dead", partitions=1)
+    console.until(bool, "topic", name="dead")
+    headers = "\n".join(f"{k}={v.decode()}" for k, v in dead_letter_headers("_schemas", 0, "E"))
+    console.post("record/write", name="dead", key="k", value="v", headers=headers)
+    with pytest.raises(Refused, match="does not write to _schemas"):
+        console.post("dead-letters/resend", name="dead", places="0:0")
