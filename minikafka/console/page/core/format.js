@@ -2,7 +2,6 @@
 // time zone.
 
 const UNKNOWN = "–";
-const SECONDS = { year: 31_536_000, day: 86_400, h: 3600, min: 60, s: 1 };
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 const CLOCK = /** @type {const} */ ({ hour: "2-digit", minute: "2-digit", second: "2-digit" });
@@ -43,6 +42,8 @@ export function bytes(value) {
   const unit = ["B", "kB", "MB", "GB", "TB", "PB"][power];
   return `${scaled.toFixed(power && scaled < 100 ? 1 : 0)} ${unit}`;
 }
+
+const SECONDS = { year: 31_536_000, day: 86_400, h: 3600, min: 60, s: 1 };
 
 /** Format a duration in its two largest units, as in `1 h 30 min`. @param {number} ms */
 export function duration(ms) {
