@@ -107,10 +107,10 @@ def test_broker_shows_readable_configs_that_sort_by_value(page, url):
     expect(configs.locator("tr", has_text="log.retention.hours")).to_contain_text("7 days168")
     expect(configs.locator("tr", has_text="log.retention.bytes")).to_contain_text("unlimited")
     page.get_by_role("searchbox").fill("socket.re")
-    click(configs, "Value")
-    expect(column(configs, 2)).to_have_text(["100 KiB102400", "100 MiB104857600"])
-    click(configs, "Value")
-    expect(column(configs, 2)).to_have_text(["100 MiB104857600", "100 KiB102400"])
+    sizes = ["64 KiB65536", "100 KiB102400", "100 MiB104857600"]
+    for order in (sizes, sizes[::-1]):
+        click(configs, "Value")
+        expect(column(configs, 2)).to_have_text(order)
 
 
 def test_dead_letters_are_filtered_selected_and_resent(page, url, cluster):
