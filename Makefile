@@ -124,6 +124,8 @@ console: browser foreign  ## run all scenes, test the console on Apache Kafka an
 	$(LONG_PYTEST) tests/long_runs/console/scenes.py $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) tests/cluster/console/test_on_any_broker_*.py $(PYTEST_ARGS)
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.pictures
+	PYTHONPATH=tests $(BIN)/python -m long_runs.console.records
+	PYTHONPATH=tests $(BIN)/python -m long_runs.console.tasks
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.huge
 
 test-kit: $(VENV)/.test  ## try the wheel's pytest plugin in empty projects and with eight workers

@@ -8,9 +8,8 @@ from typing import Final, NamedTuple
 from minikafka.operations.coordinators import OFFSETS_TOPIC, list_from_coordinators
 from minikafka.operations.group_kinds import SHARE, STREAMS, Details, describe_any_group
 from minikafka.operations.survey import Survey
-from minikafka.operations.topics import describe_topics, offsets_at
+from minikafka.operations.topics import describe_topics, log_ranges
 from minikafka_client import (
-    LATEST,
     BrokerError,
     ErrorCode,
     GroupDescription,
@@ -26,8 +25,10 @@ _GROUPS_PER_REQUEST: Final = 500
 class PartitionProgress(NamedTuple):
     """A group's position in one partition. Fields are None if they are absent or unknown.
 
-    As in Kafka's tools, the lag is the end offset minus the committed offset. For a share group,
-    `offset` is the start offset, `lag` is the backlog, and `member_id` may list several members.
+    `lag` counts the offsets that the group can still read: those from the committed offset, or from
+    the log start offset if that is higher, to the end offset. `lost` counts the offsets that were
+    deleted before the group had committed them. For a share group, `offset` is the start offset of
+    its queue, `lag` is the backlog, and `member_id` may list several members.
     """
 
     topic_partition: TopicPartition
@@ -35,6 +36,8 @@ class PartitionProgress(NamedTuple):
     end_offset: int | None
     lag: int | None
     member_id: str | None
+    lost: int | None = None
+    log_start_offset: int | None = None
 
 
 class GroupLag(NamedTuple):
@@ -54,6 +57,31 @@ class GroupLag(NamedTuple):
     def total_lag(self) -> int:
         """The total lag of the group over all partitions whose lag is known."""
         return sum(each.lag or 0 for each in self.partitions)
+
+    @property
+    def total_lost(self) -> int:
+        """The total of `lost` over all partitions in which it is known."""
+        return sum(each.lost or 0 for each in self.partitions)
+
+    @property
+    def shown_lag(self) -> int | None:
+        """The total lag, or None if a total of zero would hide that some lag is unknown.
+
+        A positive total is a lower bound while a partition is unavailable.
+        """
+        is_unknown = self._is_partial or (
+            bool(self.partitions) and all(each.lag is None for each in self.partitions)
+        )
+        return self.total_lag or (None if is_unknown else 0)
+
+    @property
+    def shown_lost(self) -> int | None:
+        """The total of `lost`, or None if it is zero while a partition is unavailable."""
+        return self.total_lost or (None if self._is_partial else 0)
+
+    @property
+    def _is_partial(self) -> bool:
+        return any(each.end_offset is None for each in self.partitions)
 
 
 class _GroupSnapshot(NamedTuple):
@@ -154,9 +182,9 @@ async def _lags(survey: Survey, groups: Collection[_GroupSnapshot]) -> list[Grou
         for snapshot in groups
         for topic_partition in (*snapshot.offsets, *snapshot.owners)
     }
-    ends = await _end_offsets(survey, topic_partitions)
+    logs = await _existing_logs(survey, topic_partitions)
     return [
-        GroupLag(snapshot.group, _progress(snapshot, ends), snapshot.group_type, snapshot.details)
+        GroupLag(snapshot.group, _progress(snapshot, logs), snapshot.group_type, snapshot.details)
         for snapshot in groups
     ]
 
@@ -176,10 +204,10 @@ async def _read_group(
     return _GroupSnapshot(group, group_type if details is None else STREAMS, details, offsets, {})
 
 
-async def _end_offsets(
+async def _existing_logs(
     survey: Survey, topic_partitions: set[TopicPartition]
-) -> dict[TopicPartition, int]:
-    """Return the end offsets of the partitions whose topics still exist.
+) -> dict[TopicPartition, range]:
+    """Return the range of offsets in each partition whose topic still exists.
 
     Groups keep the offsets of deleted topics for a while.
     """
@@ -189,22 +217,24 @@ async def _end_offsets(
     )
     if not there:
         return {}
-    found = await offsets_at(
-        survey, sorted(p for p in topic_partitions if p.topic in there), LATEST
-    )
-    return {topic_partition: each.offset for topic_partition, each in found.items()}
+    return await log_ranges(survey, sorted(p for p in topic_partitions if p.topic in there))
 
 
 def _progress(
-    snapshot: _GroupSnapshot, ends: Mapping[TopicPartition, int]
+    snapshot: _GroupSnapshot, logs: Mapping[TopicPartition, range]
 ) -> list[PartitionProgress]:
     owners = snapshot.owners
     rows = []
     for topic_partition in sorted({*snapshot.offsets, *owners}):
-        offset, end = snapshot.offsets.get(topic_partition), ends.get(topic_partition)
-        lag = None if offset is None or end is None else max(0, end - offset)
-        lag = snapshot.backlogs.get(topic_partition, lag)
-        rows.append(
-            PartitionProgress(topic_partition, offset, end, lag, owners.get(topic_partition))
-        )
+        offset, log = snapshot.offsets.get(topic_partition), logs.get(topic_partition)
+        start, end = (None, None) if log is None else (log.start, log.stop)
+        lag = lost = None
+        if offset is not None and log is not None:
+            lag, lost = max(0, log.stop - max(offset, log.start)), max(0, log.start - offset)
+        if topic_partition in snapshot.backlogs:
+            # Apache Kafka includes deleted records in the backlog of a share group.
+            backlog = snapshot.backlogs[topic_partition]
+            lag = backlog if backlog is None or lag is None else min(backlog, lag)
+        member_id = owners.get(topic_partition)
+        rows.append(PartitionProgress(topic_partition, offset, end, lag, member_id, lost, start))
     return rows

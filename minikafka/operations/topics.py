@@ -8,6 +8,7 @@ from functools import partial
 
 from minikafka.operations.survey import Survey
 from minikafka_client import (
+    EARLIEST,
     LATEST,
     BrokerError,
     ClientError,
@@ -121,6 +122,18 @@ async def offsets_at(
         else:
             found[topic_partition] = answer
     return found
+
+
+async def log_ranges(
+    survey: Survey, topic_partitions: Iterable[TopicPartition], *, read_committed: bool = False
+) -> dict[TopicPartition, range]:
+    """Return the range of readable offsets for each partition whose leader responds."""
+    starts = await offsets_at(survey, topic_partitions, EARLIEST)
+    ends = await offsets_at(survey, starts, LATEST, read_committed=read_committed)
+    return {
+        topic_partition: range(starts[topic_partition].offset, end.offset)
+        for topic_partition, end in ends.items()
+    }
 
 
 async def first_offsets_from(

@@ -23,6 +23,7 @@ def keep_history(session: Session) -> None:
     session.cache.peek(session.topology_query)
     session.cache.peek(liveness_query(session))
     session.cache.peek(sizes_query(session))
+    session.cache.refresh_followed()
 
 
 async def overview(session: Session, _: Arguments) -> Json:

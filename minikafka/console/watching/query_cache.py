@@ -18,6 +18,7 @@ from minikafka_client import ClientError
 T = TypeVar("T")
 
 _KEPT: Final = 64
+_FOLLOWED: Final = 8
 _ERROR_KEPT_S: Final = 0.5
 _BRIEF_WAIT_S: Final = 0.15
 _WAIT_S: Final = 0.5
@@ -58,6 +59,7 @@ class QueryCache:
         self._scope = scope
         self._now_s = asyncio.get_running_loop().time
         self._entries: LruCache[Hashable, _CacheEntry] = LruCache(_KEPT)
+        self._followed: dict[Hashable, Query[Any]] = {}
 
     async def get(self, query: Query[T]) -> T:
         """Return the cached result of a cluster query, refreshing the result first if it has
@@ -93,6 +95,19 @@ class QueryCache:
         await asyncio.wait([entry.task], timeout=_BRIEF_WAIT_S)
         value: T | None = entry.value
         return value
+
+    def follow(self, query: Query[T]) -> Query[T]:
+        """Include a query in `refresh_followed` until newer ones replace it, and return it."""
+        self._followed.pop(query.key, None)
+        self._followed[query.key] = query
+        if len(self._followed) > _FOLLOWED:
+            del self._followed[next(iter(self._followed))]
+        return query
+
+    def refresh_followed(self) -> None:
+        """Start a background refresh of the followed queries whose results have expired."""
+        for query in self._followed.values():
+            self._renewed(query)
 
     def forget(self) -> None:
         """Drop the cached query results after the user has changed the cluster through the console.

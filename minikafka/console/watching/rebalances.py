@@ -34,6 +34,8 @@ class GroupHistory:
 
     def __init__(self) -> None:
         self.lags = Series()
+        self.commits = Series()
+        """The sum of the committed offsets, sampled at the same times as `lags`."""
         self.timeline = Timeline()
         self._last: GroupDescription | None = None
         self._owned: dict[str, list[str]] = {}

@@ -95,12 +95,15 @@ def run(options: Namespace) -> int:
                     f"minikafka up: broker {node_id}: http://{HOST}:{metrics_port}/metrics\n"
                 )
         bootstrap, registry = ",".join(f"{HOST}:{broker.port}" for broker in brokers), None
+        registry_url = None
         if options.registry:
-            registry = cleanup.enter_context(
+            registry_url, registry = cleanup.enter_context(
                 planned_registry(HOST, options.registry_port, bootstrap)
             )
         if options.console:
-            url = cleanup.enter_context(running_console(bootstrap, options.console_port))
+            url = cleanup.enter_context(
+                running_console(bootstrap, options.console_port, schema_registry=registry_url)
+            )
             print(f"minikafka: the console is at {url}", flush=True)
         return Supervisor(
             [_command(data_directory, broker) for broker in brokers], str(data_directory), registry

@@ -89,7 +89,8 @@ def _listen(cluster: Cluster, port: int) -> HttpApi:
 
 
 def _console(cluster: Cluster, port: int | None) -> AbstractContextManager[str]:
-    return running_console(cluster.bootstrap, port, cluster, client=cluster.client_settings("sdk"))
+    more = {"client": cluster.client_settings("sdk"), "schema_registry": cluster.registry_url}
+    return running_console(cluster.bootstrap, port, cluster, **more)
 
 
 async def _serve(api: HttpApi, parent: int | None, more: Mapping[str, str]) -> None:

@@ -13,11 +13,11 @@ from minikafka.cli.commands.registry.starting import listen, serve_registry, url
 @contextmanager
 def planned_registry(
     host: str, port: int, bootstrap: str
-) -> Iterator[Callable[[], Coroutine[Any, Any, NoReturn]]]:
-    """Open the registry's port and print its URL. Yield the function that serves it.
+) -> Iterator[tuple[str, Callable[[], Coroutine[Any, Any, NoReturn]]]]:
+    """Open the registry's port and print its URL. Yield the URL and the function that serves it.
 
     Requests wait until that function runs. Raises ToolError if the port cannot be used.
     """
     with listen(host, port) as listener:
         print(f"minikafka: the schema registry is at {url_of(listener)}", flush=True)
-        yield partial(serve_registry, listener, bootstrap=bootstrap, client={})
+        yield url_of(listener), partial(serve_registry, listener, bootstrap=bootstrap, client={})
