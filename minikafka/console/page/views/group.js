@@ -1,4 +1,5 @@
-// The view of one group, with its members and their partitions, its lag and its rebalances.
+// The view of one group, with its members and their partitions, its lag and its
+// rebalances.
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
@@ -8,15 +9,16 @@ import { post } from "../core/server.js";
 import { chart } from "../parts/chart.js";
 import { button, pager } from "../parts/controls.js";
 import { openForm } from "../parts/dialog.js";
-import { card, heading, loaded, table, topicLink } from "../parts/panels.js";
+import { figure, total } from "../parts/figures.js";
+import { badge, card, facts, heading, loaded, table, topicLink } from "../parts/panels.js";
 import { deleteOffsets, resetOffsets } from "../parts/reset-form.js";
 import { timeline } from "../parts/timeline.js";
-import { stateBadge } from "./groups.js";
+import { lostCell, stateBadge } from "./groups.js";
 
 /** @param {Query} query */
-export function groupView({ id = "", page }) {
+export function groupView({ id = "", page, sort }) {
   /** @type {import("../core/live.js").Live<GroupView>} */
-  const group = live("group", { id, page }, 500);
+  const group = live("group", { id, page, sort }, 500);
   const { value } = group;
   const kind =
     value && [value.type && `${value.type} group`, value.assignor].filter(Boolean).join(" · ");
@@ -26,13 +28,13 @@ export function groupView({ id = "", page }) {
       kind,
       value && mayChange() && actions(id, value),
     ),
-    loaded(group, details),
+    loaded(group, (value) => details(id, value)),
   ];
 }
 
 /** @param {string} id @param {GroupView} group */
 function actions(id, group) {
-  const idle = group.memberCount ? { disabled: true, title: "Stop the group's members first" } : {};
+  const idle = whenIdle(group);
   const remove = () =>
     openForm({
       title: `Delete ${id}?`,
@@ -52,11 +54,56 @@ function actions(id, group) {
   ];
 }
 
+/** Return the properties of a button that needs a group without members. @param {GroupView} group */
+function whenIdle({ memberCount }) {
+  return memberCount ? { disabled: true, title: "Stop the group's members first" } : {};
+}
+
+/** @param {GroupView} group @param {boolean} isQueue */
+function summary(group, isQueue) {
+  const { lag, lost, isPartial, memberCount, topics } = group;
+  const items = reasons(group);
+  return h(
+    "section.card",
+    { key: "summary" },
+    facts(
+      [isQueue ? "Backlog" : "Lag", total(lag, isPartial)],
+      ["Lost", total(lost, isPartial)],
+      ["Members", count(memberCount)],
+      ["Topics", count(topics.length)],
+    ),
+    items.length > 0 && h("ul.causes", { "aria-label": "Why it is behind" }, items),
+  );
+}
+
 /** @param {GroupView} group */
-function details(group) {
+function reasons({ causes, lag, lost, memberCount, isMeasuring, missing }) {
+  /** @type {(tone: Tone, title: string, text: string) => import("../core/dom.js").Child} */
+  const item = (tone, title, text) => h("li", { key: title }, badge(tone, title), text);
+  const items = causes.map(({ title, text }) => item("warn", title, text));
+  if (Number(lost) > 0) {
+    const text =
+      `Retention or an operator deleted ${plural(lost ?? 0, "offset")} that the group had not ` +
+      "committed. They do not count as lag, because they can no longer be read.";
+    items.push(item("bad", "records lost", text));
+  }
+  // A running group keeps this line without lag too, so that the page does not jump.
+  if (memberCount && lag !== null && !missing.length && !causes.length) {
+    items.push(
+      isMeasuring
+        ? item("plain", "measuring", "The group's speed is known after 12 seconds.")
+        : item("good", "keeping up", "The group commits about as fast as records are written."),
+    );
+  }
+  return items;
+}
+
+/** @param {string} id @param {GroupView} group */
+function details(id, group) {
   const isQueue = group.type === "share";
   const steps = timeline(group.timeline, "The steps of each rebalance will appear here.");
   return [
+    summary(group, isQueue),
     h(
       "div.columns",
       { key: "now" },
@@ -68,7 +115,7 @@ function details(group) {
       ),
       card("Rebalances", null, steps),
     ),
-    card("Partitions", null, positions(group, isQueue)),
+    card("Partitions", null, positions(id, group, isQueue)),
     pager(group),
   ];
 }
@@ -89,21 +136,39 @@ function members(group) {
   );
 }
 
-/** @param {GroupView} group @param {boolean} isQueue */
-function positions(group, isQueue) {
+/** @param {string} id @param {GroupView} group @param {boolean} isQueue */
+function positions(id, group, isQueue) {
   const most = Math.max(1, ...group.rows.map(({ lag }) => Number(lag)));
-  const [position, behind] = isQueue ? ["#Start offset", "#Backlog"] : ["#Committed", "#Lag"];
+  const columns = {
+    partition: "Partition",
+    lag: isQueue ? "#Backlog" : "#Lag",
+    meter: "",
+    lost: "#Lost",
+    committed: isQueue ? "#Start offset" : "#Committed",
+    end: "#End offset",
+    member: "Member",
+    reset: "",
+  };
+  const none = h("span.muted", null, "none");
   return table(
-    ["Partition", "Member", position, "#End offset", behind, ""],
-    group.rows.map(({ topic, partition, committed, end, lag, owners }) => [
-      `${topic}-${partition}`,
-      topicLink(topic, `${topic}-${partition}`),
-      owners.join(", ") || h("span.muted", null, "unassigned"),
-      count(committed),
-      count(end),
-      count(lag),
-      h("div.meter", { "--share": `${(Number(lag) / most) * 100}%` }),
-    ]),
+    columns,
+    group.rows.map((row) => {
+      const { topic, partition, committed, end, lag, lost, owners } = row;
+      const name = `${topic}-${partition}`;
+      const props = { class: "quiet", "aria-label": `Reset ${name}`, ...whenIdle(group) };
+      const reset = button("Reset", () => resetOffsets(id, group, row), props);
+      return [
+        name,
+        topicLink(topic, name),
+        committed === null ? none : figure(lag),
+        lag !== null && h("div.meter", { "--share": `${(Number(lag) / most) * 100}%` }),
+        committed === null ? none : lostCell(lost),
+        committed === null ? none : count(committed),
+        figure(end),
+        owners.join(", ") || h("span.muted", null, "unassigned"),
+        mayChange() && h("div.row.end", null, reset),
+      ];
+    }),
     "The group has no committed offsets and no assigned partitions.",
   );
 }
