@@ -206,6 +206,7 @@ def test_commit_scene_runs_to_the_end(page, url, cluster):
         page.get_by_role("button", name=action).click()
     expect(page.locator(".story")).to_contain_text("The leader stores the record")
     expect(page.locator(".lane .number")).to_have_text(["1", "0"])
+    expect(page.locator(".lane .track")).to_have_text(["hello", ""])
     expect(page.locator(".mark.high")).to_have_text("high watermark0")
     expect(page.locator("tbody")).to_contain_text("waitingnot read")
     page.locator(".story button").press("Enter")

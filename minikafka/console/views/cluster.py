@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from minikafka.console.arguments import Arguments, Json, long
-from minikafka.console.watching.logs import liveness_query, sizes_query
+from minikafka.console.watching.logs import sizes_query
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session
 from minikafka.console.watching.topology import Topology, is_under_replicated
@@ -14,6 +14,14 @@ from minikafka_client import QuorumDescription
 
 _EXAMINED_A_SECOND: Final = 25
 _DOCTOR_TIMEOUT_S: Final = 2.5
+_OUTAGE_CODES: Final = (
+    "no-answer",
+    "no-controller",
+    "no-leader",
+    "only-replica-away",
+    "under-min-isr",
+)
+"""The codes of the doctor's findings that mean that some requests of clients fail."""
 
 
 def keep_history(session: Session) -> None:
@@ -21,7 +29,6 @@ def keep_history(session: Session) -> None:
     throughput charts, even if no browser is showing them.
     """
     session.cache.peek(session.topology_query)
-    session.cache.peek(liveness_query(session))
     session.cache.peek(sizes_query(session))
 
 
@@ -55,7 +62,7 @@ def describe_brokers(session: Session, topology: Topology) -> list[Json]:
     if (quorum := topology.quorum) is not None:
         roles = {voter.replica_id: "voter" for voter in quorum.voters}
         roles[quorum.leader_id] = "active controller"
-    states = dict.fromkeys(session.calls.silent, "silent")
+    states = dict.fromkeys(topology.unresponsive, "silent")
     return [
         {
             "id": each.node_id,
@@ -114,7 +121,8 @@ async def health(session: Session, _: Arguments) -> Json:
     report = await session.cache.get(query("glance", float("inf"), watch_s=0))
     report = session.cache.peek(query("examination", every_s)) or report
     return {
-        "summary": report.summary,
+        "summary": " ".join(each.problem for each in session.outage) or report.summary,
+        "isOutage": bool(session.outage) or any(f.code in _OUTAGE_CODES for f in report.findings),
         "findings": [{"problem": each.problem, "remedy": each.remedy} for each in report.findings],
         "unseen": list(report.unseen),
     }

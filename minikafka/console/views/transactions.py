@@ -8,7 +8,7 @@ from minikafka.console.arguments import Arguments, Json, long
 from minikafka.console.watching.history import some_of
 from minikafka.console.watching.logs import leader_offsets
 from minikafka.console.watching.query_cache import Query
-from minikafka.console.watching.session import Session, describe_gaps
+from minikafka.console.watching.session import Session, describe_gaps, known_total
 from minikafka.console.watching.topology import Topology
 from minikafka.operations import Survey
 from minikafka.operations.topics import partition_name
@@ -32,9 +32,10 @@ async def overview(session: Session, _: Arguments) -> Json:
         listed = await list_transactions(survey, states=_OPEN)
         names = {each.producer_id: each.transactional_id for each in listed}
         described = await describe_transactions(survey, [*names.values()][:_SHOWN], if_exists=True)
+        total = known_total(len(names), describe_gaps(survey.gaps))
         return {
             "open": [_transaction(each) for each in described if each.state in _OPEN],
-            "total": len(names),
+            "total": total,
             "holds": await _holds(survey, topology, names),
             "missing": describe_gaps(survey.gaps),
         }
@@ -62,6 +63,8 @@ def _transaction(transaction: TransactionDescription) -> Json:
 async def _holds(survey: Survey, topology: Topology, names: dict[int, str]) -> list[Json]:
     highs = await leader_offsets(survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
     stables = await leader_offsets(survey, topology, [*highs], LogMark.LAST_STABLE)
+    if unknown := [partition_name(each) for each in topology.partitions if each not in stables]:
+        survey.record_gap(some_of(unknown), "not checked because no leader responded")
     held = sorted((stables[p] - highs[p], p) for p in stables if stables[p] < highs[p])
     topic_partitions = [topic_partition for _, topic_partition in held[:_SHOWN]]
     producers = await survey.each(

@@ -29,6 +29,10 @@ class BrokerCalls:
         """Maps each unresponsive broker to a pending request, whose outcome will show whether the
         broker has recovered.
         """
+        self.failed: set[int] = set()
+        """The brokers whose last request ended without a response. Unlike `silent`, this set
+        excludes a broker that is merely slow.
+        """
 
     async def each(self, ids: Iterable[int], call: Callable[[int], Awaitable[T]]) -> dict[int, T]:
         """Send a request to the given brokers concurrently, and return the successful responses
@@ -45,7 +49,9 @@ class BrokerCalls:
             except ClientError as error:
                 if not isinstance(error, BrokerError):
                     self.silent[broker] = tasks[broker]
+                    self.failed.add(broker)
                     return
+            self.failed.discard(broker)
             self.silent.pop(broker, None)
 
         due = [each for each in ids if each not in self.silent or self.silent[each].done()]

@@ -1,45 +1,23 @@
-"""Compares two snapshots of the cluster topology and describes each change as a timeline event."""
+"""Compares two snapshots of the cluster topology and describes each change as a timeline event.
+
+The explanation of an event states only what the two snapshots show about its cause.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final
 
-from minikafka.console.watching.history import TimelineEvent, Tone
+from minikafka.console.watching.history import TimelineEvent, Tone, some_of
 from minikafka.console.watching.topology import Topology
 from minikafka.operations.topics import partition_name
-from minikafka_client import PartitionInfo
+from minikafka.wording import counted
+from minikafka_client import PartitionInfo, TopicPartition
 
-_FENCED: Final = (
-    "The broker has shut down, or the controller no longer receives its heartbeats. A fenced "
-    "broker leads no partitions, and clients are not directed to it."
-)
-_UNFENCED: Final = (
-    "The broker is sending heartbeats to the controller again and has caught up with the "
-    "metadata log."
-)
-_ELECTED: Final = (
-    "A majority of the voters elected this node, because its metadata log is at least as up to "
-    "date as theirs."
-)
 _NO_CONTROLLER: Final = (
     "Electing a controller requires a majority of the voters. Until a controller is elected, "
-    "partition leaders and ISRs cannot change, but running leaders keep serving clients."
+    "partition leaders and ISRs cannot change."
 )
-_CLEAN: Final = (
-    "The controller chose a replica that has every committed record. It also increased the "
-    "leader epoch, so that the former leader's requests are rejected."
-)
-_NOT_FROM_ISR: Final = (
-    "The new leader was not in the ISR at the last poll. If this was an unclean election, any "
-    "committed records that it lacks are lost."
-)
-_OFFLINE: Final = "None of the replicas that are known to have every committed record is running."
-_SHRUNK: Final = (
-    "The broker was fenced, or its replica has not caught up with the leader for "
-    "replica.lag.time.max.ms. The high watermark no longer waits for this replica."
-)
-_EXPANDED: Final = "The replica has fetched all records up to the leader's high watermark."
 
 _Change = tuple[Tone, str, str]
 """Describes one change to a partition for the timeline. It holds the tone (the style in which the
@@ -53,11 +31,9 @@ def changes_between(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
 
     Partitions that changed in the same way share one event.
     """
+    yield from _of_responsiveness(old, new)
     yield from _of_the_quorum(old, new)
-    for broker in sorted(set(old.live) - set(new.live)):
-        yield TimelineEvent("bad", f"Broker {broker} is fenced.", _FENCED)
-    for broker in sorted(set(new.live) - set(old.live)):
-        yield TimelineEvent("good", f"Broker {broker} is unfenced.", _UNFENCED)
+    yield from _of_fencing(old, new)
     ids = [{(name, each.topic_id) for name, each in side.topics.items()} for side in (old, new)]
     for verb, topics in (("deleted", ids[0] - ids[1]), ("created", ids[1] - ids[0])):
         if topics:
@@ -66,11 +42,12 @@ def changes_between(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
     lasting = {name for name, _ in ids[0] & ids[1]}
     alike: dict[_Change, dict[str, list[str]]] = {}
     for topic_partition, now in new.partitions.items():
-        if (
-            topic_partition.topic in lasting
-            and (before := old.partitions.get(topic_partition)) != now
+        # The reported state can change alone, when a controller catches up with an outage.
+        if topic_partition.topic in lasting and (
+            old.partitions.get(topic_partition) != now
+            or (old.unresponsive and old.reported(topic_partition) != new.reported(topic_partition))
         ):
-            for change in _of_a_partition(before, now):
+            for change in _of_a_partition(old, new, topic_partition):
                 subjects = alike.setdefault(change, {})
                 subjects.setdefault(topic_partition.topic, []).append(
                     partition_name(topic_partition)
@@ -79,30 +56,126 @@ def changes_between(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
         yield TimelineEvent(*change, subjects)
 
 
+def _of_responsiveness(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
+    for broker in sorted(new.unresponsive - old.unresponsive):
+        why = (
+            "There is no controller to fence it, so the metadata still lists it as running."
+            if new.has_lost_quorum
+            else "The controller has not fenced it. Either it has just failed, or only the "
+            "console cannot reach it."
+        )
+        yield TimelineEvent("bad", f"Broker {broker} does not respond.", why)
+    for broker in sorted(old.unresponsive - new.down):
+        yield TimelineEvent("good", f"Broker {broker} responds again.")
+
+
 def _of_the_quorum(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
     before, now = old.quorum, new.quorum
     if now is None:
-        if before is not None:
-            yield TimelineEvent("bad", "No active controller is responding.", _NO_CONTROLLER)
+        if new.has_lost_quorum and not old.has_lost_quorum:
+            voters = [each.replica_id for each in before.voters] if before else []
+            down = [str(each) for each in sorted(new.down.intersection(voters))]
+            cause = f"Of {counted(len(voters), 'voter')}, these are down: {some_of(down)}. "
+            why = (cause if down else "") + _NO_CONTROLLER
+            yield TimelineEvent("bad", "No active controller is responding.", why)
     elif before is None or before.leader_epoch != now.leader_epoch:
+        if before is None:
+            why = "A majority of the voters can reach each other and has elected this node."
+        elif before.leader_id == now.leader_id:
+            why = f"The voters ended epoch {before.leader_epoch} and elected the same node again."
+        else:
+            why = f"The voters elected it to replace node {before.leader_id}."
         text = f"Node {now.leader_id} is the active controller, in epoch {now.leader_epoch}."
-        yield TimelineEvent("info", text, _ELECTED)
+        yield TimelineEvent("info", text, why)
 
 
-def _of_a_partition(old: PartitionInfo | None, new: PartitionInfo) -> Iterator[_Change]:
-    if old is None:
+def _of_fencing(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
+    for broker in sorted(set(old.live) - set(new.live)):
+        cause = "It had stopped responding, and the" if broker in old.unresponsive else "The"
+        why = (
+            f"{cause} controller no longer counts it as running. Clients are not directed to it, "
+            f"and it cannot serve its {counted(old.replica_counts[broker], 'replica')}."
+        )
+        yield TimelineEvent("bad", f"Broker {broker} is fenced.", why)
+    for broker in sorted(set(new.live) - set(old.live)):
+        why = "It sends heartbeats to the controller and has caught up with the metadata log."
+        yield TimelineEvent("good", f"Broker {broker} is unfenced.", why)
+
+
+def _of_a_partition(old: Topology, new: Topology, name: TopicPartition) -> Iterator[_Change]:
+    if name not in old.partitions:
         yield "info", "Partition added: {}.", ""
         return
-    if set(old.replicas) != set(new.replicas):
+    before, now = old.reported(name), new.reported(name)
+    if set(before.replicas) != set(now.replicas):
         yield "info", "The replica assignment of {} has changed.", ""
-    for broker in sorted(set(old.isr) - set(new.isr)):
-        yield "warn", f"Broker {broker} has left the ISR of {{}}.", _SHRUNK
-    if new.leader != old.leader:
-        if new.leader < 0:
-            yield "bad", "No leader for {}.", _OFFLINE
-        elif new.leader in old.isr:
-            yield "info", f"Broker {new.leader} now leads {{}}.", _CLEAN
+    for broker in sorted(set(before.isr) - set(now.isr)):
+        cause = _absence(old, new, now, broker) or (
+            f"Broker {broker} is not fenced, but it did not catch up with the leader within "
+            "replica.lag.time.max.ms."
+        )
+        why = f"{cause} The high watermark no longer waits for it."
+        yield "warn", f"Broker {broker} has left the ISR of {{}}.", why
+    leader = new.partitions[name].leader
+    if leader != old.partitions[name].leader:
+        if leader < 0:
+            yield "bad", "No leader for {}.", _why_leaderless(new, now)
         else:
-            yield "warn", f"Broker {new.leader} now leads {{}}.", _NOT_FROM_ISR
-    for broker in sorted(set(new.isr) - set(old.isr) - {new.leader}):
-        yield "good", f"Broker {broker} has joined the ISR of {{}}.", _EXPANDED
+            tone, why = _why_elected(old, new, before, now)
+            yield tone, f"Broker {leader} now leads {{}}.", why
+    for broker in sorted(set(now.isr) - set(before.isr) - {now.leader}):
+        why = f"Broker {broker} has fetched all records up to the leader's high watermark."
+        yield "good", f"Broker {broker} has joined the ISR of {{}}.", why
+
+
+def _absence(old: Topology, new: Topology, now: PartitionInfo, broker: int) -> str | None:
+    """Return why a broker no longer serves a partition, or None if it appears to be able to."""
+    if broker not in now.replicas:
+        return f"A reassignment removed the replica from broker {broker}."
+    if broker not in new.live:
+        return f"Broker {broker} was fenced."
+    if broker in new.unresponsive:
+        return f"Broker {broker} does not respond."
+    if broker in now.offline_replicas:
+        return f"The replica on broker {broker} is offline."
+    if broker not in now.isr and old.leader_counts[broker] and not new.leader_counts[broker]:
+        return f"Broker {broker} gave up all its leaderships, as it does when it shuts down."
+    return None
+
+
+def _why_leaderless(new: Topology, now: PartitionInfo) -> str:
+    if now.leader >= 0:
+        successor = "there is no controller to replace it"
+        outlook = successor if new.has_lost_quorum else "the controller has not replaced it"
+        return f"The leader, broker {now.leader}, does not respond, and {outlook}."
+    unavailable = new.down.union(now.offline_replicas)
+    if running := [f"broker {each}" for each in now.replicas if each not in unavailable]:
+        return (
+            f"The replicas that are still running (on {some_of(running)}) are not in the ISR, so "
+            "they may lack committed records."
+        )
+    return "Every replica is offline."
+
+
+def _why_elected(
+    old: Topology, new: Topology, before: PartitionInfo, now: PartitionInfo
+) -> tuple[Tone, str]:
+    leader = now.leader
+    if leader == before.leader:
+        return "good", f"Broker {leader} was never replaced as the leader, and it responds again."
+    if before.leader < 0 and (leader in old.down or leader in before.offline_replicas):
+        return "good", f"There was no leader until broker {leader} returned."
+    if leader not in before.isr:
+        return "warn", (
+            f"Broker {leader} was not in the ISR at the last poll. If this was an unclean "
+            "election, any committed records that it lacks are lost."
+        )
+    if before.leader < 0:
+        cause = "There was no leader."
+    elif absence := _absence(old, new, now, before.leader):
+        cause = absence
+    elif leader == now.replicas[0]:
+        cause = f"Broker {before.leader} handed the leadership back to the preferred leader."
+    else:
+        cause = f"Broker {before.leader} gave up the leadership."
+    return "info", f"{cause} Broker {leader} was in the ISR, so it has every committed record."

@@ -51,13 +51,13 @@ class LruCache(Generic[K, V]):
 class Series:
     """A time series of (milliseconds since the epoch, value) points.
 
-    A value of None marks a gap.
+    A value of None marks a time at which the value is unknown.
     """
 
     def __init__(self) -> None:
         self.points: deque[tuple[int, float | None]] = deque(maxlen=_POINTS)
 
-    def add(self, at_ms: int, value: float, every_s: float = 0) -> None:
+    def add(self, at_ms: int, value: float | None, every_s: float = 0) -> None:
         """Add a point to the time series. If the point arrives much later than the normal sampling
         interval `every_s`, mark a gap before it.
 
@@ -75,15 +75,16 @@ class Series:
 class Rate(Generic[K]):
     """A time series of the combined per-second growth of a set of counters.
 
-    A counter that is missing from a sample contributes nothing.
+    A counter that is missing from a sample or None contributes nothing. If all counters are None,
+    the rate is unknown.
     """
 
     def __init__(self) -> None:
         self.series = Series()
         self._at_ms = 0
-        self._counters: Mapping[K, int] = {}
+        self._counters: Mapping[K, int | None] = {}
 
-    def add(self, at_ms: int, counters: Mapping[K, int], every_s: float = 0) -> None:
+    def add(self, at_ms: int, counters: Mapping[K, int | None], every_s: float = 0) -> None:
         """Sample the current values of the counters, and record their combined growth per second
         since the previous sample.
 
@@ -95,8 +96,10 @@ class Rate(Generic[K]):
             return
         self._at_ms, self._counters = at_ms, counters
         if 0 < elapsed_ms <= _GAP_MS + every_s * 1000:
-            growth = sum(max(0, now - before.get(key, now)) for key, now in counters.items())
-            self.series.add(at_ms, growth * 1000 / elapsed_ms, every_s)
+            pairs = [(before[key], now) for key, now in counters.items() if key in before]
+            known = [now - then for then, now in pairs if then is not None and now is not None]
+            rate = sum(max(0, growth) for growth in known) * 1000 / elapsed_ms
+            self.series.add(at_ms, None if pairs and not known else rate, every_s)
 
 
 class TimelineEvent(NamedTuple):

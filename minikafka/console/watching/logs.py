@@ -21,7 +21,8 @@ queries for end offsets. See ADR 46.
 
 
 class Sizes(NamedTuple):
-    """Log sizes in bytes by replica, by topic and by broker. Unreported sizes are omitted.
+    """Log sizes in bytes by replica, by topic and by broker. Unreported sizes are omitted, and so
+    is a topic that has a partition for which no replica reported a size.
 
     A replica is identified by a (broker id, partition) pair.
     """
@@ -85,21 +86,6 @@ async def replica_offsets(
     }
 
 
-def liveness_query(session: Session) -> Query[object]:
-    """Return a cacheable query that detects brokers that are unresponsive but not fenced."""
-
-    async def ask() -> object:
-        topology, describe = (
-            await session.topology(),
-            (await session.admin("offsets")).describe_cluster,
-        )
-        return await session.calls.each(
-            topology.live, lambda n: describe(node_id=n, timeout_ms=_TIMEOUT_MS)
-        )
-
-    return Query("liveness", ask, lambda _: 1, outlives_changes=True)
-
-
 async def describe_partitions(
     session: Session,
     topology: Topology,
@@ -128,6 +114,7 @@ async def describe_partitions(
                 {
                     "broker": broker,
                     "inSync": broker in partition.isr,
+                    "isDown": broker in topology.down,
                     "logEnd": long(ends.get((broker, topic_partition))),
                     "bytes": sizes and long(sizes.of_replicas.get((broker, topic_partition))),
                 }
@@ -152,7 +139,8 @@ def sizes_query(session: Session) -> Query[Sizes]:
         ends = await leader_offsets(
             survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK
         )
-        session.history.records.add(session.now_ms(), ends, every_s)
+        counters = {each: ends.get(each) for each in topology.partitions}
+        session.history.records.add(session.now_ms(), counters, every_s)
         directories = await log_dirs(survey)
         replicas = {
             (broker, topic_partition): replica.size_bytes
@@ -165,7 +153,8 @@ def sizes_query(session: Session) -> Query[Sizes]:
         brokers = Counter(dict.fromkeys(directories, 0))
         for (broker, _), size_bytes in replicas.items():
             brokers[broker] += size_bytes
-        topics = {each.topic: each.size_bytes for each in topic_sizes(directories)}
+        unsized = {each.topic for each in counters.keys() - {each for _, each in replicas}}
+        topics = {t.topic: t.size_bytes for t in topic_sizes(directories) if t.topic not in unsized}
         return Sizes(replicas, topics, brokers, every_s)
 
     def ttl_s(sizes: Sizes) -> float:

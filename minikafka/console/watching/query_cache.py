@@ -24,6 +24,10 @@ _WAIT_S: Final = 0.5
 """How long an HTTP request waits for a query to be refreshed if the cache still holds an older
 result of that query.
 """
+_OUTDATED_S: Final = 3.0
+"""How long after its expiry a result that nobody has requested may still stand in for a new one. An
+older result could show a cluster as healthy long after it has failed.
+"""
 
 
 class Query(NamedTuple, Generic[T]):
@@ -46,6 +50,7 @@ class _CacheEntry:
     value: Any = None
     error: ClientError | RequestError | None = None
     expires_at_s: float = 0
+    is_outdated: bool = True
     task: asyncio.Task[None] | None = None
 
 
@@ -61,15 +66,14 @@ class QueryCache:
 
     async def get(self, query: Query[T]) -> T:
         """Return the cached result of a cluster query, refreshing the result first if it has
-        expired. If the refresh is slow and there is an older result, return the older result.
+        expired. If the refresh is slow and the older result is recent, return the older result.
 
         Raises the query's ClientError or RequestError if it failed.
         """
         entry = self._renewed(query)
         assert entry.task is not None, "_renewed() must have started the query"
         if not entry.task.done():
-            is_first = entry.value is None and entry.error is None
-            await asyncio.wait([entry.task], timeout=None if is_first else _WAIT_S)
+            await asyncio.wait([entry.task], timeout=None if entry.is_outdated else _WAIT_S)
         if entry.task.done():
             entry.task.result()
         if entry.error is not None:
@@ -104,6 +108,9 @@ class QueryCache:
         entry = self._entries.get(query.key, lambda: _CacheEntry(query.outlives_changes))
         is_idle = entry.task is None or entry.task.done()
         if is_idle and self._now_s() >= entry.expires_at_s:
+            entry.is_outdated = (
+                entry.task is None or self._now_s() > entry.expires_at_s + _OUTDATED_S
+            )
             entry.task = self._scope.spawn(self._ask(query, entry), "reading")
         return entry
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager
 from typing import Any, Final, Literal
 
@@ -17,6 +17,7 @@ from minikafka.console.options import ConsoleOptions
 from minikafka.console.watching.brokers import BrokerCalls
 from minikafka.console.watching.changes import changes_between
 from minikafka.console.watching.history import LruCache, Rate, Timeline
+from minikafka.console.watching.outage import Failure, failures_of, unreachable
 from minikafka.console.watching.query_cache import Query, QueryCache
 from minikafka.console.watching.rebalances import GroupHistory
 from minikafka.console.watching.topology import Topology, read_topology
@@ -24,7 +25,7 @@ from minikafka.operations import Gap, Survey
 from minikafka.operations.schema_codecs import SchemaCodecs
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
-from minikafka_client import Admin, TopicPartition
+from minikafka_client import Admin, ClientError, TopicPartition
 from minikafka_client.schema_registry import SchemaRegistry
 
 logger = logging.getLogger("minikafka.console")
@@ -77,6 +78,8 @@ class Session:
         self._admins: dict[Purpose, tuple[Admin, asyncio.Lock]] = {}
         self._poll_lock = asyncio.Lock()
         self._last: Topology | None = None
+        self.outage: list[Failure] = []
+        """What did not work in the cluster at the last poll."""
         self.topology_query = Query("topology", self.poll, _topology_ttl_s)
 
     def connection(self, client_id: str = "minikafka-console") -> dict[str, Any]:
@@ -101,11 +104,15 @@ class Session:
 
     async def survey(self, purpose: Purpose = "other") -> Survey:
         """Return a new `Survey`, an admin client wrapper that records failed requests so that the
-        functions in `minikafka.operations` can return partial results.
+        functions in `minikafka.operations` can return partial results. It does not wait for brokers
+        that are known to be unresponsive.
 
         Raises ClientError if the console cannot connect to the cluster.
         """
-        return Survey(await self.admin(purpose))
+        survey = Survey(await self.admin(purpose))
+        if (topology := self.cache.peek(self.topology_query)) is not None:
+            survey.silent_brokers.update(topology.unresponsive & self.calls.silent.keys())
+        return survey
 
     async def topology(self) -> Topology:
         """Return the cached snapshot of the cluster's brokers, quorum and partitions, refreshing it
@@ -122,7 +129,13 @@ class Session:
         async with self._poll_lock:
             # If this poll fails, the next one starts from the bootstrap servers.
             last, self._last = self._last, None
-            new = self._last = await read_topology(await self.admin("topology"), self.calls, last)
+            try:
+                admin, prober = await self.admin("topology"), await self.admin("offsets")
+                new = self._last = await read_topology(admin, prober, self.calls, last)
+            except ClientError as error:
+                self.outage = unreachable(error)
+                raise
+            self.outage = failures_of(new)
             old, self.history.topology = self.history.topology, new
             found = () if old is None else changes_between(old, new)
             self.history.timeline.poll(self.now_ms(), found, _topology_ttl_s(new))
@@ -188,6 +201,11 @@ def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
     texts = [f"{str(gap).rstrip('.')}." for gap in gaps]
     more = len(texts) - _GAPS_SHOWN
     return texts[:_GAPS_SHOWN] + ([f"And {more:,} more."] if more > 0 else [])
+
+
+def known_total(count: int, missing: Sequence[str]) -> int | None:
+    """Return the length of a list, or None if it is empty and parts of it could not be fetched."""
+    return None if missing and not count else count
 
 
 def _topology_ttl_s(topology: Topology) -> float:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from http import HTTPStatus
 from typing import Final
@@ -24,6 +24,7 @@ from minikafka_client import (
 
 _QUORUM_TIMEOUT_MS: Final = 3000
 _METADATA_TIMEOUT_MS: Final = 5000
+_PROBE_TIMEOUT_MS: Final = 3000
 
 
 @dataclass(frozen=True)
@@ -31,6 +32,7 @@ class Topology:
     """The cluster's metadata as reported by the broker `source_broker`.
 
     If the quorum could not be described, `quorum` is None and `quorum_error` holds the reason.
+    `unresponsive` holds the brokers that do not respond although they are not fenced.
     """
 
     source_broker: int
@@ -38,7 +40,39 @@ class Topology:
     brokers: list[Broker]
     quorum: QuorumDescription | None
     quorum_error: ClientError | None
-    topics: dict[str, TopicDescription]
+    reported_topics: dict[str, TopicDescription]
+    unresponsive: frozenset[int] = frozenset()
+
+    @property
+    def has_lost_quorum(self) -> bool:
+        """Whether no controller responds. A refused request does not count."""
+        return self.quorum_error is not None and self.quorum_error.retriable
+
+    @cached_property
+    def topics(self) -> dict[str, TopicDescription]:
+        """The topics as clients experience them: a leader that does not respond is no leader.
+
+        Only a controller can update the metadata, so without one, the reported leaders and ISRs
+        include dead brokers indefinitely.
+        """
+        if not self.unresponsive:
+            return self.reported_topics
+        return {
+            name: topic._replace(
+                partitions={n: self._as_experienced(each) for n, each in topic.partitions.items()}
+            )
+            for name, topic in self.reported_topics.items()
+        }
+
+    def _as_experienced(self, partition: PartitionInfo) -> PartitionInfo:
+        leader, isr = partition.leader, partition.isr
+        if self.has_lost_quorum:
+            isr = tuple(each for each in isr if each not in self.unresponsive)
+        return partition._replace(leader=-1 if leader in self.unresponsive else leader, isr=isr)
+
+    def reported(self, topic_partition: TopicPartition) -> PartitionInfo:
+        """Return a partition's state according to the metadata, even if that is out of date."""
+        return self.reported_topics[topic_partition.topic].partitions[topic_partition.partition]
 
     @cached_property
     def partitions(self) -> dict[TopicPartition, PartitionInfo]:
@@ -48,6 +82,12 @@ class Topology:
     def live(self) -> list[int]:
         """The ids of the brokers that are not fenced."""
         return [broker.node_id for broker in self.brokers if not broker.is_fenced]
+
+    @cached_property
+    def down(self) -> frozenset[int]:
+        """The ids of the brokers that are fenced or do not respond."""
+        known = {each.node_id for each in self.brokers} | self.replica_counts.keys()
+        return frozenset(known.difference(self.live) | self.unresponsive)
 
     @cached_property
     def replica_counts(self) -> Counter[int]:
@@ -73,12 +113,16 @@ def is_under_replicated(partition: PartitionInfo) -> bool:
     return partition.leader >= 0 and len(partition.isr) < len(partition.replicas)
 
 
-async def read_topology(admin: Admin, calls: BrokerCalls, last: Topology | None) -> Topology:
+async def read_topology(
+    admin: Admin, prober: Admin, calls: BrokerCalls, last: Topology | None
+) -> Topology:
     """Fetch the state of the cluster's brokers, quorum and partitions from one broker. Prefer a
     broker that can reach the controller, starting with the broker that supplied `last`.
 
     An isolated broker also responds, but with stale metadata. Alternating between brokers would
-    make leaders appear to change back and forth. Raises ClientError if no broker responds.
+    make leaders appear to change back and forth. `prober` checks which brokers respond. It must be
+    a separate client, because a broker answers nothing else on a connection while it waits for the
+    controller. Raises ClientError if no broker responds.
     """
     if last is None:
         known = [each.node_id for each in await list_brokers(Survey(admin)) if not each.is_fenced]
@@ -94,9 +138,18 @@ async def read_topology(admin: Admin, calls: BrokerCalls, last: Topology | None)
         quorum_error = error
 
     async def ask(node: int) -> tuple[str, list[Broker], dict[str, TopicDescription]]:
-        cluster_id, brokers = await describe_brokers(Survey(admin), node)
+        # The brokers are read last, so that they include any fencing that changed a partition.
         topics = await admin.describe_topics_at(node, timeout_ms=_METADATA_TIMEOUT_MS)
+        cluster_id, brokers = await describe_brokers(Survey(admin), node)
         return cluster_id, brokers, topics
 
     source_broker, (cluster_id, brokers, topics) = await calls.first(known, ask)
-    return Topology(source_broker, cluster_id, brokers, quorum, quorum_error, topics)
+    found = Topology(source_broker, cluster_id, brokers, quorum, quorum_error, topics)
+    calls.failed.intersection_update(found.live)
+    await calls.each(
+        found.live, lambda node: prober.describe_cluster(node_id=node, timeout_ms=_PROBE_TIMEOUT_MS)
+    )
+    # A working controller fences dead brokers, so a late response alone is no reason for alarm.
+    suspects = {*calls.silent} if found.has_lost_quorum else calls.failed
+    unresponsive = suspects.intersection(found.live) - {source_broker}
+    return replace(found, unresponsive=frozenset(unresponsive))

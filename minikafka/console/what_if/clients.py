@@ -17,6 +17,9 @@ from minikafka_client import BrokerError, ClientError, Consumer, ErrorCode, Prod
 Acks = Literal["all", 1]
 
 _LOAD_INTERVAL_S: Final = 0.15
+_READ_TIMEOUT_MS: Final = 60_000
+_LABEL_BYTES: Final = 12
+TOMBSTONE: Final = "∅"
 _QUICK: Final[dict[str, Any]] = {"retry_backoff_max_ms": 200, "close_timeout_ms": 2000}
 
 
@@ -47,6 +50,12 @@ class Load:
     read: int = 0
 
 
+def label_of(key: bytes | None, value: bytes | None) -> str:
+    """Return the name of a record in a scene, which is `key:value` or only the value."""
+    text = TOMBSTONE if value is None else value[:_LABEL_BYTES].decode(errors="replace")
+    return text if key is None else f"{key[:_LABEL_BYTES].decode(errors='replace')}:{text}"
+
+
 class Clients:
     """Creates the producers and consumers for one failure demonstration in the console. This object
     owns the clients and their tasks until `close` is called.
@@ -60,7 +69,7 @@ class Clients:
         self._topic = topic
         self._open = AsyncExitStack()
         self._tasks: set[asyncio.Task[None]] = set()
-        self._groups: list[str] = []
+        self.groups: list[str] = []
 
     async def producer(self, acks: Acks, **more: Any) -> Producer:
         options = self._session.connection(f"acks-{acks}") | _QUICK | more
@@ -75,7 +84,7 @@ class Clients:
         """
         if group is not None:
             group = f"{self._topic}-{group}"
-            self._groups += [] if group in self._groups else [group]
+            self.groups += [] if group in self.groups else [group]
         options = self._session.connection(name) | _QUICK | more
         made: Consumer = Consumer(
             self._session.options.bootstrap, self._topic, group=group, start="earliest", **options
@@ -98,6 +107,29 @@ class Clients:
             self.tracked_records[name] = TrackedRecord(name, acks)
             self._spawn(deliver(self.tracked_records[name]))
         return [self.tracked_records[name] for name in names]
+
+    async def write(self, producer: Producer, *labels: str) -> dict[str, int]:
+        """Write one record after another, each given as `key:value` or as a value. Return the
+        partition that the producer chose for each label.
+        """
+        partitions = {}
+        for label in labels:
+            key, _, text = label.rpartition(":")
+            value = None if text == TOMBSTONE else text.encode()
+            sent = await producer.send(self._topic, value, key=key.encode() or None)
+            partitions[label] = sent.partition
+        return partitions
+
+    async def read(self, consumer: Consumer, count: int) -> list[str]:
+        """Return the labels of a consumer's next `count` records, or of fewer if none arrives for a
+        minute.
+        """
+        labels = []
+        async for record in consumer.records(timeout_ms=_READ_TIMEOUT_MS):
+            labels.append(label_of(record.key, record.value))
+            if len(labels) == count:
+                break
+        return labels
 
     async def start_reader(self) -> None:
         """Start a background consumer that sets `is_read` on each entry of `tracked_records` when
@@ -164,7 +196,7 @@ class Clients:
         """
         await self._open.aclose()
         admin = await self._session.admin()
-        for group in self._groups:
+        for group in self.groups:
             try:
                 await admin.delete_group(group)
             except BrokerError as error:

@@ -12,16 +12,17 @@ from typing import Final, NamedTuple
 
 class Term(NamedTuple):
     """A glossary entry. `pattern` is a regular expression for any other forms of the term, besides
-    its name and the plural of its name.
+    its name and the plural of its name. The term does not count where `unless_before` follows it.
     """
 
     name: str
     meaning: str
     pattern: str = ""
+    unless_before: str = "(?!)"
 
     def is_in(self, text: str) -> bool:
         forms = "|".join(filter(None, (f"{re.escape(self.name)}s?", self.pattern)))
-        return re.search(rf"\b({forms})\b", text, re.IGNORECASE) is not None
+        return re.search(rf"\b({forms})\b(?!{self.unless_before})", text, re.IGNORECASE) is not None
 
 
 TERMS: Final = (
@@ -35,6 +36,11 @@ TERMS: Final = (
         "Partition", "one log of a topic. A topic can have several partitions to spread the load."
     ),
     Term("Offset", "a record's position in its partition, counted from 0."),
+    Term("Key", "an optional part of a record that says what it is about, such as a customer."),
+    Term("Segment", "one of the files in which a broker stores a log."),
+    Term("Retention", "how long, or up to which size, a topic keeps its records."),
+    Term("Compaction", "removing each record for whose key there is a newer record.", "compacted"),
+    Term("Tombstone", "a record with a key and no value, which marks the key as deleted."),
     Term("Replica", "one broker's copy of a partition."),
     Term("Leader", "the one replica of a partition that accepts new records.", "leads?|led"),
     Term("Follower", "a replica that copies records from the leader.", "follows"),
@@ -52,6 +58,7 @@ TERMS: Final = (
         "Committed",
         "stored by every replica in the ISR, so that the record survives the loss of the leader.",
         "commits?",
+        unless_before=r" (\w+ )?offset",
     ),
     Term(
         "High watermark",
@@ -93,6 +100,12 @@ TERMS: Final = (
         "a set of consumers that share a topic. Each partition is read by one member.",
         "members?",
     ),
+    Term(
+        "Committed offset",
+        "a group's bookmark in a partition: the offset of the next record to process.",
+        r"commit(s|ted)? (\w+ )?offsets?",
+    ),
+    Term("Lag", "how far a group is behind: the log end minus the committed offset."),
     Term("Rebalance", "a redistribution of the partitions among the members of a group."),
     Term("Assignor", "the algorithm that distributes the partitions in a rebalance."),
     Term("Coordinator", "the broker that keeps track of a group's members."),

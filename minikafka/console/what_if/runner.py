@@ -34,6 +34,8 @@ class _RunningScene:
         self.terms: list[Term] = []
         self.known: set[Term] = set()
         new_terms(scene.prologue, self.known)
+        self.earlier: list[Json] = []
+        """The finished steps, each as it was shown when the reader left it."""
         self.failure: str | None = None
         self.proceed = asyncio.Event()
         self.proceed.set()
@@ -43,22 +45,25 @@ class _RunningScene:
     async def _play(self) -> None:
         try:
             async with aclosing(self.scene.play(self.stage)) as steps:
+                shown = None
                 async for step in steps:
+                    if shown is not None:
+                        self.earlier.append(shown)
                     self.number, self.step = self.number + 1, step
-                    self.terms = new_terms(f"{step.title} {step.text} {step.next}", self.known)
+                    words = step.title, step.text, step.next or " ".join(self.scene.explanation)
+                    self.terms = new_terms(" ".join(words), self.known)
                     self.proceed.clear()
                     await self.proceed.wait()
+                    shown = await self._frame()
         except (RequestError, ClientError, ClusterError) as error:
             self.failure = str(error)
 
-    async def describe(self) -> Json:
-        step, is_busy = self.step, self.proceed.is_set()
-        number, terms, known = self.number, self.terms, sorted(t.name for t in self.known)
+    async def _frame(self) -> Json:
+        """Return the current step with its diagram and timeline."""
+        step, number, terms = self.step, self.number, self.terms
+        known = sorted(term.name for term in self.known)
         picture = (step and step.still) or await self.stage.picture()
         return {
-            "name": self.scene.name,
-            "title": self.scene.title,
-            "answer": f"docs/answers/{self.scene.answer}.md",
             "step": step
             and {
                 "number": number,
@@ -69,11 +74,24 @@ class _RunningScene:
                 "isStill": step.still is not None,
             },
             "known": known,
-            "isBusy": is_busy,
-            "failure": self.failure,
             "picture": picture,
             "timeline": self.session.history.timeline.shown(self.stage.topic, self.timeline_start),
         }
+
+    async def describe(self) -> Json:
+        scene = self.scene
+        # The scene may advance while the diagram is fetched, so its state is copied first.
+        state = {
+            "name": scene.name,
+            "title": scene.title,
+            "answer": scene.answer and f"docs/answers/{scene.answer}.md",
+            "explanation": scene.explanation,
+            "stepCount": scene.step_count(self.stage),
+            "earlier": list(self.earlier),
+            "isBusy": self.proceed.is_set(),
+            "failure": self.failure,
+        }
+        return state | await self._frame()
 
 
 class SceneRunner:

@@ -5,8 +5,9 @@ faults and report the state of the test cluster.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import asdict
+from functools import partial
 from itertools import count
 from typing import Final
 
@@ -19,11 +20,21 @@ from minikafka.console.watching.session import Session
 from minikafka.console.watching.topology import Topology
 from minikafka.console.what_if.clients import Clients
 from minikafka.console.what_if.faults import FAULT_KINDS, FaultInjector
+from minikafka.console.what_if.labels import LogLabels
+from minikafka.testing.awaitable import in_thread
 from minikafka.testing.cluster import Cluster
-from minikafka_client import ClientError, LogMark, NewTopic, PartitionInfo, TopicPartition
+from minikafka_client import (
+    ClientError,
+    LogMark,
+    NewTopic,
+    PartitionInfo,
+    ResourceType,
+    TopicPartition,
+)
 
 _POLL_INTERVAL_S: Final = 0.1
 _WAIT_S: Final = 60.0
+_PARTITIONS_SHOWN: Final = 12
 
 
 class Stage:
@@ -36,7 +47,7 @@ class Stage:
     """
 
     def __init__(self, session: Session, cluster: Cluster, found: Topology) -> None:
-        if found.quorum is None or len(found.live) < len(cluster.addresses):
+        if found.quorum is None or len(found.live) < len(cluster.addresses) or found.down:
             raise RequestError("All brokers must be running before a scene can start.")
         names = (f"what-if-{number}" if number > 1 else "what-if" for number in count(1))
         self.topic = next(name for name in names if name not in found.topics)
@@ -47,11 +58,15 @@ class Stage:
         self.clients = Clients(session, self.topic)
         self.faults = FaultInjector(cluster, session.scope)
         self.handovers: list[Json] = []
+        self.readers: list[Json] = []
+        """The committed offsets to show in the diagram, as last fetched by `show_offsets`."""
         self.seen = found
         """The state of the cluster's brokers, quorum and partitions, as last fetched by `until` or
         `until_log_end`.
         """
         self._session = session
+        self._cluster = cluster
+        self._labels: dict[TopicPartition, LogLabels] = {}
         self._found = found
         self._has_topic = False
         self._min_in_sync: int | None = None
@@ -82,6 +97,47 @@ class Stage:
         ring, copies = self.nodes * (partition_count + 3), min(3, len(self.nodes))
         replicas = [ring[first : first + copies] for first in range(partition_count)]
         await self.create_topic(replicas, max(1, copies - 1))
+
+    async def configure(self, configs: Mapping[str, str | int]) -> None:
+        """Change configs of the scene's topic."""
+        await (await self._session.admin()).alter_configs(ResourceType.TOPIC, self.topic, configs)
+
+    async def grow_topic(self, partition_count: int) -> None:
+        """Add partitions to the scene's topic, and wait until every broker knows them."""
+        admin = await self._session.admin()
+        await admin.create_partitions(self.topic, partition_count)
+
+        async def check() -> bool:
+            self.seen = await self._session.poll()
+            views = [await admin.describe_topics_at(node) for node in self.seen.live]
+            views.append(self.seen.topics)
+            return all(len(each[self.topic].partitions) == partition_count for each in views)
+
+        await _wait("every broker knows the new partitions", check)
+
+    async def show_offsets(self) -> int | None:
+        """Fetch the committed offsets of the scene's group for the diagram. Return the offset in
+        partition 0, or None if the group has not committed one.
+        """
+        (group,) = self.clients.groups
+        offsets = await (await self._session.admin()).list_group_offsets(group)
+        by_number = {each.partition: long(offset) for each, offset in offsets.items()}
+        self.readers = [{"group": "committed offset", "offsets": by_number}]
+        return offsets.get(TopicPartition(self.topic, 0))
+
+    async def advance(self, seconds: float) -> None:
+        """Move the brokers' clocks forward, which also runs retention and compaction."""
+        await in_thread(partial(self._cluster.advance, seconds))
+
+    async def until_removed(self, *labels: str, step_s: float) -> None:
+        """Advance the clocks in steps of `step_s` until the given records have left partition 0."""
+
+        async def check() -> bool:
+            await self.advance(step_s)
+            records = (await self.picture())["partitions"][0]["records"]
+            return {*labels} <= {each["label"] for each in records if each["isRemoved"]}
+
+        await _wait("the broker has removed the records", check)
 
     async def inject_fault(self, node: int, how: str) -> None:
         """Stop, kill, pause or disconnect a node, and report this in the console's event timeline.
@@ -155,11 +211,20 @@ class Stage:
         session.cache.peek(session.topology_query)
         # Do not wait for a fresh topology, because all nodes may be down.
         topology = session.history.topology or self.seen
-        topic_partitions = [] if self.handovers else self._partitions_of(topology)
+        topic_partitions = (
+            [] if self.handovers else self._partitions_of(topology)[:_PARTITIONS_SHOWN]
+        )
+        partitions = await describe_partitions(session, topology, topic_partitions, None)
+        if load is None:  # A workload writes too many records to label.
+            admin, sent = await session.admin("records"), self.clients.tracked_records.values()
+            for each, partition in zip(topic_partitions, partitions, strict=True):
+                labels = self._labels.setdefault(each, LogLabels(each))
+                partition["records"] = await labels.describe(admin, partition, sent)
         return {
             "brokers": describe_brokers(session, topology),
             "faults": dict(self.faults.labels),
-            "partitions": await describe_partitions(session, topology, topic_partitions, None),
+            "partitions": partitions,
+            "readers": self.readers,
             "minInSync": self._min_in_sync,
             "letters": [
                 {
@@ -173,7 +238,7 @@ class Stage:
             ],
             "load": load and asdict(load),
             "hasReader": self.clients.has_reader,
-            "handovers": self.handovers,
+            "handovers": list(self.handovers),
         }
 
     async def still(self) -> Json:

@@ -63,7 +63,7 @@ def play(page: Page, client: ConsoleClient, name: str) -> SceneSteps:
     begin(page, name)
     while not steps or steps[-1]["step"]["next"]:
         expect(page.locator("main")).to_contain_text(
-            re.compile(f"Step {len(steps) + 1}|timed out waiting")
+            re.compile(f"Step {len(steps) + 1} of|timed out waiting")
         )
         page.wait_for_timeout(1000)  # The diagram updates after the text.
         steps.append(playing := client.get("what-if")["playing"])
@@ -75,6 +75,7 @@ def play(page: Page, client: ConsoleClient, name: str) -> SceneSteps:
         page.screenshot(path=GALLERY / picture, animations="disabled")
         page.locator(".story button").click()
     expect(page.get_by_role("link", name="Free play")).to_be_visible()
+    assert len(steps) == steps[-1]["stepCount"]
     return steps
 
 
@@ -89,6 +90,15 @@ def marks(step: dict, number: int = 0) -> tuple[str, list[str]]:
 
 def leaders(step: dict) -> list[int]:
     return [each["leader"] for each in step["picture"]["partitions"]]
+
+
+def labels(step: dict) -> str:
+    return "".join(each["label"] for each in step["picture"]["partitions"][0]["records"])
+
+
+@pytest.mark.parametrize("name", ["keys", "offsets", "retention"])
+def test_scene_for_beginners(stage, name):
+    assert "Replica" not in play(*stage, name)[-1]["known"]
 
 
 def test_commit(stage, cluster):
@@ -121,6 +131,7 @@ def test_acks(stage):
         "D",
     ]
     assert record_states(after)["C"] == "lost"
+    assert (labels(before), labels(last)) == ("ABCDE", "ABE")
     assert (marks(before)[1][0], set(marks(last)[1])) == ("5", {"3"})
 
 
@@ -140,6 +151,7 @@ def test_unclean_election(stage):
         "E",
     ]
     assert marks(last) == ("3", ["3", "3"])
+    assert (labels(offline), labels(last)) == ("ABCDE", "ABF")
 
 
 def test_controller_dies(stage):

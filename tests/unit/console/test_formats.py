@@ -53,4 +53,5 @@ def test_terms_are_defined_once_and_only_with_earlier_terms():
 
 def test_every_scene_names_a_page_that_exists():
     answers = Path(__file__).parents[3] / "docs/answers"
-    assert all((answers / f"{scene.answer}.md").exists() for scene in SCENES.values())
+    named = [scene.answer for scene in SCENES.values() if scene.answer]
+    assert all((answers / f"{name}.md").exists() for name in named)

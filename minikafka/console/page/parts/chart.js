@@ -1,13 +1,13 @@
-// A chart of one value over time. Periods in which no page was open are marked as not monitored.
+// A chart of one value over time. Periods in which the value is unknown are marked.
 
 import { h } from "../core/dom.js";
-import { time } from "../core/format.js";
+import { count, time } from "../core/format.js";
 
 const SHORTEST_MS = 30_000;
 
 /** @param {string} label @param {Point[]} points @param {(value: number) => string} format */
 export function chart(label, points, format) {
-  const [end = Date.now(), latest = null] = points.at(-1) ?? [];
+  const [end = Date.now(), latest] = points.at(-1) ?? [];
   const start = Math.min(points[0]?.[0] ?? end, end - SHORTEST_MS);
   const peak = Math.max(0, ...points.map(([, value]) => value ?? 0));
   const x = (/** @type {number} */ at) => ((at - start) / (end - start)) * 100;
@@ -26,15 +26,16 @@ export function chart(label, points, format) {
       h("path.line", { d: `M${run.join("L")}h0` }),
     ]);
   const gaps = points.map(([at, value], index) => {
-    if (value !== null) return [];
-    const [from, to] = [x(at), x(points[index + 1]?.[0] ?? end)];
-    const position = { "--from": `${from}%`, "--to": `${to}%`, title: "not monitored" };
-    return h("div.gap", position, to - from > 25 && "not monitored");
+    if (value !== null || points[index - 1]?.[1] === null) return [];
+    const next = points.slice(index).find(([, later]) => later !== null);
+    const [from, to] = [x(at), x(next?.[0] ?? end)];
+    const position = { "--from": `${from}%`, "--to": `${to}%`, title: "no data" };
+    return h("div.gap", position, to - from > 25 && "no data");
   });
 
   const frame = { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" };
-  const figure = h("strong", null, latest === null ? "–" : format(latest));
-  const most = points.length > 0 && `peak ${format(peak)}`;
+  const figure = h("strong", null, typeof latest === "number" ? format(latest) : count(latest));
+  const most = shapes.length > 0 && `peak ${format(peak)}`;
   return h(
     "figure.chart",
     { key: label },

@@ -5,6 +5,7 @@ import { bytes, count } from "../core/format.js";
 import { icon } from "./icons.js";
 import { badge } from "./panels.js";
 
+const LABELLED_CELLS = 8n;
 const MIN_CELLS = 16n;
 const MAX_CELLS = 64n;
 const MAX_READERS = 4;
@@ -14,26 +15,27 @@ const MAX_READERS = 4;
  * logs visibly grow between jumps.
  * @param {Partition} partition
  */
-function axis({ replicas, highWatermark, lastStable }) {
+function axis({ replicas, highWatermark, lastStable, records }) {
   const marks = [highWatermark, lastStable, ...replicas.map((each) => each.logEnd)]
     .flatMap((each) => (each === null ? [] : [BigInt(each)]))
     .sort((a, b) => Number(a - b));
   const [least = 0n, most = 0n] = [marks[0], marks.at(-1)];
-  let span = most < MIN_CELLS ? MIN_CELLS : MAX_CELLS;
-  while ((most - least) * 2n > span && most >= span) span *= 4n;
+  const isLabelled = records !== undefined && most <= LABELLED_CELLS;
+  let span = isLabelled ? LABELLED_CELLS : most < MIN_CELLS ? MIN_CELLS : MAX_CELLS;
+  while (!isLabelled && (most - least) * 2n > span && most >= span) span *= 4n;
   const jump = span / 2n;
-  const from = most < span ? 0n : (most / jump - 1n) * jump;
+  const from = isLabelled || most < span ? 0n : (most / jump - 1n) * jump;
   /** @param {Long | null} offset */
   const at = (offset) => {
     const share = Number(((BigInt(offset ?? 0) - from) * 10_000n) / span) / 100;
     return `${Math.min(100, Math.max(0, share))}%`;
   };
-  return { from, at, cells: span <= MAX_CELLS ? span : 1n };
+  return { from, at, cells: span <= MAX_CELLS ? span : 1n, isLabelled };
 }
 
 /** @param {Partition} partition @param {number | null} minInSync */
 function condition({ leader, replicas }, minInSync) {
-  const inSync = replicas.filter((each) => each.inSync).length;
+  const inSync = replicas.filter((each) => each.inSync && !each.isDown).length;
   const text = `${inSync} of ${replicas.length} in sync`;
   if (leader < 0) return badge("bad", "no leader");
   if (inSync < Math.min(minInSync ?? 0, replicas.length))
@@ -41,29 +43,63 @@ function condition({ leader, replicas }, minInSync) {
   return badge(inSync < replicas.length ? "warn" : "good", text);
 }
 
+/**
+ * Return the labels of the records in one replica. A replica that is longer than the leader's has
+ * other records, which it is about to truncate, so it gets no labels.
+ * @param {Partition} partition @param {Replica} replica @param {ReturnType<typeof axis>} scale
+ */
+function labels({ leader, replicas, highWatermark, records = [] }, { logEnd }, { at }) {
+  const end = Number(logEnd);
+  if (end > Number(replicas.find((each) => each.broker === leader)?.logEnd ?? end)) return [];
+  return records
+    .filter(({ offset }) => Number(offset) < end)
+    .map(({ offset, label, isRemoved }) => {
+      const title = `offset ${offset}${isRemoved ? ", removed" : ""}`;
+      const kind = isRemoved ? "removed" : Number(offset) < Number(highWatermark) && "solid";
+      const props = { key: offset, "--at": at(offset), class: kind, title };
+      return h("span.cell", props, h(isRemoved ? "s" : "b", null, label));
+    });
+}
+
+/** @param {Partition} partition @param {Replica} replica @returns {[role: string, icon: string]} */
+function roleOf({ leader }, { broker, inSync, isDown }) {
+  if (isDown) return ["down", "bad"];
+  if (broker === leader) return ["leader", "leader"];
+  return inSync ? ["in sync", "good"] : ["out of sync", "warn"];
+}
+
 /** @param {Partition} partition @param {Replica} replica @param {ReturnType<typeof axis>} scale */
-function lane({ leader, highWatermark }, { broker, inSync, logEnd }, { at }) {
-  const role = broker === leader ? "leader" : inSync ? "in sync" : "out of sync";
-  const sign = icon(broker === leader ? "leader" : inSync ? "good" : "warn");
-  const ends = { "--end": at(logEnd), "--committed": at(highWatermark) };
+function lane(partition, replica, scale) {
+  const { highWatermark } = partition;
+  const { broker, logEnd } = replica;
+  const [role, sign] = roleOf(partition, replica);
+  const ends = { "--end": scale.at(logEnd), "--committed": scale.at(highWatermark) };
+  // Only the leader knows the high watermark. Without it, a record may or may not be committed.
+  const fill = highWatermark === null ? h("i.undetermined") : [h("i.written"), h("i.committed")];
   return h(
     "div.lane",
     { key: broker, class: role.replaceAll(" ", "-") },
-    h("span.who", null, sign, h("b", null, `Broker ${broker}`), h("small", null, role)),
+    h("span.who", null, icon(sign), h("b", null, `Broker ${broker}`), h("small", null, role)),
     h(
       "div.track",
       { ...ends, class: logEnd === null && "unknown" },
-      h("i.written"),
-      h("i.committed"),
+      fill,
+      scale.isLabelled && labels(partition, replica, scale),
     ),
     h("span.number", null, logEnd === null ? h("small", null, "unknown") : count(logEnd)),
   );
 }
 
+/** Return the offset of each cell, for display above labelled logs. */
+function ruler() {
+  const offsets = Array.from({ length: Number(LABELLED_CELLS) }, (_, n) => h("span", null, n));
+  return h("div.ruler", { key: "ruler", "aria-hidden": "true" }, offsets);
+}
+
 /**
  * Return a labelled offset marker for display below the replicas.
  * @param {string} kind @param {string} at
- * @param {string} name @param {Long} offset @param {string} [more]
+ * @param {string} name @param {Long | null} offset @param {string} [more]
  */
 function mark(kind, at, name, offset, more) {
   const side = Number.parseFloat(at) > 50 && "before";
@@ -79,8 +115,9 @@ export function partitionFigure(partition, minInSync, readers = []) {
   const positions = readers.flatMap(({ group, offsets }) => {
     const offset = offsets[number];
     if (offset === undefined) return [];
-    const lag = BigInt(highWatermark ?? offset) - BigInt(offset);
-    return [mark("reader", scale.at(offset), group, offset, lag > 0 ? `lag ${count(lag)}` : "")];
+    const behind = highWatermark === null ? null : BigInt(highWatermark) - BigInt(offset);
+    const lag = `lag ${count(behind !== null && behind < 0n ? 0n : behind)}`;
+    return [mark("reader", scale.at(offset), group, offset, lag)];
   });
   const details = [
     `leader epoch ${epoch}`,
@@ -90,7 +127,7 @@ export function partitionFigure(partition, minInSync, readers = []) {
   const isHeld = lastStable !== null && lastStable !== highWatermark;
   return h(
     "article.partition",
-    { key: number, "--cells": scale.cells },
+    { key: number, "--cells": scale.cells, class: scale.isLabelled && "labelled" },
     h(
       "header",
       null,
@@ -99,6 +136,7 @@ export function partitionFigure(partition, minInSync, readers = []) {
       h("span.muted", null, details.filter(Boolean).join(" · ")),
       h("small.muted.end", null, "log end"),
     ),
+    scale.isLabelled && ruler(),
     h(
       "div.lanes",
       { key: scale.from },
@@ -108,16 +146,24 @@ export function partitionFigure(partition, minInSync, readers = []) {
     h(
       "div.marks",
       { key: `marks ${scale.from}` },
-      highWatermark && mark("high", scale.at(highWatermark), "high watermark", highWatermark),
+      mark(
+        highWatermark ? "high" : "unplaced",
+        scale.at(highWatermark),
+        "high watermark",
+        highWatermark,
+      ),
       isHeld && mark("stable", scale.at(lastStable), "last stable offset", lastStable),
       positions.slice(0, MAX_READERS),
     ),
   );
 }
 
-export function legend() {
+/** @param {Partition[]} partitions */
+export function legend(partitions) {
+  const isUndetermined = partitions.some((each) => each.highWatermark === null);
   return [
     h("span.key", null, h("i.committed"), "committed"),
     h("span.key", null, h("i.written"), "not committed"),
+    isUndetermined && h("span.key", null, h("i.undetermined"), "unknown whether committed"),
   ];
 }

@@ -22,9 +22,11 @@ export function nodes({ brokers, faults }, controls) {
 
 /** @param {Picture} picture @param {Child} caption */
 export function partitions(picture, caption) {
-  const figures = picture.partitions.map((each) => partitionFigure(each, picture.minInSync));
+  const figures = picture.partitions.map((each) =>
+    partitionFigure(each, picture.minInSync, picture.readers),
+  );
   const all = h("div.partitions", null, figures);
-  return figures.length > 0 && card("Logs", [caption, legend()], all);
+  return figures.length > 0 && card("Logs", [caption, legend(picture.partitions)], all);
 }
 
 /** @param {Picture} picture */
@@ -34,7 +36,7 @@ export function clients({ letters, load, hasReader }) {
     letters.map(({ name, acks, state, offset, isRead }) => {
       const outcome = badge(TONES[state] ?? "bad", TONES[state] ? state : "acknowledged, but lost");
       const read = isRead ? badge("good", "read") : badge("plain", "not read");
-      return [name, name, `acks=${acks}`, outcome, hasReader && read, count(offset)];
+      return [name, name, `acks=${acks}`, outcome, hasReader && read, count(offset ?? undefined)];
     }),
     "",
   );

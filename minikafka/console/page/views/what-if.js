@@ -1,6 +1,6 @@
 // The What if view, which injects failures into a test cluster in guided scenes or in free play.
 
-import { address } from "../core/address.js";
+import { address, changed, replaceQuery } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { about, live, mayChange, refresh } from "../core/live.js";
 import { post } from "../core/server.js";
@@ -12,7 +12,7 @@ import { timeline } from "../parts/timeline.js";
 
 const FREE_PLAY = "free-play";
 const FAULTS = { stop: "Stop", kill: "Kill", pause: "Pause", cut: "Cut off" };
-const PURPOSE = "Inject failures into a real cluster and see how Kafka responds.";
+const PURPOSE = "Watch a real cluster at work, inject failures, and see how Kafka responds.";
 
 /** @param {string} path @param {object} [body] */
 function act(path, body = {}) {
@@ -20,13 +20,15 @@ function act(path, body = {}) {
 }
 
 /** @param {Query} query */
-export function whatIfView({ name }) {
+export function whatIfView({ name, step }) {
   if (!about()?.whatIf) return [heading("What if", PURPOSE), about() && unavailable()];
   const state = /** @type {import("../core/live.js").Live<WhatIf>} */ (live("what-if", {}, 400));
   return loaded(state, (value) => {
     const scene = value.scenes.find((each) => each.name === name);
     if (!scene) return sceneList(value);
-    return value.playing?.name === scene.name ? play(value.playing) : introduction(scene, value);
+    return value.playing?.name === scene.name
+      ? play(value.playing, step)
+      : introduction(scene, value);
   });
 }
 
@@ -36,14 +38,15 @@ function unavailable() {
 }
 
 /** @param {WhatIf} state */
-function sceneList({ scenes, playing }) {
-  const entries = scenes.map(({ name, title, summary }, index) =>
+function sceneList({ scenes, playing, brokers: present }) {
+  const entries = scenes.map(({ name, title, summary, brokers }, index) =>
     h(
       "a.scene",
-      { href: address("what-if", { name }) },
+      { href: address("what-if", { name }), class: present < brokers && "unavailable" },
       h("small.muted", null, name === FREE_PLAY ? "Unguided" : `Scene ${index + 1}`),
       h("h2", null, title),
       h("p.muted", null, summary),
+      present < brokers && badge("warn", `needs ${brokers} brokers, not ${present}`),
       playing?.name === name && badge("info", "running"),
     ),
   );
@@ -53,7 +56,11 @@ function sceneList({ scenes, playing }) {
 /** @param {SceneEntry} scene @param {WhatIf} state */
 function introduction({ name, title, summary, brokers, terms }, state) {
   const command = `minikafka up --faults --console --brokers ${brokers}`;
-  const begin = button("Start", () => act("begin", { name }), { class: "primary" });
+  const start = () => {
+    replaceQuery({ step: null });
+    return act("begin", { name });
+  };
+  const begin = button("Start", start, { class: "primary" });
   const obstacle =
     (state.brokers < brokers &&
       `This scene needs ${brokers} brokers. Start a cluster with: ${command}`) ||
@@ -81,21 +88,28 @@ function glossary(title, terms) {
   return terms.length > 0 && h("aside.terms", null, caption, h("dl", null, entries));
 }
 
-/** @param {Playing} playing */
-function play(playing) {
-  const { picture, step } = playing;
+/** @param {Playing} playing @param {string | undefined} chosen the number of an earlier step */
+function play(playing, chosen) {
+  const frame = playing.earlier[Number(chosen) - 1] ?? playing;
+  const { picture, step } = frame;
   const leave = async () => {
     await act("end");
     location.hash = address("what-if");
   };
-  const caption = badge("plain", step?.isStill ? "snapshot, not live" : "live");
-  const happened = timeline(playing.timeline, "Nothing has changed yet.");
+  const caption = badge(
+    "plain",
+    step?.isStill || frame !== playing ? "snapshot, not live" : "live",
+  );
+  const happened = timeline(frame.timeline, "Nothing has changed yet.");
   const controls = (/** @type {number} */ node) =>
     playing.name === FREE_PLAY && faultButtons(node, playing);
-  const explanations = [story(playing, leave), card("What happened, and why", null, happened)];
+  const explanations = [
+    story(playing, frame, leave),
+    card("What happened, and why", null, happened),
+  ];
   const seen = picture && [partitions(picture, caption), handovers(picture), clients(picture)];
   // The style sheet hides each label in the diagram until its term has been explained.
-  const known = playing.known.map((term) => term.toLowerCase().replaceAll(" ", "-")).join(" ");
+  const known = frame.known.map((term) => term.toLowerCase().replaceAll(" ", "-")).join(" ");
   return h(
     "div.stack.stage",
     { "data-known": known },
@@ -125,22 +139,57 @@ function faultButtons(node, { picture }) {
   return h("div.row", null, buttons);
 }
 
-/** @param {Playing} playing @param {() => unknown} leave */
-function story({ name, step, isBusy, failure, answer }, leave) {
-  if (failure) return notice("bad", failure);
-  if (!step) return h("section.card.story", null, h("p.muted", null, "Preparing the scene…"));
-  const go = () => isBusy || (step.next ? act("next", { after: step.number }) : leave());
+/** Return the URL of a step that has been reached. @param {Playing} playing @param {number} number */
+function stepAddress({ earlier }, number) {
+  const isReached = number >= 1 && number <= earlier.length + 1;
+  return isReached && changed({ step: number > earlier.length ? null : number });
+}
+
+/** @param {Playing} playing @param {Step} shown */
+function stepLinks(playing, shown) {
+  const links = Array.from({ length: playing.stepCount }, (_, index) => {
+    const number = index + 1;
+    const state = {
+      "aria-label": `Step ${number}`,
+      "aria-current": number === shown.number && "step",
+    };
+    return h("a.button", { href: stepAddress(playing, number), ...state }, number);
+  });
+  const position = h("small.muted", null, `Step ${shown.number} of ${playing.stepCount}`);
+  return h("nav.steps", { "aria-label": "Steps" }, position, links);
+}
+
+/** @param {Playing} playing @param {Step} shown @param {() => unknown} leave */
+function stepButtons(playing, shown, leave) {
+  const { isBusy, earlier, failure } = playing;
+  const go = () => isBusy || (shown.next ? act("next", { after: shown.number }) : leave());
   const state = { class: "primary", "aria-busy": String(isBusy) };
-  const isGuided = name !== FREE_PLAY;
+  const link = (/** @type {string} */ text, /** @type {number} */ number) =>
+    h("a.button", { key: text, href: stepAddress(playing, number) }, text);
+  const onward =
+    shown.number <= earlier.length
+      ? link("Next step", shown.number + 1)
+      : !failure && button(isBusy ? "Running…" : (shown.next ?? "Finish"), go, state);
+  return h("footer.row", null, shown.number > 1 && link("Previous step", shown.number - 1), onward);
+}
+
+/** @param {Playing} playing @param {Frame} frame @param {() => unknown} leave */
+function story(playing, { step }, leave) {
+  const failure = playing.failure && notice("bad", playing.failure);
+  if (!step) {
+    return failure || h("section.card.story", null, h("p.muted", null, "Preparing the scene…"));
+  }
+  const isGuided = playing.name !== FREE_PLAY;
+  const paragraphs = playing.explanation.map((text) => h("p", null, text));
   return h(
     "section.card.story",
     { "aria-live": "polite" },
-    isGuided && h("small.muted", null, `Step ${step.number}`),
+    isGuided && stepLinks(playing, step),
     glossary("New terms", step.terms),
     h("h2", null, step.title),
     h("p.lead", null, step.text),
-    !step.next && h("p.muted", null, `For measurements and details, see ${answer}`),
-    isGuided &&
-      h("footer.row", null, button(isBusy ? "Running…" : (step.next ?? "Finish"), go, state)),
+    !step.next && h("div.explanation", null, h("h3", null, "What to remember"), paragraphs),
+    failure,
+    isGuided && stepButtons(playing, step, leave),
   );
 }

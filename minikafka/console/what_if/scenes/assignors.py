@@ -115,5 +115,12 @@ MEMBER_LEAVES: Final = Scene(
     "two interrupted?",
     "assignors",
     _play,
+    lambda _: 1 + len(_ASSIGNORS),
+    (
+        "With range, roundrobin and sticky, every member stops reading during a rebalance. With "
+        "cooperative-sticky and uniform, only the partitions that have to move are interrupted.",
+        "The larger the group, and the more often its members restart, the more this difference "
+        "matters.",
+    ),
     brokers=1,
 )

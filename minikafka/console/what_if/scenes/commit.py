@@ -75,9 +75,15 @@ async def _play(stage: Stage) -> Steps:
 COMMIT: Final = Scene(
     "commit",
     "How a record is committed",
-    "Follow one message, step by step, until it is safely stored. Start here if you are new to "
-    "Kafka.",
+    "Follow one message, step by step, until it is safely stored.",
     "replication",
     _play,
+    lambda stage: 2 + len(stage.others[:3]),
+    (
+        "A record is committed when every replica in the ISR has it. Consumers see only committed "
+        "records, so they never act on a record that a failure of the leader could take back.",
+        "This safety has a price. Each replica needs its own disk space and network traffic, and "
+        "a producer with acks=all waits for the slowest follower in the ISR.",
+    ),
     prologue="",
 )

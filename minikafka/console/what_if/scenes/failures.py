@@ -133,6 +133,14 @@ BROKER_DIES: Final = Scene(
     "broker takes over, and what does Kafka not repair?",
     "leader-balance",
     _broker_dies,
+    lambda _: 4,
+    (
+        "When a broker fails, the controller moves its leaderships to replicas in the ISR. Writes "
+        "to those partitions pause until then, and clients find the new leaders on their own.",
+        "Kafka does not replace the missing replicas, so the partitions have one copy fewer until "
+        "the broker returns. It returns as a follower, and leads again only after the preferred "
+        "leaders are elected.",
+    ),
     brokers=4,
 )
 CONTROLLER_DIES: Final = Scene(
@@ -141,6 +149,14 @@ CONTROLLER_DIES: Final = Scene(
     "The server that replaces failed servers fails too. Watch the others elect a successor.",
     "quorum",
     _controller_dies,
+    lambda _: 3,
+    (
+        "The metadata is a log that every voter copies. A majority of the voters elects the "
+        "controller, and a change takes effect once a majority has stored it. Any two majorities "
+        "share a voter, so a new controller knows every earlier decision.",
+        "Three voters tolerate one failure, and five tolerate two. Without a majority, no leader "
+        "can be replaced and no topic can be changed.",
+    ),
 )
 FREE_PLAY: Final = Scene(
     "free-play",
@@ -148,5 +164,11 @@ FREE_PLAY: Final = Scene(
     "Stop, kill, pause or cut off any broker while a small workload is running.",
     "failures",
     _free_play,
+    lambda _: 1,
+    (
+        "When a leader fails, writes to its partitions pause until the controller notices. When "
+        "the controller fails, only changes to the metadata pause. A leader that is cut off may "
+        "still accept records, but it cannot commit them.",
+    ),
     brokers=1,
 )

@@ -76,10 +76,13 @@ async def _acks(stage: Stage) -> Steps:
     )
 
 
+def _stoppable(stage: Stage) -> list[int]:
+    """Return up to two brokers that can stop together while the quorum keeps its majority."""
+    return [*[node for node in stage.others if node not in stage.voters][:1], stage.others[0]]
+
+
 async def _min_isr(stage: Stage) -> Steps:
-    # Only one voter is stopped, so that the quorum keeps its majority.
-    leader, clients = stage.controller, stage.clients
-    followers = [*[node for node in stage.others if node not in stage.voters][:1], stage.others[0]]
+    leader, followers, clients = stage.controller, _stoppable(stage), stage.clients
     await stage.create_topic([[leader, *followers]], min_in_sync=2)
     acks_one, acks_all = await clients.producer(1), await clients.producer("all")
     impatient = await clients.producer("all", delivery_timeout_ms=2500)
@@ -182,6 +185,14 @@ ACKS: Final = Scene(
     "received the messages dies.",
     "acks",
     _acks,
+    lambda _: 4,
+    (
+        "With acks=1, an acknowledgement means only that the leader has the record. If the leader "
+        "fails before a follower has fetched it, the record is lost and nobody is told.",
+        "With acks=all, the producer keeps each record until it is committed, and resends it to "
+        "the new leader. That costs one round trip to the followers. Combine it with three "
+        "replicas and min.insync.replicas=2.",
+    ),
 )
 MIN_ISR: Final = Scene(
     "min-isr",
@@ -190,6 +201,14 @@ MIN_ISR: Final = Scene(
     "copy.",
     "usual-values",
     _min_isr,
+    lambda stage: 2 + len(_stoppable(stage)),
+    (
+        "The leader always waits for the whole ISR. min.insync.replicas only sets how small the "
+        "ISR may become before the leader stops committing records.",
+        "Three replicas with min.insync.replicas=2 is the smallest setup that keeps working when "
+        "one broker fails and still stores every committed record twice. If the minimum equals "
+        "the number of replicas, every restart of a broker stops writes with acks=all.",
+    ),
 )
 UNCLEAN: Final = Scene(
     "unclean-election",
@@ -198,4 +217,12 @@ UNCLEAN: Final = Scene(
     "were reported as safe?",
     "failures",
     _unclean,
+    lambda _: 5,
+    (
+        "When no replica of the ISR is running, you must choose between availability and "
+        "durability. Waiting loses nothing, but the partition stays offline. An unclean election "
+        "brings it back at once and discards the records that the new leader lacks.",
+        "With three replicas and min.insync.replicas=2, every committed record is on at least two "
+        "brokers, so a single failure never forces this choice.",
+    ),
 )

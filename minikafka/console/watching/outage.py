@@ -1,0 +1,93 @@
+"""Describes what does not work in a cluster that lacks a controller or partition leaders."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from minikafka.console.watching.history import some_of
+from minikafka.console.watching.topology import Topology
+from minikafka.operations.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from minikafka.operations.topics import partition_name
+from minikafka.wording import counted
+from minikafka_client import ClientError, TopicPartition
+
+_STORED_IN: Final = {
+    OFFSETS_TOPIC: ("groups", "rebalance or commit offsets, and cannot be listed"),
+    TRANSACTIONS_TOPIC: ("transactions", "begin, commit or abort, and cannot be listed"),
+    "__share_group_state": ("share groups", "receive or acknowledge records"),
+}
+"""For each internal topic, what it stores, and what these cannot do while it is unavailable."""
+
+
+class Failure(NamedTuple):
+    """One part of an outage, as two sentences: what has failed, and what does not work."""
+
+    problem: str
+    effect: str
+
+
+def unreachable(error: ClientError) -> list[Failure]:
+    """Describe the outage in which the console gets no metadata from any broker."""
+    problem = "No broker responds." if error.retriable else "The cluster rejects the console."
+    reason = str(error).rstrip(".")
+    return [Failure(problem, f"Its state is unknown, and any data shown is old ({reason}).")]
+
+
+def failures_of(topology: Topology) -> list[Failure]:
+    """Return what does not work, with causes before their effects.
+
+    The list is empty if there is a controller and every partition has a leader that responds, even
+    if some brokers are down.
+    """
+    failures = [*_of_the_quorum(topology), *_of_partitions(topology)]
+    if failures and topology.down:
+        down = [str(each) for each in sorted(topology.down)]
+        subject = f"Brokers {some_of(down)} are" if len(down) > 1 else f"Broker {down[0]} is"
+        failures.insert(0, Failure(f"{subject} down or unreachable.", ""))
+    return failures
+
+
+def _of_the_quorum(topology: Topology) -> Iterator[Failure]:
+    if topology.has_lost_quorum:
+        yield Failure(
+            "The metadata quorum has no active controller.",
+            "Until a majority of the voters is running, no leader can be elected, and topics, "
+            "configs and ACLs cannot be changed.",
+        )
+
+
+def _of_partitions(topology: Topology) -> Iterator[Failure]:
+    offline = [name for name, each in topology.partitions.items() if each.leader < 0]
+    # Without a controller, a leader cannot remove a dead follower from the ISR and waits for it.
+    stalled = [
+        name
+        for name, each in topology.partitions.items()
+        if each.leader >= 0 and each.isr != topology.reported(name).isr
+    ]
+    if own := _without_internal(offline):
+        yield Failure(
+            f"No leader for {counted(len(own), 'partition')}.",
+            f"Clients cannot write to or read from {some_of(own)}.",
+        )
+    if own := _without_internal(stalled):
+        yield Failure(
+            f"Records cannot be committed in {counted(len(own), 'partition')}.",
+            f"Writes with acks=all to {some_of(own)} fail, and consumers get no new records.",
+        )
+    for topic, (stored, actions) in _STORED_IN.items():
+        if count := sum(each.topic == topic for each in offline):
+            total = len(topology.topics[topic].partitions)
+            yield Failure(
+                f"{'All' if count == total else 'Some'} {stored} have no coordinator.",
+                f"They cannot {actions}.",
+            )
+        elif any(each.topic == topic for each in stalled):
+            yield Failure(
+                f"The progress of {stored} cannot be saved.",
+                f"Records cannot be committed in {topic}.",
+            )
+
+
+def _without_internal(topic_partitions: Sequence[TopicPartition]) -> list[str]:
+    return [partition_name(each) for each in topic_partitions if each.topic not in _STORED_IN]

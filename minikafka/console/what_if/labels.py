@@ -1,0 +1,81 @@
+"""Finds out which record is at which offset, so that a scene's diagram can label the logs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from typing import Final
+
+from minikafka.console.arguments import Json, long
+from minikafka.console.reading.entries import records_of
+from minikafka.console.what_if.clients import TrackedRecord, label_of
+from minikafka_client import Admin, ClientError, TopicPartition
+
+_TIMEOUT_MS: Final = 1000
+_MAX_LABELS: Final = 16
+"""How many offsets of a partition are labelled. Other clients may write to a scene's topic too."""
+
+
+class LogLabels:
+    """The labels of the records in one partition, including those that the broker has removed."""
+
+    def __init__(self, topic_partition: TopicPartition) -> None:
+        self._topic_partition = topic_partition
+        self._labels: dict[int, str] = {}
+        self._removed: set[int] = set()
+
+    async def describe(
+        self, admin: Admin, partition: Json, sent: Iterable[TrackedRecord]
+    ) -> list[Json]:
+        """Return the offset and the label of each record in the leader's log.
+
+        `partition` is an element of the result of `describe_partitions`. While the leader does not
+        respond, the labels stay as they were.
+        """
+        if partition["highWatermark"] is not None:
+            start, high = int(partition["logStart"] or 0), int(partition["highWatermark"])
+            with suppress(ClientError):
+                stored = await self._read(admin, start, min(high, _MAX_LABELS))
+                earlier = {offset: text for offset, text in self._labels.items() if offset < high}
+                self._removed = earlier.keys() - stored.keys()
+                self._labels = earlier | stored | uncommitted(sent, stored, high)
+        return [
+            {"offset": long(offset), "label": label, "isRemoved": offset in self._removed}
+            for offset, label in sorted(self._labels.items())
+        ]
+
+    async def _read(self, admin: Admin, offset: int, end: int) -> dict[int, str]:
+        labels = {}
+        while offset < end and (
+            batches := await admin.read_batches(
+                self._topic_partition, offset, timeout_ms=_TIMEOUT_MS
+            )
+        ):
+            for batch in batches:
+                labels |= {
+                    each.offset: label_of(each.key, each.value)
+                    for each in records_of(batch)
+                    if each.offset < end
+                }
+            offset = batches[-1].header.last_offset + 1
+        return labels
+
+
+def uncommitted(
+    sent: Iterable[TrackedRecord], committed: Mapping[int, str], high_watermark: int
+) -> dict[int, str]:
+    """Return the labels of the records beyond the high watermark, which no client can read.
+
+    The offset of an acknowledged record is known. The records that are still waiting follow in the
+    order in which they were sent.
+    """
+    pending = [each for each in sent if each.name not in committed.values()]
+    labels = {
+        each.offset: each.name
+        for each in pending
+        if each.state == "acknowledged"
+        and each.offset is not None
+        and each.offset >= high_watermark
+    }
+    waiting = [each.name for each in pending if each.state == "waiting"]
+    return labels | dict(enumerate(waiting, max(labels, default=high_watermark - 1) + 1))

@@ -1,0 +1,84 @@
+"""Plays the console's scenes for beginners in Chromium."""
+
+import re
+
+from playwright.sync_api import Page, expect
+
+REMOVED = ".cell.removed"
+
+
+def start(page: Page, url: str, title: str) -> None:
+    page.goto(f"{url}#/what-if")
+    page.get_by_role("link", name=title).click()
+    page.get_by_role("button", name="Start").click()
+    expect(page.locator(".story")).to_contain_text("Step 1 of 5")
+
+
+def advance(page: Page, *numbers: int) -> None:
+    for number in numbers:
+        expect(page.get_by_text("What to remember")).to_have_count(0)
+        page.locator(".story button").click()
+        expect(page.locator(".story")).to_contain_text(f"Step {number} of 5")
+
+
+def finish(page: Page, explanation: str) -> None:
+    expect(page.locator(".explanation")).to_contain_text(explanation)
+    expect(page.locator("main")).not_to_contain_text("docs/")
+    page.get_by_role("button", name="Finish").click()
+    expect(page.get_by_role("link", name="Free play")).to_be_visible()
+
+
+def test_list_starts_with_the_basics_and_marks_a_scene_that_cannot_run(page, url):
+    page.goto(f"{url}#/what-if")
+    expect(page.locator(".scene:nth-child(-n+3) h2")).to_have_text(
+        ["Keys and partitions", "Committed offsets and lag", "Retention and compaction"]
+    )
+    expect(page.locator(".scene.unavailable")).to_have_text(
+        re.compile("A broker dies.*needs 4 brokers")
+    )
+
+
+def test_keys_scene_lets_the_reader_look_back(page, url):
+    cells, story = page.locator(".cell"), page.locator(".story")
+    start(page, url, "Keys and partitions")
+    advance(page, 2, 3)
+    expect(page.locator(".partition").nth(2).locator(".cell")).to_have_text(
+        ["ann:1", "ann:2", "ann:3"]
+    )
+    expect(page.get_by_label("Step 4", exact=True)).not_to_have_attribute("href", re.compile(""))
+    page.get_by_role("link", name="Previous step").click()
+    expect(story).to_contain_text("Step 2 of 5")
+    expect(cells).to_have_text(["bob:1", "joe:1", "ann:1"])
+    expect(page.get_by_text("snapshot, not live")).to_be_visible()
+    page.get_by_role("link", name="Step 1", exact=True).click()
+    page.reload()
+    expect(story).to_contain_text("Step 1 of 5")
+    expect(cells).to_have_count(0)
+    for number in (2, 3):
+        page.get_by_role("link", name="Next step").click()
+        expect(story).to_contain_text(f"Step {number} of 5")
+    advance(page, 4, 5)
+    expect(story).to_contain_text("bob moved from partition 0 to 2")
+    expect(page.locator(".partition").nth(2).locator(".cell").last).to_have_text("bob:3")
+    finish(page, "in order only within a partition")
+
+
+def test_offsets_scene_shows_the_lag_and_repeats_uncommitted_work(page, url, cluster):
+    start(page, url, "Committed offsets and lag")
+    for number, mark in ((2, "3lag 2"), (3, "3lag 5"), (4, "3lag 5"), (5, "8lag 0")):
+        advance(page, number)
+        expect(page.locator(".mark.reader")).to_have_text(f"committed offset{mark}")
+    expect(page.locator(".story")).to_contain_text("processed D, E, F, G and H")
+    finish(page, "at-least-once")
+    assert "what-if" not in cluster.topics()
+
+
+def test_retention_scene_shows_what_the_broker_removed(page, url):
+    start(page, url, "Retention and compaction")
+    removed = []
+    for number, more in enumerate(([], ["ann:1", "bob:1"], ["ann:2", "eva:1"], ["eva:2"]), 2):
+        advance(page, number)
+        removed += more
+        expect(page.locator(REMOVED)).to_have_text(removed)
+    expect(page.locator(f".cell:not({REMOVED})")).to_have_text(["ann:3", "bob:2", "eva:∅"])
+    finish(page, "Use compaction")
