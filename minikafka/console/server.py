@@ -154,14 +154,15 @@ class Console:
         return web.json_response(result)
 
     async def _about(self, session: Session, _: Arguments) -> Json:
-        """Return the console's version and capabilities, and refresh the recorded history of the
-        cluster's events and rates.
+        """Return the console's version and capabilities and any outage of the cluster, and refresh
+        the recorded history of the cluster's events and rates.
 
         Every open browser page polls this route, regardless of which view it shows.
         """
         keep_history(session)
         return {
             "version": __version__,
+            "outage": [each._asdict() for each in session.outage],
             "readOnly": self._options.read_only,
             "whatIf": self._scenes is not None,
             "registry": self._options.schema_registry is not None,

@@ -6,6 +6,7 @@ import { h, patch } from "./core/dom.js";
 import { about, redraw, start } from "./core/live.js";
 import { keepToken } from "./core/server.js";
 import { icon } from "./parts/icons.js";
+import { outageBanner } from "./parts/outage.js";
 import { badge, empty } from "./parts/panels.js";
 import { accessView } from "./views/access.js";
 import { clusterView } from "./views/cluster.js";
@@ -53,7 +54,7 @@ function draw() {
   const content = views?.[view]?.(query) ?? empty("There is no such page.");
   const key = `${view} ${subject}`;
   document.title = [subject, label, "minikafka"].filter(Boolean).join(" · ");
-  patch(root, [sidebar(label), h("main", { key, tabindex: -1 }, content)]);
+  patch(root, [sidebar(label), h("main", { key, tabindex: -1 }, outageBanner(), content)]);
   if (shown && shown !== key) {
     scrollTo(0, 0);
     root.querySelector("main")?.focus({ preventScroll: true });

@@ -6,7 +6,7 @@ type Tone = "good" | "warn" | "bad" | "info" | "plain";
 type Query = Record<string, string>;
 type Changes = Record<string, string | number | null | undefined>;
 
-/** A point in a chart. A null value marks a gap during which no page was open. */
+/** A point in a chart. A null value marks a time at which the value is unknown. */
 type Point = [at: number, value: number | null];
 /** `missing` holds sentences that describe the data that the cluster did not provide. */
 type Incomplete = { missing: string[] };
@@ -18,10 +18,12 @@ type About = {
   readOnly: boolean;
   whatIf: boolean;
   registry: boolean;
+  outage: { problem: string; effect: string }[];
   internalTopics: string[];
 };
 type Health = {
   summary: string;
+  isOutage: boolean;
   findings: { problem: string; remedy: string }[];
   unseen: string[];
 };
@@ -61,7 +63,13 @@ type TopicRow = {
   offline: number;
 };
 type ByName = [name: string, figure: Long | null][];
-type Replica = { broker: number; inSync: boolean; logEnd: Long | null; bytes: Long | null };
+type Replica = {
+  broker: number;
+  inSync: boolean;
+  isDown: boolean;
+  logEnd: Long | null;
+  bytes: Long | null;
+};
 type Partition = {
   number: number;
   leader: number;
@@ -70,6 +78,8 @@ type Partition = {
   highWatermark: Long | null;
   lastStable: Long | null;
   replicas: Replica[];
+  /** The records in the leader's log. Only scenes provide them. */
+  records?: { offset: Long; label: string; isRemoved: boolean }[];
 };
 type TopicView = Paged<Partition> & {
   readers: Readers | null;
@@ -182,7 +192,12 @@ type Hold = {
   producer: Long | null;
   transaction: string | null;
 };
-type Transactions = Incomplete & { open: Transaction[]; total: number; holds: Hold[]; now: number };
+type Transactions = Incomplete & {
+  open: Transaction[];
+  total: number | null;
+  holds: Hold[];
+  now: number;
+};
 type Listing = Paged<string[]> & { refusal: string | null };
 
 type Terms = [term: string, meaning: string][];
@@ -203,6 +218,7 @@ type Picture = {
   brokers: Broker[];
   faults: Record<number, string | undefined>;
   partitions: Partition[];
+  readers: Reader[];
   minInSync: number | null;
   letters: TrackedRecord[];
   load: { acknowledged: number; waiting: number; failed: number; read: number } | null;
@@ -217,15 +233,19 @@ type Step = {
   next: string | null;
   isStill: boolean;
 };
-type Playing = {
-  name: string;
-  title: string;
-  answer: string;
+type Frame = {
   step: Step | null;
   known: string[];
-  isBusy: boolean;
-  failure: string | null;
   picture: Picture | null;
   timeline: TimelineEvent[];
+};
+type Playing = Frame & {
+  name: string;
+  title: string;
+  explanation: string[];
+  stepCount: number;
+  earlier: Frame[];
+  isBusy: boolean;
+  failure: string | null;
 };
 type WhatIf = { scenes: SceneEntry[]; brokers: number; playing: Playing | null };

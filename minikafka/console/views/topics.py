@@ -112,7 +112,7 @@ async def partitions(session: Session, arguments: Arguments) -> Json:
     rows = await describe_partitions(session, topology, topic_partitions, known)
     rate = session.history.topics.get((name, paging["page"]), Rate)
     ends = zip(topic_partitions, (row["highWatermark"] for row in rows), strict=True)
-    rate.add(session.now_ms(), {each: int(end) for each, end in ends if end is not None})
+    rate.add(session.now_ms(), {each: None if end is None else int(end) for each, end in ends})
     minimum = settings.get("min.insync.replicas")
     return {
         "rows": rows,

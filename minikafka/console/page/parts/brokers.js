@@ -5,7 +5,7 @@ import { icon } from "./icons.js";
 import { badge } from "./panels.js";
 
 /** @type {Record<Broker["state"], [Tone, string]>} */
-const STATES = { up: ["good", "up"], fenced: ["bad", "fenced"], silent: ["warn", "no response"] };
+const STATES = { up: ["good", "up"], fenced: ["bad", "fenced"], silent: ["bad", "no response"] };
 
 /** @param {Broker} broker @param {import("../core/dom.js").Child[]} more */
 export function brokerTile({ id, state, role }, ...more) {

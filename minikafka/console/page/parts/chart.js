@@ -1,7 +1,7 @@
 // A chart of one value over time. Periods in which the value is unknown are marked.
 
 import { h } from "../core/dom.js";
-import { count, time } from "../core/format.js";
+import { time } from "../core/format.js";
 
 const SHORTEST_MS = 30_000;
 
@@ -34,7 +34,11 @@ export function chart(label, points, format) {
   });
 
   const frame = { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" };
-  const figure = h("strong", null, typeof latest === "number" ? format(latest) : count(latest));
+  const figure = h(
+    "strong",
+    null,
+    latest === undefined ? "–" : latest === null ? "unknown" : format(latest),
+  );
   const most = shapes.length > 0 && `peak ${format(peak)}`;
   return h(
     "figure.chart",

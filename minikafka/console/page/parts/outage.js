@@ -1,6 +1,7 @@
-// The banner that tells on every page what does not work in the cluster.
+// The banner that says on every page what does not work, and the wording for incomplete lists.
 
 import { h } from "../core/dom.js";
+import { plural } from "../core/format.js";
 import { about } from "../core/live.js";
 import { notice } from "./panels.js";
 
@@ -10,4 +11,21 @@ export function outageBanner() {
     h("p", null, h("b", null, problem), " ", effect),
   );
   return lines.length > 0 && h("div.outage", { key: "outage" }, notice("bad", lines));
+}
+
+/**
+ * Format the length of a list, parts of which the cluster may not have provided.
+ * @param {Incomplete & { total: number | null }} list @param {string} noun
+ */
+export function tally({ total, missing }, noun) {
+  if (total === null) return `number of ${noun}s unknown`;
+  return `${missing.length ? "at least " : ""}${plural(total, noun)}`;
+}
+
+/**
+ * Return the text for an empty list, which is `none` only if the whole cluster has answered.
+ * @param {Incomplete} list @param {string} none
+ */
+export function noneOrUnknown({ missing }, none) {
+  return missing.length ? "Unknown, because a part of the cluster did not answer." : none;
 }

@@ -103,7 +103,13 @@ function ruler() {
  */
 function mark(kind, at, name, offset, more) {
   const side = Number.parseFloat(at) > 50 && "before";
-  const label = h("span", null, h("span.name", null, name), h("b", null, count(offset)), more);
+  const label = h(
+    "span",
+    null,
+    h("span.name", null, name),
+    h("b", null, offset ? count(offset) : "unknown"),
+    more,
+  );
   return h(`div.mark.${kind}`, { key: `${kind} ${name}`, "--at": at, class: side }, label);
 }
 
@@ -116,7 +122,7 @@ export function partitionFigure(partition, minInSync, readers = []) {
     const offset = offsets[number];
     if (offset === undefined) return [];
     const behind = highWatermark === null ? null : BigInt(highWatermark) - BigInt(offset);
-    const lag = `lag ${count(behind !== null && behind < 0n ? 0n : behind)}`;
+    const lag = behind === null ? "lag unknown" : `lag ${count(behind > 0n ? behind : 0n)}`;
     return [mark("reader", scale.at(offset), group, offset, lag)];
   });
   const details = [

@@ -36,7 +36,7 @@ export function clients({ letters, load, hasReader }) {
     letters.map(({ name, acks, state, offset, isRead }) => {
       const outcome = badge(TONES[state] ?? "bad", TONES[state] ? state : "acknowledged, but lost");
       const read = isRead ? badge("good", "read") : badge("plain", "not read");
-      return [name, name, `acks=${acks}`, outcome, hasReader && read, count(offset ?? undefined)];
+      return [name, name, `acks=${acks}`, outcome, hasReader && read, count(offset)];
     }),
     "",
   );

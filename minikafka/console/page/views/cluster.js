@@ -36,18 +36,22 @@ function partitionBadges({ underReplicated, offline }) {
 function health() {
   const { value, error } = /** @type {Live<Health>} */ (live("health", {}, 2000));
   if (!value || error) return notice("info", error ?? "Examining the cluster…");
-  const details = [
-    ...value.findings.map(({ problem, remedy }) =>
-      h("li", null, problem, h("p.muted", null, remedy)),
-    ),
-    ...value.unseen.map((sentence) => h("li.muted", null, `Not checked: ${sentence}`)),
-  ];
-  const tone = value.findings.length ? "warn" : "good";
-  if (!details.length) return notice(tone, value.summary);
+  const { findings, unseen, summary, isOutage } = value;
+  const problems = findings.map(({ problem, remedy }) => folded(problem, [remedy]));
   return notice(
-    tone,
-    h("details", null, h("summary", null, value.summary), h("ul", null, details)),
+    isOutage ? "bad" : findings.length ? "warn" : "good",
+    findings.length
+      ? h("b", null, `The doctor found ${plural(findings.length, "problem")}.`)
+      : summary,
+    problems,
+    unseen.length > 0 && folded("Some checks could not be run.", unseen),
   );
+}
+
+/** @param {string} summary @param {string[]} paragraphs */
+function folded(summary, paragraphs) {
+  const more = paragraphs.map((text) => h("p.muted", null, text));
+  return h("details.findings", { key: summary }, h("summary", null, summary), more);
 }
 
 /** @param {ClusterView} cluster */
@@ -87,7 +91,7 @@ function holdings({ leaders, replicas }, size) {
 
 /** @param {Quorum | null} quorum */
 function quorumCard(quorum) {
-  if (!quorum) return card("Metadata quorum", null, empty("Unavailable. See the notice above."));
+  if (!quorum) return card("Metadata quorum", null, empty("Unknown. See the notice above."));
   const replicas = table(
     ["Node", "Role", "#Log end", "#Lag"],
     quorum.replicas.map(({ id, isVoter, logEnd }) => {

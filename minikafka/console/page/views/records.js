@@ -51,8 +51,9 @@ function list(page, query) {
 }
 
 /** @param {Records} page @param {Query} query */
-function progress({ records, passed, left, next, isBusy, toggle }, { search, filter }) {
+function progress({ records, passed, left, next, isBusy, toggle, missing }, { search, filter }) {
   const total = BigInt(passed) + BigInt(left);
+  if (!total && missing.length) return h("b", null, "Number of records unknown");
   const isSearch = Boolean(search || filter);
   const found = isSearch && records.length === 1 ? "1 match" : `${count(records.length)} matches`;
   const words = `${isSearch ? "Searched" : "Read"} ${count(passed)} of ${count(total)} offsets`;

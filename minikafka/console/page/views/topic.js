@@ -37,7 +37,7 @@ function partitions(name, topic) {
     h(
       "div.stack",
       null,
-      card("Replicas", legend(), h("div.partitions", null, figures)),
+      card("Replicas", legend(topic.rows), h("div.partitions", null, figures)),
       pager(topic),
     ),
     h(

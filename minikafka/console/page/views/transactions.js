@@ -2,8 +2,9 @@
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
-import { count, duration, plural } from "../core/format.js";
+import { count, duration } from "../core/format.js";
 import { live } from "../core/live.js";
+import { noneOrUnknown, tally } from "../parts/outage.js";
 import { badge, card, heading, loaded, table, topicLink } from "../parts/panels.js";
 
 const MEANING = "A consumer with read_committed cannot read past the last stable offset.";
@@ -15,7 +16,7 @@ export function transactionsView() {
     heading("Transactions", MEANING),
     loaded(transactions, (value) => [
       card("Blocked partitions", null, holds(value)),
-      card("Open transactions", plural(value.total, "transaction"), open(value)),
+      card("Open transactions", tally(value, "transaction"), open(value)),
     ]),
   ];
 }
@@ -36,12 +37,13 @@ function holds(transactions) {
         count(BigInt(highWatermark) - BigInt(lastStable)),
       ];
     }),
-    "No partition is blocked.",
+    noneOrUnknown(transactions, "No partition is blocked."),
   );
 }
 
 /** @param {Transactions} transactions */
-function open({ open: all, now }) {
+function open(transactions) {
+  const { open: all, now } = transactions;
   return table(
     ["Transactional id", "State", "Partitions", "#Producer id", "#Epoch", "#Open for", "#Timeout"],
     all.map((each) => [
@@ -54,6 +56,6 @@ function open({ open: all, now }) {
       duration(now - each.started),
       duration(each.timeoutMs),
     ]),
-    "No transaction is open.",
+    noneOrUnknown(transactions, "No transaction is open."),
   );
 }
