@@ -154,6 +154,11 @@ class FetchedBatch(Generic[K, V]):
         """The largest timestamp in the whole record batch, in milliseconds since the epoch."""
         return self._header.max_timestamp
 
+    @property
+    def has_log_append_time(self) -> bool:
+        """Whether the broker set the records' timestamps, instead of the producer."""
+        return bool(self._header.timestamp_type)
+
     def __len__(self) -> int:
         """Return the number of records. For a part of a compacted batch, this is an upper bound."""
         if self._records is not None:

@@ -10,6 +10,7 @@ from minikafka.channel.errors import UnsupportedApi
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_partitions import (
+    CreatePartitionsAssignment,
     CreatePartitionsRequest,
     CreatePartitionsResponse,
     CreatePartitionsTopic,
@@ -276,7 +277,12 @@ class TopicAdmin(AdminCalls):
         return TopicDescription(info.name, info.topic_id, info.is_internal, dict(info.partitions))
 
     async def create_partitions(
-        self, name: str, count: int, *, timeout_ms: float | None = None
+        self,
+        name: str,
+        count: int,
+        *,
+        assignments: Iterable[Iterable[int]] | None = None,
+        timeout_ms: float | None = None,
     ) -> None:
         """Add partitions to a topic and wait until they have leaders.
 
@@ -285,6 +291,7 @@ class TopicAdmin(AdminCalls):
         Args:
             name: The name of the topic.
             count: The new total number of partitions, not the number to add.
+            assignments: The broker ids for each new partition. By default the controller chooses.
             timeout_ms: The time limit for the call, including retries. Defaults to
                 `api_timeout_ms`.
 
@@ -294,8 +301,11 @@ class TopicAdmin(AdminCalls):
             Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
+        chosen = None
+        if assignments is not None:
+            chosen = [CreatePartitionsAssignment(broker_ids=list(each)) for each in assignments]
         request = CreatePartitionsRequest(
-            topics=[CreatePartitionsTopic(name=name, count=count, assignments=None)],
+            topics=[CreatePartitionsTopic(name=name, count=count, assignments=chosen)],
             timeout_ms=self._broker_ms(deadline),
         )
 

@@ -1,0 +1,1 @@
+"""The `minikafka scripts` command, which writes launchers under the names of Kafka's scripts."""

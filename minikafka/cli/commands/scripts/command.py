@@ -1,0 +1,57 @@
+"""Implements `minikafka scripts`. Each file that it writes starts `minikafka.scripts`."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from argparse import Namespace
+from pathlib import Path
+from typing import Final
+
+from minikafka.cli.commands.scripts.names import SCRIPTS
+from minikafka.cli.exits import OK, ToolError
+from minikafka.wording import some_of
+
+_MARK: Final = "Written by `minikafka scripts`."
+# With -P, a file such as `random.py` in the user's working directory cannot replace a module.
+_ARGUMENTS: Final = "-P -m minikafka.scripts"
+
+
+def run(options: Namespace) -> int:
+    """Write the scripts. Raises ToolError, and writes nothing, if a name is taken by other
+    software, such as Kafka's own script.
+    """
+    directory = Path(options.directory)
+    files = launchers(sys.executable, windows=sys.platform == "win32")
+    if taken := [name for name in files if _is_foreign(directory / name)]:
+        raise ToolError(f"{directory} already contains {some_of(taken, 3)}; nothing was written")
+    directory.mkdir(parents=True, exist_ok=True)
+    for name, text in files.items():
+        path = directory / name
+        path.write_text(text, encoding="utf-8", errors="surrogateescape", newline="")
+        path.chmod(0o755)
+    print(f"Wrote {len(SCRIPTS)} scripts to {directory}.")
+    return OK
+
+
+def launchers(python: str, *, windows: bool) -> dict[str, str]:
+    """Return the content of each file by name. Windows also gets batch files, as with Kafka."""
+    files = {}
+    for name in SCRIPTS:
+        shell = f'#!/bin/sh\n# {_MARK}\nexec {shlex.quote(python)} {_ARGUMENTS} {name} "$@"\n'
+        files[name] = files[f"{name}.sh"] = shell
+        if windows:
+            # cmd.exe reads a batch file in the console's code page, so the path must be UTF-8 too.
+            code_page = "" if python.isascii() else "@chcp 65001 >nul\r\n"
+            program = python.replace("%", "%%")
+            files[f"{name}.bat"] = (
+                f'@rem {_MARK}\r\n{code_page}@"{program}" {_ARGUMENTS} {name} %*\r\n'
+            )
+    return files
+
+
+def _is_foreign(path: Path) -> bool:
+    if not path.is_file():
+        return path.exists() or path.is_symlink()
+    with path.open("rb") as file:
+        return _MARK.encode() not in file.read(100)

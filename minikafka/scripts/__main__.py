@@ -1,0 +1,13 @@
+"""Runs `python -m minikafka.scripts NAME ARGUMENTS`, which the written scripts call."""
+
+import gc
+import sys
+
+from minikafka.scripts.main import main
+
+if __name__ == "__main__":
+    # Imports take most of a call's time and create little garbage, so collect less often.
+    gc.set_threshold(100_000)
+    status = main(sys.argv[1:])
+    gc.freeze()  # This spares the interpreter a collection of all modules at exit.
+    sys.exit(status)

@@ -1,0 +1,130 @@
+"""The scripts' admin client, which adds the details that only Kafka's output formats need."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from functools import partial
+from typing import Final
+
+from minikafka.cli.exits import UsageError
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.consumer_group_describe import (
+    ConsumerGroupDescribeRequest,
+    ConsumerGroupDescribeResponse,
+    DescribedGroup,
+)
+from minikafka.protocol.messages.describe_topic_partitions import (
+    Cursor,
+    DescribeTopicPartitionsRequest,
+    DescribeTopicPartitionsResponse,
+    TopicRequest,
+)
+from minikafka.protocol.messages.offset_fetch import (
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchResponse,
+)
+from minikafka.scripts.connecting import client_arguments, start_within, with_time_limit
+from minikafka.scripts.options import Options
+from minikafka_client import Admin, BrokerError, Node, TopicPartition
+from minikafka_client.group_coordinator import GroupCoordinator
+
+EligibleLeaders = dict[TopicPartition, tuple[list[int], list[int]]]
+
+_API_TIMEOUT_MS: Final = 60_000
+_OFFSETS_BY_NAME: Final = 9
+"""The last version of OffsetFetch that identifies topics by name."""
+
+
+class ScriptAdmin(Admin):
+    """An admin client that also reports coordinators, epochs and eligible leader replicas."""
+
+    async def eligible_leaders(self, topics: Sequence[str]) -> EligibleLeaders:
+        """Return each partition's ELR and last known ELR, or nothing before Kafka 3.8 (KIP-966)."""
+        found: EligibleLeaders = {}
+
+        def read(answer: DescribeTopicPartitionsResponse) -> Cursor | None:
+            for topic in answer.topics:
+                for each in topic.partitions:
+                    replicas = each.eligible_leader_replicas or [], each.last_known_elr or []
+                    found[TopicPartition(topic.name or "", each.partition_index)] = replicas
+            return answer.next_cursor
+
+        cursor, deadline = None, self._deadline(None)
+        while topics:
+            names = [TopicRequest(name=name) for name in topics]
+            request = DescribeTopicPartitionsRequest(topics=names, cursor=cursor)
+            try:
+                cursor = await self._ask(request, DescribeTopicPartitionsResponse, read, deadline)
+            except BrokerError as error:
+                if error.code is not ErrorCode.UNSUPPORTED_VERSION:
+                    raise
+            topics = [name for name in topics if cursor and name >= cursor.topic_name]
+        return found
+
+    async def coordinator(self, group_id: str) -> Node:
+        deadline = self._deadline(None)
+        find = partial(GroupCoordinator(self._cluster, group_id).node_id, deadline)
+        node_id = await self._cluster.retry(find, deadline)
+        return self._cluster.nodes.get(node_id, Node(node_id, "", -1))
+
+    async def group_epochs(self, group_id: str) -> DescribedGroup | None:
+        """Return a KIP-848 group with its epochs and targets, or None for a classic group."""
+        try:
+            answer = await self._ask_coordinator(
+                group_id,
+                ConsumerGroupDescribeRequest(group_ids=[group_id]),
+                ConsumerGroupDescribeResponse,
+                lambda answer: answer.groups[0].error_code,
+                None,
+            )
+        except BrokerError as error:
+            if error.code in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION):
+                return None
+            raise
+        return answer.groups[0]
+
+    async def committed_epochs(self, group_id: str) -> dict[TopicPartition, int]:
+        """Return the leader epochs that a group has committed with its offsets."""
+        deadline, coordinator = self._deadline(None), GroupCoordinator(self._cluster, group_id)
+        request = OffsetFetchRequest(
+            groups=[OffsetFetchRequestGroup(group_id=group_id, topics=None)]
+        )
+        ask = partial(coordinator.ask, request, OffsetFetchResponse, deadline, _OFFSETS_BY_NAME)
+        (group,) = (await self._cluster.retry(ask, deadline)).groups
+        coordinator.check(group.error_code)
+        return {
+            TopicPartition(topic.name, each.partition_index): each.committed_leader_epoch
+            for topic in group.topics
+            for each in topic.partitions
+            if each.committed_leader_epoch >= 0
+        }
+
+
+@asynccontextmanager
+async def connected_admin(
+    options: Options, timeout_ms: float | None = None
+) -> AsyncIterator[ScriptAdmin]:
+    """Connect as `--bootstrap-server`, `--bootstrap-controller` and `--command-config` specify.
+
+    `timeout_ms` replaces `default.api.timeout.ms` as the limit for connecting and for each call.
+    """
+    to_controllers = "bootstrap-controller" in options
+    if to_controllers and "bootstrap-server" in options:
+        raise UsageError(
+            "Only one of --bootstrap-server or --bootstrap-controller can be specified"
+        )
+    bootstrap = options.require("bootstrap-controller" if to_controllers else "bootstrap-server")
+    arguments = client_arguments(options.get("command-config"))
+    if timeout_ms is not None:
+        arguments["api_timeout_ms"] = timeout_ms
+    limit_ms = arguments.get("api_timeout_ms", _API_TIMEOUT_MS)
+    admin = ScriptAdmin(
+        bootstrap, to_controllers=to_controllers, **with_time_limit(arguments, limit_ms)
+    )
+    await start_within(admin, limit_ms)
+    try:
+        yield admin
+    finally:
+        await admin.close()

@@ -1,0 +1,60 @@
+"""The parts of the tools' output that come from Java: names of exceptions and the order of maps."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection
+from typing import Final
+
+from minikafka.runtime.printable import printable
+from minikafka.wording import with_setting_names
+from minikafka_client.errors import BrokerError, SaslError, TlsError
+
+_PACKAGE: Final = "org.apache.kafka.common"
+_IRREGULAR_NAMES: Final = {
+    "INVALID_CONFIG": "InvalidConfiguration",
+    "MESSAGE_TOO_LARGE": "RecordTooLarge",
+    "NON_EMPTY_GROUP": "GroupNotEmpty",
+    "REQUEST_TIMED_OUT": "Timeout",
+    "TOPIC_ALREADY_EXISTS": "TopicExists",
+}
+
+
+def message_of(error: Exception) -> str:
+    """Return the broker's own message for an error, or else the client's."""
+    return error.message if isinstance(error, BrokerError) else with_setting_names(str(error))
+
+
+def exception_text(error: Exception) -> str:
+    """Format an error as Java prints the exception, because scripts search for those names."""
+    if isinstance(error, BrokerError):
+        code = error.code.name
+        stem = code.removesuffix("_FAILED").removesuffix("_EXCEPTION").removesuffix("_ERROR")
+        name = "errors." + _IRREGULAR_NAMES.get(code, stem.title().replace("_", ""))
+    elif isinstance(error, SaslError):
+        name = "errors.SaslAuthentication"
+    elif isinstance(error, TlsError):
+        name = "errors.SslAuthentication"
+    else:
+        name = "errors.Timeout" if isinstance(error, TimeoutError) else "Kafka"
+    return f"{_PACKAGE}.{name}Exception: {message_of(error)}"
+
+
+def log_error(error: Exception, context: str = "") -> None:
+    """Print one line on stderr where Kafka's tool logs an exception with its stack trace."""
+    print(printable(f"ERROR {context}{exception_text(error)}"), file=sys.stderr)
+
+
+def in_hash_order(keys: Collection[str]) -> list[str]:
+    """Return ASCII keys in the order in which a `java.util.HashMap` iterates over them."""
+    buckets = 16
+    while len(keys) > buckets * 3 // 4:
+        buckets *= 2
+
+    def bucket(key: str) -> int:
+        code = 0
+        for character in key:
+            code = (31 * code + ord(character)) & 0xFFFFFFFF
+        return (code ^ code >> 16) % buckets
+
+    return sorted(keys, key=bucket)

@@ -1,0 +1,54 @@
+"""Imports the module of one script, runs it, and converts its outcome to an exit status."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Sequence
+from importlib import import_module
+from io import TextIOWrapper
+
+from minikafka.cli.commands.scripts.names import CLASS_OF_SCRIPT, SCRIPTS
+from minikafka.cli.exits import FAILED, INTERRUPTED, OK, ToolError
+from minikafka.runtime.printable import printable
+
+
+def main(words: Sequence[str]) -> int:
+    """Run the script that the first word names. As in Kafka, every failure has the status 1."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, TextIOWrapper):
+            stream.reconfigure(encoding="utf-8", errors="surrogateescape")
+    try:
+        name, arguments = _script(words)
+        module = name.removeprefix("kafka-").replace("-", "_")
+        status = int(import_module(f"minikafka.scripts.{module}").run(arguments))
+        sys.stdout.flush()
+        return status
+    except SystemExit as end:  # The parser has printed the help, the version or an error.
+        return FAILED if end.code else OK
+    except KeyboardInterrupt:
+        return INTERRUPTED
+    except BrokenPipeError:
+        # Java ignores a closed pipe, so `kafka-topics --list | grep -q NAME` passes with pipefail.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        return OK
+    except (ToolError, OSError) as error:
+        print(printable(str(error)), file=sys.stderr)
+        return FAILED
+
+
+def _script(words: Sequence[str]) -> tuple[str, list[str]]:
+    """Return the script and its arguments. For `kafka-run-class`, the class selects the script."""
+    name, *arguments = words or [""]
+    if name not in SCRIPTS:
+        raise ToolError(f"the first argument must be one of {', '.join(SCRIPTS)}")
+    if name != "kafka-run-class":
+        return name, arguments
+    java_class, *arguments = arguments or ["kafka-run-class without a class"]
+    for script, known in CLASS_OF_SCRIPT.items():
+        if java_class.rpartition(".")[2] == known:
+            return script, arguments
+    raise ToolError(
+        f"{java_class} is not supported, because minikafka has no Java. The supported classes "
+        f"are {', '.join(CLASS_OF_SCRIPT.values())}."
+    )

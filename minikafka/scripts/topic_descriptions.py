@@ -1,0 +1,112 @@
+"""Prints the output of `kafka-topics --describe`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.json_form import uuid_text
+from minikafka.scripts.admin import ScriptAdmin
+from minikafka.scripts.java import in_hash_order
+from minikafka.scripts.options import Options
+from minikafka_client import (
+    BrokerError,
+    ConfigEntry,
+    ConfigSource,
+    PartitionInfo,
+    Reassignment,
+    ResourceType,
+    TopicDescription,
+    TopicPartition,
+)
+
+PARTITION_FILTERS: Final = (
+    "under-replicated-partitions",
+    "unavailable-partitions",
+    "under-min-isr-partitions",
+    "at-min-isr-partitions",
+)
+_OPTIONAL_DATA: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.UNSUPPORTED_VERSION)
+
+
+async def print_descriptions(
+    admin: ScriptAdmin, topics: Sequence[TopicDescription], options: Options
+) -> None:
+    """Print a line for each topic and partition, or only the lines that the options select."""
+    filters = {name for name in PARTITION_FILTERS if name in options}
+    only_overrides = "topics-with-overrides" in options
+    moves = await _reassignments(admin)
+    eligible = await admin.eligible_leaders([topic.name for topic in topics])
+    for topic in topics:
+        configs = await admin.describe_configs(ResourceType.TOPIC, topic.name)
+        overrides = _overrides(configs)
+        if not filters and (overrides or not only_overrides):
+            factor = _factor(topic.partitions[0], moves.get(TopicPartition(topic.name, 0)))
+            print(
+                f"Topic: {topic.name}\tTopicId: {uuid_text(topic.topic_id)}\tPartitionCount: "
+                f"{len(topic.partitions)}\tReplicationFactor: {factor}\tConfigs: {overrides}"
+            )
+        min_isr = int(configs["min.insync.replicas"].value or 1)
+        for number, state in [] if only_overrides else sorted(topic.partitions.items()):
+            partition = TopicPartition(topic.name, number)
+            move = moves.get(partition)
+            if not filters or filters & passed_filters(state, move, min_isr):
+                print(_partition_line(topic.name, state, move, eligible.get(partition)))
+
+
+def passed_filters(state: PartitionInfo, move: Reassignment | None, min_isr: int) -> set[str]:
+    """Return the options among `PARTITION_FILTERS` that select a partition."""
+    in_sync, has_no_leader = len(state.isr), state.leader < 0
+    results = (
+        in_sync < _factor(state, move),
+        has_no_leader,
+        has_no_leader or in_sync < min_isr,
+        in_sync == min_isr,
+    )
+    return {name for name, passes in zip(PARTITION_FILTERS, results, strict=True) if passes}
+
+
+async def _reassignments(admin: ScriptAdmin) -> dict[TopicPartition, Reassignment]:
+    try:
+        return await admin.list_partition_reassignments()
+    except BrokerError as error:
+        if error.code not in _OPTIONAL_DATA:
+            raise
+        return {}
+
+
+def _overrides(configs: Mapping[str, ConfigEntry]) -> str:
+    return ",".join(
+        f"{name}={configs[name].value}"
+        for name in in_hash_order(configs)
+        if configs[name].source is not ConfigSource.DEFAULT_CONFIG
+    )
+
+
+def _factor(state: PartitionInfo, move: Reassignment | None) -> int:
+    """Return the replication factor, which excludes the replicas that a move is still adding."""
+    return len(set(state.replicas).difference(move.adding if move else ()))
+
+
+def _partition_line(
+    topic: str,
+    state: PartitionInfo,
+    move: Reassignment | None,
+    eligible: tuple[list[int], list[int]] | None,
+) -> str:
+    fields = {
+        "Topic": topic,
+        "Partition": str(state.partition),
+        "Leader": "none" if state.leader < 0 else str(state.leader),
+        "Replicas": _ids(state.replicas),
+        "Isr": _ids(state.isr),
+    }
+    if move is not None:
+        fields |= {"Adding Replicas": _ids(move.adding), "Removing Replicas": _ids(move.removing)}
+    fields["Elr"], fields["LastKnownElr"] = map(_ids, eligible) if eligible else ("N/A", "N/A")
+    return "".join(f"\t{name}: {value}" for name, value in fields.items())
+
+
+def _ids(brokers: Iterable[int]) -> str:
+    return ",".join(map(str, brokers))
