@@ -112,9 +112,7 @@ async def connected_admin(
     """
     to_controllers = "bootstrap-controller" in options
     if to_controllers and "bootstrap-server" in options:
-        raise UsageError(
-            "Only one of --bootstrap-server or --bootstrap-controller can be specified"
-        )
+        raise UsageError("You cannot specify both --bootstrap-controller and --bootstrap-server.")
     bootstrap = options.require("bootstrap-controller" if to_controllers else "bootstrap-server")
     arguments = client_arguments(options.get("command-config"))
     if timeout_ms is not None:

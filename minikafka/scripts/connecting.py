@@ -13,7 +13,6 @@ from minikafka.cli.connecting.client_configs import ADMIN, Arguments, configured
 from minikafka.cli.connecting.client_security import is_security_key
 from minikafka.cli.exits import UsageError
 from minikafka.runtime.printable import printable
-from minikafka.scripts.jaas_login import jaas_login
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.settings.text_file import TextFileError
 from minikafka_client.errors import Timeout
@@ -48,6 +47,8 @@ def client_arguments(
     found.pop("bootstrap", None)
     uses_sasl = str(found.get("security_protocol")).upper().startswith("SASL")
     if uses_sasl and found.keys().isdisjoint(("sasl_username", "sasl_token_provider")):
+        from minikafka.scripts.jaas_login import jaas_login
+
         found |= jaas_login(os.environ)
     return found
 

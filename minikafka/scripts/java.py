@@ -45,6 +45,11 @@ def log_error(error: Exception, context: str = "") -> None:
     print(printable(f"ERROR {context}{exception_text(error)}"), file=sys.stderr)
 
 
+def is_true(text: str | None) -> bool:
+    """Read a boolean property. Any text other than `true` is false."""
+    return text is not None and text.strip().lower() == "true"
+
+
 def in_hash_order(keys: Collection[str]) -> list[str]:
     """Return ASCII keys in the order in which a `java.util.HashMap` iterates over them."""
     buckets = 16

@@ -1,0 +1,263 @@
+"""`kafka-console-consumer`, which prints records.
+
+A group's offsets are committed only for records that have been flushed to stdout.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import re
+import sys
+from collections.abc import Sequence
+from typing import Final
+
+from minikafka.cli.connecting.client_configs import CONSUMER, Arguments
+from minikafka.cli.connecting.running import run_async
+from minikafka.cli.exits import OK, UsageError
+from minikafka.runtime.entropy import random_source
+from minikafka.scripts.connecting import (
+    Table,
+    client_arguments,
+    file_properties,
+    start_within,
+    with_time_limit,
+)
+from minikafka.scripts.java import is_true, log_error
+from minikafka.scripts.message_formatter import Batch, MessageFormatter, UnreadableRecord
+from minikafka.scripts.options import CONNECTION, Options, Syntax, is_integer
+from minikafka_client import ClientError, Consumer, Timeout, TopicPartition
+
+SYNTAX: Final = Syntax(
+    "Read records from Kafka topics and write them to standard output.",
+    {
+        **CONNECTION,
+        "topic NAME": "the topic to read",
+        "include PATTERN": "a regular expression for the topics to read",
+        "group ID": "the consumer group, whose offsets are committed",
+        "from-beginning": "start at the first record, unless the group has an offset",
+        "partition NUMBER": "the only partition to read",
+        "offset OFFSET": "where to start in that partition: a number, earliest or latest",
+        "max-messages COUNT": "exit after this many records",
+        "timeout-ms MS": "exit when no record has arrived for this long",
+        "isolation-level LEVEL": "read_uncommitted (the default) or read_committed",
+        "command-property KEY=VALUE": "a property of the consumer; may be repeated",
+        "formatter-property KEY=VALUE": "print.key, print.timestamp, key.separator, ...",
+        "formatter-config FILE": "a file with such properties",
+        "formatter CLASS": "only DefaultMessageFormatter is supported",
+        "key-deserializer CLASS": "one of Kafka's deserializers for strings and numbers",
+        "value-deserializer CLASS": "one of Kafka's deserializers for strings and numbers",
+        "skip-message-on-error": "skip records that a deserializer cannot read",
+        "new-consumer": "has no effect",
+    },
+    {
+        "whitelist": "include",
+        "consumer.config": "command-config",
+        "consumer-property": "command-property",
+        "property": "formatter-property",
+    },
+)
+_PROPERTIES: Final[Table] = {
+    **CONSUMER,
+    "group.protocol": ("group_protocol", str.lower),
+    "group.remote.assignor": ("server_assignor", str),
+    "client.rack": ("client_rack", str),
+    "allow.auto.create.topics": ("allow_auto_create_topics", is_true),
+}
+_COMMIT_INTERVAL_MS: Final = 5_000
+_COMMIT_TIMEOUT_MS: Final = 5_000
+_POLL_MS: Final = 1_000
+_STOPPING: Final = "Error processing message, terminating consumer process: "
+
+
+def run(words: Sequence[str]) -> int:
+    options = SYNTAX.parse(words)
+    _check(options)
+    return run_async(_Consumption(options).run())
+
+
+class _Consumption:
+    """One run of the consumer. As in Kafka, a failure to read ends it with the status 0."""
+
+    def __init__(self, options: Options) -> None:
+        self._options = options
+        self._formatter = _formatter(options)
+        self._limit = _limit(options.integer("max-messages"))
+        self._timeout_ms = _limit(options.integer("timeout-ms"))
+        self._count = 0
+        arguments = _arguments(options)
+        self._commits = arguments.pop("auto_commit", True) and "group" in arguments
+        self._commit_interval_s = arguments.pop("auto_commit_ms", _COMMIT_INTERVAL_MS) / 1000
+        topics = []
+        if "partition" not in options:
+            topics = options.values("topic")
+            arguments.setdefault("group", f"console-consumer-{random_source().randrange(100_000)}")
+        self._consumer: Consumer[bytes, bytes] = Consumer(
+            options.require("bootstrap-server"),
+            *topics,
+            pattern=_pattern(options.get("include")),
+            auto_commit_ms=None,
+            on_revoked=self._commit,
+            on_lost=self._forget,
+            **with_time_limit(arguments, self._timeout_ms),
+        )
+
+    async def run(self) -> int:
+        try:
+            await start_within(self._consumer, self._timeout_ms)
+            if "partition" in self._options:
+                self._assign()
+            await self._print_records()
+        except ClientError as error:
+            log_error(error, _STOPPING)
+        except BrokenPipeError:
+            print("Unable to write to standard out, closing consumer.", file=sys.stderr)
+            raise
+        finally:
+            await self._consumer.close()  # This revokes the partitions, which commits them.
+            print(f"Processed a total of {self._count} messages", file=sys.stderr)
+        return OK
+
+    def _assign(self) -> None:
+        options = self._options
+        partition = TopicPartition(options.require("topic"), options.integer("partition"))
+        default = "earliest" if "from-beginning" in options else "latest"
+        offset = (options.get("offset") or default).lower()
+        self._consumer.assign([partition])
+        if offset == "earliest":
+            self._consumer.seek_to_start()
+        elif offset == "latest":
+            self._consumer.seek_to_end()
+        else:
+            self._consumer.seek(partition, int(offset))
+
+    async def _print_records(self) -> None:
+        now = asyncio.get_running_loop().time
+        received_at = committed_at = now()
+        while self._count < self._limit:
+            left_ms = self._timeout_ms - 1000 * (now() - received_at)
+            batch = await self._consumer.next_batch(max(0, min(left_ms, _POLL_MS)))
+            if batch is not None:
+                self._print(batch)
+                received_at = now()
+            elif left_ms <= _POLL_MS:
+                raise Timeout(f"no record arrived for {self._timeout_ms} ms")
+            if now() - committed_at >= self._commit_interval_s:
+                await self._commit(self._consumer.assignment)
+                committed_at = now()
+
+    def _print(self, batch: Batch) -> None:
+        """Print a batch, and move the position back to the first record that was not printed."""
+        lines, end, position = [], batch.next_offset, batch.first_offset
+        failure = None
+        try:
+            for record in batch:
+                if self._count == self._limit or failure is not None:
+                    end = record.offset
+                    break
+                self._count += 1
+                try:
+                    lines.append(self._formatter.format(record, batch))
+                except UnreadableRecord as error:
+                    if "skip-message-on-error" not in self._options:
+                        failure = error
+                    else:
+                        print(f"ERROR Skipping offset {record.offset}: {error}", file=sys.stderr)
+            sys.stdout.buffer.write(b"".join(lines))
+            sys.stdout.buffer.flush()
+            position = end
+        finally:
+            if position != batch.next_offset:
+                self._consumer.seek((batch.topic, batch.partition), position)
+        if failure is not None:
+            raise failure
+
+    async def _commit(self, partitions: list[TopicPartition]) -> None:
+        """Commit the positions, also in partitions without new records, as Java's consumer does."""
+        if not self._commits or not partitions:
+            return
+        consumer = self._consumer
+        try:
+            offsets = {
+                each: await consumer.position(each, _COMMIT_TIMEOUT_MS) for each in partitions
+            }
+            await consumer.commit(offsets, timeout_ms=_COMMIT_TIMEOUT_MS)
+        except ClientError as error:
+            log_error(error, "Offset commit failed: ")
+
+    async def _forget(self, partitions: list[TopicPartition]) -> None:
+        """Do not commit lost partitions, because they may already have another owner."""
+
+
+def _check(options: Options) -> None:
+    if (options.get("topic") is None) == (options.get("include") is None):
+        raise UsageError("Exactly one of the following arguments is required: [include], [topic]")
+    offset = options.get("offset")
+    if "partition" in options and "topic" not in options:
+        raise UsageError("The topic is required when partition is specified.")
+    if options.integer("partition", 0) < 0:
+        raise UsageError("The partition must not be negative.")
+    if offset is None:
+        return
+    if "partition" not in options:
+        raise UsageError("The partition is required when offset is specified.")
+    if "from-beginning" in options:
+        raise UsageError("Options from-beginning and offset cannot be specified together.")
+    if offset.lower() not in ("earliest", "latest") and not (
+        is_integer(offset) and int(offset) >= 0
+    ):
+        raise UsageError(
+            f"The provided offset value '{offset}' is incorrect. Valid values are 'earliest', "
+            "'latest', or a non-negative long."
+        )
+
+
+def _arguments(options: Options) -> Arguments:
+    file, properties = options.get("command-config"), options.properties("command-property")
+    named = (
+        options.get("group"),
+        file_properties(file).get("group.id"),
+        properties.get("group.id"),
+    )
+    groups = sorted({group for group in named if group is not None})
+    if len(groups) > 1:
+        raise UsageError(
+            "The group ids provided in different places (directly using '--group', via "
+            "'--consumer-property', or via '--consumer.config') do not match. Detected group ids: "
+            + ", ".join(f"'{group}'" for group in groups)
+        )
+    if groups and "partition" in options:
+        raise UsageError("Options group and partition cannot be specified together.")
+    if "isolation-level" in options:
+        properties["isolation.level"] = options.require("isolation-level")
+    found = {"client_id": "console-consumer"} | client_arguments(file, _PROPERTIES, properties)
+    reset = found.pop("reset", "earliest" if "from-beginning" in options else "latest")
+    if "from-beginning" in options and reset != "earliest":
+        raise UsageError(
+            f"Can't simultaneously specify --from-beginning and 'auto.offset.reset={reset}', "
+            "please remove one option"
+        )
+    found["on_out_of_range" if reset == "error" else "start"] = reset
+    return found | ({"group": groups[0]} if groups else {})
+
+
+def _formatter(options: Options) -> MessageFormatter:
+    java_class = options.get("formatter")
+    if java_class is not None and not java_class.endswith(".DefaultMessageFormatter"):
+        raise UsageError(f"--formatter {java_class} is not supported, because it needs Java")
+    properties = file_properties(options.get("formatter-config"))
+    for part in ("key", "value"):
+        if deserializer := options.get(f"{part}-deserializer"):
+            properties[f"{part}.deserializer"] = deserializer
+    return MessageFormatter(properties | options.properties("formatter-property"))
+
+
+def _limit(number: int) -> float:
+    return math.inf if number < 0 else number
+
+
+def _pattern(text: str | None) -> re.Pattern[str] | None:
+    try:
+        return None if text is None else re.compile(text)
+    except (re.error, RecursionError, OverflowError):
+        raise UsageError(f"{text} is an invalid regex.") from None

@@ -1,0 +1,156 @@
+"""`kafka-console-producer`, which sends each line of stdin as a record."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import AsyncIterator, Sequence
+from functools import partial
+from typing import Final
+
+from minikafka.cli.connecting.client_configs import PRODUCER, Arguments
+from minikafka.cli.connecting.running import run_async
+from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.cli.terminal.standard_input import split_input
+from minikafka.scripts.connecting import (
+    client_arguments,
+    file_properties,
+    start_within,
+    with_time_limit,
+)
+from minikafka.scripts.java import exception_text, log_error
+from minikafka.scripts.line_reader import Line, LineReader
+from minikafka.scripts.options import CONNECTION, Options, Syntax
+from minikafka_client import BufferFull, ClientError, Producer
+
+_PROPERTY_OF_OPTION: Final = {
+    "request-required-acks": "acks",
+    "timeout": "linger.ms",
+    "batch-size": "batch.size",
+    "request-timeout-ms": "request.timeout.ms",
+    "retry-backoff-ms": "retry.backoff.ms",
+    "metadata-expiry-ms": "metadata.max.age.ms",
+    "max-block-ms": "max.block.ms",
+    "max-memory-bytes": "buffer.memory",
+    "message-send-max-retries": "retries",
+    "socket-buffer-size": "send.buffer.bytes",
+}
+SYNTAX: Final = Syntax(
+    "Read lines from standard input and publish them to Kafka.",
+    {
+        **CONNECTION,
+        "topic NAME": "the topic to write to",
+        "command-property KEY=VALUE": "a property of the producer; may be repeated",
+        "reader-property KEY=VALUE": "parse.key, key.separator, parse.headers, null.marker, ...",
+        "reader-config FILE": "a file with such properties",
+        "sync": "wait for each record, and exit with status 1 if one fails",
+        "compression-codec [CODEC]": "none, gzip (without a value), snappy, lz4 or zstd",
+        "line-reader CLASS": "only LineMessageReader is supported",
+        **{f"{name} VALUE": f"the property {key}" for name, key in _PROPERTY_OF_OPTION.items()},
+    },
+    {
+        "broker-list": "bootstrap-server",
+        "producer.config": "command-config",
+        "producer-property": "command-property",
+        "property": "reader-property",
+        "max-partition-memory-bytes": "batch-size",
+    },
+)
+_MAX_BLOCK_MS: Final = 60_000
+_FLUSH_AFTER_SIGNAL_MS: Final = 5_000
+
+
+def run(words: Sequence[str]) -> int:
+    options = SYNTAX.parse(words)
+    reader_class = options.get("line-reader")
+    if reader_class is not None and not reader_class.endswith("LineMessageReader"):
+        raise UsageError(f"--line-reader {reader_class} is not supported, because it needs Java")
+    return run_async(_Production(options).run())
+
+
+class _Production:
+    """One run of the producer.
+
+    As in Kafka, a record that cannot be delivered is only logged, unless `--sync` is given. The
+    producer connects when the first line arrives.
+    """
+
+    def __init__(self, options: Options) -> None:
+        self._topic = options.require("topic")
+        self._is_sync = "sync" in options
+        self._reader = LineReader(
+            file_properties(options.get("reader-config")) | options.properties("reader-property")
+        )
+        arguments = _arguments(options)
+        self._max_block_ms = arguments.pop("max_block_ms", _MAX_BLOCK_MS)
+        self._producer: Producer[bytes, bytes] = Producer(
+            options.require("bootstrap-server"),
+            on_failure=None if self._is_sync else self._log_failure,
+            **with_time_limit(arguments, self._max_block_ms),
+        )
+        self._is_ready = False
+
+    async def run(self) -> int:
+        flush_ms = None
+        try:
+            async for text in _input_lines():
+                await self._send(self._reader.parse(text))
+        except asyncio.CancelledError:
+            flush_ms = _FLUSH_AFTER_SIGNAL_MS
+            raise
+        finally:
+            # The lines before a malformed line or Ctrl-C are still sent.
+            try:
+                if self._is_ready:
+                    await self._producer.flush(flush_ms)
+            finally:
+                await self._producer.close()
+        return OK
+
+    async def _send(self, line: Line) -> None:
+        producer = self._producer
+        try:
+            if not self._is_ready:
+                await start_within(producer, self._max_block_ms)
+                await producer.partitions(self._topic, self._max_block_ms)
+                self._is_ready = True
+            if self._is_sync:
+                await producer.send(self._topic, line.value, key=line.key, headers=line.headers)
+                return
+            post = partial(producer.post, self._topic, key=line.key, headers=line.headers)
+            try:
+                post(line.value)
+            except BufferFull:
+                await producer.ready()
+                post(line.value)
+        except ClientError as error:
+            if self._is_sync:
+                raise ToolError(exception_text(error)) from error
+            self._log_failure(self._topic, -1, 1, error)
+
+    def _log_failure(self, topic: str, partition: int, count: int, error: ClientError) -> None:
+        log_error(error, f"Error when sending message to topic {topic} ({count} not sent): ")
+
+
+def _arguments(options: Options) -> Arguments:
+    properties = options.properties("command-property")
+    properties |= {
+        key: options.require(name) for name, key in _PROPERTY_OF_OPTION.items() if name in options
+    }
+    if "compression-codec" in options:
+        properties["compression.type"] = options.get("compression-codec") or "gzip"
+    found = client_arguments(options.get("command-config"), PRODUCER, properties)
+    if found.get("compression") == "none":
+        del found["compression"]
+    return {"client_id": "console-producer"} | found
+
+
+async def _input_lines() -> AsyncIterator[str]:
+    """Yield the lines of stdin, which end with LF, CRLF or CR. On a terminal, print a prompt."""
+    prompt = ">" if sys.stdin.isatty() and sys.stdout.isatty() else ""
+    print(prompt, end="", flush=True)
+    async for parts in split_input(sys.stdin.fileno(), b"\n"):
+        for part in parts:
+            for line in part.decode(errors="replace").removesuffix("\r").split("\r"):
+                yield line
+        print(prompt, end="", flush=True)
