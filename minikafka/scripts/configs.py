@@ -70,6 +70,7 @@ async def _execute(options: Options, entity: Entity, changes: Changes | None) ->
             elif kind in QUOTA_TYPES:
                 await quotas_and_users.alter(admin, entity, changes)
             else:
+                await _require_topic(admin, kind, name)
                 await admin.alter_configs(_RESOURCES[kind][0], name or "", changes)
     except ClientError as error:
         # Kafka's tool repeats the arguments here, but they may contain a password.
@@ -84,7 +85,7 @@ def _entity(options: Options) -> Entity:
     kinds = options.values("entity-type")
     names = [value for name, value in options.given if name in ("entity-name", "entity-default")]
     flags = _NAME_OPTIONS | _DEFAULT_OPTIONS
-    if short := [(flags[name], value) for name, value in options.given if name in flags]:
+    if short := sorted((flags[name], value) for name, value in options.given if name in flags):
         if kinds or names:
             raise UsageError(
                 "--entity-{type,name,default} should not be used in conjunction with specific "
@@ -137,15 +138,25 @@ async def _describe(admin: ScriptAdmin, kind: str, name: str | None, *, everythi
         print(f"The {kind[:-1]} '{name}' doesn't exist and doesn't have dynamic config.")
         return
     for each in known if name is None else [name]:
-        configs = await admin.describe_configs(resource, each)
         if each:
             print(f"{'All' if everything else 'Dynamic'} configs for {kind[:-1]} {each} are:")
         else:
             print(f"Default configs for {kind} in the cluster are:")
+        if each not in known:
+            await _require_topic(admin, kind, each)
+        configs = await admin.describe_configs(resource, each)
         source = dynamic if each else ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG
         for _, entry in sorted(configs.items()):
             if everything or entry.source is source:
                 print(_config_line(entry))
+
+
+async def _require_topic(admin: ScriptAdmin, kind: str, name: str | None) -> None:
+    """Fail at once for a missing topic, whose configs the SDK would wait for."""
+    if kind == "topics" and name:
+        found = (await admin.describe_topics([name]))[name]
+        if isinstance(found, BrokerError) and found.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise found
 
 
 async def _names(admin: ScriptAdmin, kind: str) -> list[str]:

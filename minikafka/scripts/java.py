@@ -50,9 +50,11 @@ def is_true(text: str | None) -> bool:
     return text is not None and text.strip().lower() == "true"
 
 
-def in_hash_order(keys: Collection[str]) -> list[str]:
-    """Return ASCII keys in the order in which a `java.util.HashMap` iterates over them."""
-    buckets = 16
+def in_hash_order(keys: Collection[str], buckets: int = 16) -> list[str]:
+    """Return ASCII keys in the order in which a `java.util.HashMap` iterates over them.
+
+    `buckets` is the map's initial capacity, which is a power of two.
+    """
     while len(keys) > buckets * 3 // 4:
         buckets *= 2
 

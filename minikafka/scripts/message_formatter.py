@@ -88,10 +88,9 @@ class MessageFormatter:
         if column == "timestamp":
             kind = b"LogAppendTime" if batch.has_log_append_time else b"CreateTime"
             return b"%s:%d" % (kind, record.timestamp_ms)
-        if column == "delivery":  # Only a share consumer has a delivery count.
-            return b"Delivery:NOT_PRESENT"
-        number = batch.leader_epoch if column == "epoch" else getattr(record, column)
-        return b"%s:%d" % (column.title().encode(), number)
+        # Kafka's console consumer passes neither an epoch nor a delivery count to its formatter.
+        numbers = {"partition": record.partition, "offset": record.offset}
+        return f"{column.title()}:{numbers.get(column, 'NOT_PRESENT')}".encode()
 
     def _shown(self, part: str, data: bytes | None) -> bytes:
         return self._null if data is None else self._deserializers[part](data)

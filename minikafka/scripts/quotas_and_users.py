@@ -31,7 +31,8 @@ async def describe(admin: Admin, entity: Entity) -> None:
                 for kind, label in _LABELS.items()
                 if kind in names
             )
-            values = ", ".join(f"{key}={double_text(quotas[key])}" for key in in_hash_order(quotas))
+            keys = in_hash_order(quotas, buckets=2)
+            values = ", ".join(f"{key}={double_text(quotas[key])}" for key in keys)
             lines.append(f"Quota configs for {owner} are {values}")
     for line in sorted(lines):
         print(line)
@@ -74,6 +75,11 @@ async def alter(admin: Admin, entity: Entity, changes: Changes) -> None:
 async def _alter_quotas(admin: Admin, entity: Entity, changes: Changes) -> None:
     components = _components(entity)
     numbers = {key: None if text is None else _number(key, text) for key, text in changes.items()}
+    if removed := [key for key, text in changes.items() if text is None]:
+        found = await admin.describe_client_quotas(components)
+        current = next((quotas for names, quotas in found if names == components), {})
+        if missing := [key for key in removed if key not in current]:
+            raise UsageError(f"Invalid config(s): {','.join(missing)}")
     await admin.alter_client_quotas(components, numbers)
 
 

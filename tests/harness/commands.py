@@ -8,7 +8,7 @@ import pty
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple, TextIO
 
@@ -34,10 +34,7 @@ class Commands:
 
     def run(self, *words: object, stdin: bytes = b"", code: int | None = 0) -> Done:
         """Run a command without a terminal. Assert that it exits with `code`, unless None."""
-        with _file(stdin) as source, _file() as out, _file() as err:
-            with _streams(source, out, err):
-                ended = main(self._words(words))
-            done = Done(ended, _content(out), _content(err))
+        done = captured(lambda: main(self._words(words)), stdin)
         assert code in (None, done.code), (words, done)
         return done
 
@@ -68,6 +65,14 @@ class Commands:
     def _words(self, words: tuple[object, ...]) -> list[str]:
         options = () if words[0] == "produce" else self.options
         return [*map(str, words), "-b", self.bootstrap, *options]
+
+
+def captured(run: Callable[[], int], stdin: bytes = b"") -> Done:
+    """Call a program's main function with temporary files as its standard streams."""
+    with _file(stdin) as source, _file() as out, _file() as err:
+        with _streams(source, out, err):
+            ended = run()
+        return Done(ended, _content(out), _content(err))
 
 
 @contextmanager

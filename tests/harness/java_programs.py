@@ -58,10 +58,12 @@ def command(main_class: str, *arguments: str) -> list[str]:
 class ToolHost:
     """A JVM that runs Kafka's tools on request, one command at a time."""
 
-    def __init__(self) -> None:
+    def __init__(self, streams: Path | None = None) -> None:
+        """With `streams`, the tools use the files stdin, stdout and stderr in that directory."""
+        line = command("ToolHost", *([] if streams is None else [str(streams)]))
         self._asking = threading.Lock()
         self._process = subprocess.Popen(
-            command("ToolHost"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
 
     def __enter__(self) -> Self:

@@ -11,7 +11,7 @@ from minikafka.scripts.admin import ScriptAdmin, connected_admin
 from minikafka.scripts.consumer_groups.descriptions import describe
 from minikafka.scripts.consumer_groups.offsets import RESET_OPTIONS, delete_offsets, reset_offsets
 from minikafka.scripts.consumer_groups.selection import consumer_groups, selected_groups
-from minikafka.scripts.java import exception_text
+from minikafka.scripts.java import exception_text, message_of
 from minikafka.scripts.options import CONNECTION, Options, Syntax
 from minikafka_client import BrokerError, ClientError
 
@@ -73,7 +73,8 @@ async def _execute(options: Options, action: str) -> int:
         async with connected_admin(options, options.integer("timeout", _TIMEOUT_MS)) as admin:
             await _ACTIONS[action](admin, options)
     except ClientError as error:
-        print(f"\nError: Executing consumer group command failed due to {exception_text(error)}")
+        reason = message_of(error) if action == "reset-offsets" else exception_text(error)
+        print(f"\nError: Executing consumer group command failed due to {reason}")
     return OK
 
 
@@ -110,10 +111,8 @@ async def _delete(admin: ScriptAdmin, options: Options) -> None:
             await admin.delete_group(group)
             deleted.append(f"'{group}'")
         except BrokerError as error:
-            failures.append(
-                f"* Group '{group}' could not be deleted due to: "
-                f"java.util.concurrent.ExecutionException: {exception_text(error)}"
-            )
+            reason = exception_text(error)
+            failures.append(f"* Group '{group}' could not be deleted due to: {reason}")
     if not failures:
         print(f"Deletion of requested consumer groups ({', '.join(deleted)}) was successful.")
         return

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import csv
 import re
 import sys
 from typing import Final
@@ -44,6 +43,7 @@ RESET_OPTIONS: Final = {
     "from-file FILE": "reset to the offsets in a CSV file",
 }
 _TIMEOUT_S: Final = 30.0
+_LONGEST_UNQUOTED: Final = 24
 _DURATION: Final = re.compile(
     r"P(?=.)(?:(\d{1,9})D)?(?:T(?=.)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,12}(?:\.\d+)?)S)?)?",
     re.IGNORECASE,
@@ -76,11 +76,19 @@ async def reset_offsets(admin: ScriptAdmin, options: Options) -> None:
     titles = ("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET")
     if "export" in options:
         first_column = 1 if len(options.values("group")) == 1 else 0
-        csv.writer(sys.stdout, lineterminator="\n").writerows(row[first_column:] for row in rows)
+        for row in rows:
+            print(",".join(map(_csv_cell, row[first_column:])))
     if groups and "export" not in options:
         print_table(titles, [dict(zip(titles, row, strict=True)) for row in rows])
     else:
         print()
+
+
+def _csv_cell(value: str | int) -> str:
+    """Quote a text if Kafka's CSV library does: if it is long, or may contain a separator."""
+    if isinstance(value, str) and (len(value) > _LONGEST_UNQUOTED or min(value, default="") <= ","):
+        return '"' + value.replace('"', '""') + '"'
+    return str(value)
 
 
 async def _plan(admin: ScriptAdmin, options: Options, group: str, target: ResetTarget) -> ResetPlan:
@@ -142,6 +150,11 @@ async def delete_offsets(admin: ScriptAdmin, options: Options) -> None:
         partitions = [TopicPartition(word, -1)]  # This stands for a topic that does not exist.
         try:
             partitions = await selected_partitions(admin, word)
+            # The SDK would retry a missing partition until the time limit.
+            existing = (await admin.describe_topic(word.partition(":")[0])).partitions
+            missing = [each for each in partitions if each.partition not in existing]
+            results |= dict.fromkeys(missing, BrokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+            partitions = [each for each in partitions if each.partition in existing]
             await admin.delete_group_offsets(group, partitions)
             results |= dict.fromkeys(partitions)
         except BrokerError as error:

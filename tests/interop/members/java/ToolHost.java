@@ -1,5 +1,6 @@
 import java.io.BufferedReader;
 import java.io.ByteArrayOutputStream;
+import java.io.FileInputStream;
 import java.io.InputStreamReader;
 import java.io.OutputStream;
 import java.io.PrintStream;
@@ -13,6 +14,9 @@ import org.apache.kafka.common.utils.Exit;
  * Runs Kafka's tools repeatedly in one JVM. Each line of standard input holds a class and its
  * arguments, separated by tabs. The program prints the tool's output, followed by a line with a
  * form feed and the exit code.
+ *
+ * <p>If the program gets a directory as its argument, each tool uses the files stdin, stdout and
+ * stderr in that directory as its streams instead.
  */
 final class ToolHost {
     private static int status;
@@ -21,7 +25,7 @@ final class ToolHost {
     private ToolHost() {
     }
 
-    public static void main(String[] none) throws Exception {
+    public static void main(String[] directory) throws Exception {
         PrintStream answers = System.out;
         Exit.setExitProcedure(ToolHost::end);
         Exit.setHaltProcedure(ToolHost::end);
@@ -33,12 +37,29 @@ final class ToolHost {
             System.setOut(caught);
             System.setErr(caught);
             String[] words = line.split("\t", -1);
-            run(words[0], Arrays.copyOfRange(words, 1, words.length));
+            String[] arguments = Arrays.copyOfRange(words, 1, words.length);
+            if (directory.length == 0) {
+                run(words[0], arguments);
+            } else {
+                runWithFiles(words[0], arguments, directory[0]);
+            }
             caught.flush();
             String all = printed.toString(StandardCharsets.UTF_8);
             answers.print(all.isEmpty() || all.endsWith("\n") ? all : all + "\n");
             answers.print("\f" + status + "\n");
             answers.flush();
+        }
+    }
+
+    private static void runWithFiles(String name, String[] arguments, String directory)
+            throws Exception {
+        try (FileInputStream in = new FileInputStream(directory + "/stdin");
+                PrintStream out = new PrintStream(directory + "/stdout", StandardCharsets.UTF_8);
+                PrintStream err = new PrintStream(directory + "/stderr", StandardCharsets.UTF_8)) {
+            System.setIn(in);
+            System.setOut(out);
+            System.setErr(err);
+            run(name, arguments);
         }
     }
 
