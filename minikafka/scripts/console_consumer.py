@@ -73,7 +73,12 @@ _STOPPING: Final = "Error processing message, terminating consumer process: "
 def run(words: Sequence[str]) -> int:
     options = SYNTAX.parse(words)
     _check(options)
-    return run_async(_Consumption(options).run())
+    return run_async(_run(options))
+
+
+async def _run(options: Options) -> int:
+    """Create the client inside `run_async`, which reports an invalid setting as a usage error."""
+    return await _Consumption(options).run()
 
 
 class _Consumption:

@@ -65,7 +65,12 @@ def run(words: Sequence[str]) -> int:
     reader_class = options.get("line-reader")
     if reader_class is not None and not reader_class.endswith("LineMessageReader"):
         raise UsageError(f"--line-reader {reader_class} is not supported, because it needs Java")
-    return run_async(_Production(options).run())
+    return run_async(_run(options))
+
+
+async def _run(options: Options) -> int:
+    """Create the client inside `run_async`, which reports an invalid setting as a usage error."""
+    return await _Production(options).run()
 
 
 class _Production:

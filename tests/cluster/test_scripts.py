@@ -163,6 +163,8 @@ def test_options_that_kafka_has_removed(address: str) -> None:
         ("kafka-topics --zookeeper zookeeper:2181 --list", "use --bootstrap-server"),
         ("kafka-topics --list --bootstrap-server", "bootstrap-server requires an argument"),
         ("kafka-get-offsets --bootstrap-server nowhere", "nowhere"),
+        ("kafka-console-producer --topic t --bootstrap-server nowhere", "nowhere"),
+        ("kafka-console-consumer --topic t --bootstrap-server nowhere", "nowhere"),
         ("kafka-run-class kafka.tools.MirrorMaker", "kafka.tools.MirrorMaker is not supported"),
         ("kafka-console-consumer --topic t --formatter my.Format", "my.Format is not supported"),
         ("kafka-console-consumer --topic t --key-deserializer my.Key", "my.Key is not supported"),

@@ -218,16 +218,17 @@ def test_producer_consumer_and_offsets(both: Both) -> None:
         for name in ("partition", "offset", "delivery", "epoch", "headers", "key")
     )
     consumer = "console-consumer $B --topic @-lines"
+    one = "--partition 0 --max-messages 1 --offset"
     both(f"{consumer} --from-beginning --max-messages 9 {columns}", err="a total of 9 messages")
     both.each(
         "console-consumer --topic mini-lines",
         f"""
-        --partition 0 --offset 2 --max-messages 1 --property print.timestamp=true
-        --partition 0 --offset 7 --max-messages 1 --property null.literal=- --property print.key=true
-        --partition 0 --offset 4 --max-messages 1 --property print.key=true --property print.value=no
+        {one} 2 --property print.timestamp=true
+        {one} 7 --property null.literal=- --property print.key=true
+        {one} 4 --property print.key=true --property print.value=no
         --partition 0 --offset earliest --max-messages 2 --property line.separator=';'
-        --partition 0 --offset 8 --max-messages 1 --value-deserializer {SERIALIZATION}.LongDeserializer
-        --partition 0 --offset 0 --max-messages 1 --value-deserializer {SERIALIZATION}.LongDeserializer
+        {one} 8 --value-deserializer {SERIALIZATION}.LongDeserializer
+        {one} 0 --value-deserializer {SERIALIZATION}.LongDeserializer
         --partition 0 --offset -3
         --partition 0 --group g
         --offset 1
