@@ -54,6 +54,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/cli/commands/produce/command.py", rules.imports, "encoding", _OPTIONAL),
     ("minikafka/cli/connecting/schema_registry.py", rules.imports, "Schema", _OPTIONAL),
     ("minikafka/cli/commands/schemas/command.py", rules.imports, "actions", _OPTIONAL),
+    ("minikafka/scripts/connecting.py", rules.imports, "jaas_login", _OPTIONAL),
+    ("minikafka/scripts/main.py", rules.imports, "import_module", _OPTIONAL),
     ("clients/minikafka_client/__init__.py", rules.imports, "import_module", _OPTIONAL),
     ("clients/minikafka_client/options/constructor.py", rules.imports, "translate", _OPTIONAL),
     ("clients/minikafka_client/security/settings.py", rules.imports, "Authenticator", _OPTIONAL),

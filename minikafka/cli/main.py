@@ -60,6 +60,7 @@ Work with data directories:
   dump-log      print the contents of log segments, indexes and snapshots
 
 Other commands:
+  scripts       write kafka-topics and Kafka's other scripts, which need no Java
   completion    print a tab completion script for bash, zsh or fish
   version       print the version
 
@@ -88,6 +89,7 @@ _TOOLS: Final = (
     "storage",
     "dump-log",
     "bench",
+    "scripts",
 )
 
 

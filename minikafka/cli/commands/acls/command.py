@@ -3,43 +3,25 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Iterable, Mapping
-from itertools import product
 from typing import Final
 
-from minikafka.cli.commands.acls.arguments import RESOURCE_OPTIONS
+from minikafka.cli.commands.acls.selection import (
+    checked_principal,
+    matching_acls,
+    removal_filters,
+    resource_filters,
+    selected_acls,
+)
 from minikafka.cli.connecting.administration import Action, run_admin
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.terminal.confirmation import ask_yes_no, is_interactive
 from minikafka.cli.terminal.output import print_json, print_table
-from minikafka.protocol.acls import CLUSTER_NAME, WILDCARD
 from minikafka_client import (
     Acl,
     AclFilter,
-    AclOperation,
-    AclResourceType,
     Admin,
-    PatternType,
-    PermissionType,
 )
 
-_ROLES: Final[Mapping[str, Mapping[str, str]]] = {
-    "producer": {"TOPIC": "WRITE DESCRIBE CREATE", "TRANSACTIONAL_ID": "WRITE DESCRIBE"},
-    "consumer": {"TOPIC": "READ DESCRIBE", "GROUP": "READ"},
-    "idempotent": {"CLUSTER": "IDEMPOTENT_WRITE"},
-}
-_OPERATIONS: Final[Mapping[str, str]] = {
-    "TOPIC": "READ WRITE CREATE DESCRIBE DELETE ALTER DESCRIBE_CONFIGS ALTER_CONFIGS",
-    "GROUP": "READ DESCRIBE DELETE DESCRIBE_CONFIGS ALTER_CONFIGS",
-    "CLUSTER": "CREATE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS "
-    "CLUSTER_ACTION IDEMPOTENT_WRITE",
-    "TRANSACTIONAL_ID": "DESCRIBE WRITE TWO_PHASE_COMMIT",
-    "DELEGATION_TOKEN": "DESCRIBE",
-    "USER": "CREATE_TOKENS DESCRIBE_TOKENS",
-}
-"""The ACL operations that apply to each resource type, in addition to ALL. A broker also stores
-ACLs that combine a resource type with any other operation, but those ACLs have no effect.
-"""
 _KEYS: Final = (
     "resourceType",
     "resourceName",
@@ -50,23 +32,21 @@ _KEYS: Final = (
     "permissionType",
 )
 
-_Resource = tuple[AclResourceType, str, PatternType]
-
 
 def run(options: Namespace) -> int:
     return run_admin(options, _ACTIONS)
 
 
 async def _list(admin: Admin, options: Namespace) -> int:
-    filters = _resource_filters(options) or [AclFilter()]
-    principals = [_principal(each) for each in options.principal]
-    found = await _matching(admin, filters)
+    filters = resource_filters(options) or [AclFilter()]
+    principals = [checked_principal(each) for each in options.principal]
+    found = await matching_acls(admin, filters)
     _print([each for each in found if not principals or each.principal in principals], options)
     return OK
 
 
 async def _add(admin: Admin, options: Namespace) -> int:
-    acls = _acls(options)
+    acls = selected_acls(options)
     if not acls:
         raise UsageError("specify a principal with --allow-principal or --deny-principal")
     await admin.create_acls(acls)
@@ -75,100 +55,13 @@ async def _add(admin: Admin, options: Namespace) -> int:
 
 
 async def _remove(admin: Admin, options: Namespace) -> int:
-    filters = [AclFilter(*each) for each in _acls(options)]
-    if not filters:
-        if options.operation or any(getattr(options, role) for role in _ROLES):
-            raise UsageError("specify a principal with --allow-principal or --deny-principal")
-        filters = _resource_filters(options)
+    filters = removal_filters(options)
     if not options.yes and is_interactive():
-        count = len(await _matching(admin, filters))
+        count = len(await matching_acls(admin, filters))
         if count and not await ask_yes_no(f"This removes {count} ACL(s). Continue?"):
             raise ToolError("nothing was removed")
     _print(await admin.delete_acls(filters), options)
     return OK
-
-
-async def _matching(admin: Admin, filters: Iterable[AclFilter]) -> list[Acl]:
-    return sorted({acl for each in filters for acl in await admin.describe_acls(each)})
-
-
-def _resources(options: Namespace) -> list[_Resource]:
-    pattern = PatternType[options.resource_pattern_type.upper()]
-    found = [
-        (AclResourceType[kind], name, pattern)
-        for kind in RESOURCE_OPTIONS
-        for name in getattr(options, kind)
-    ]
-    if options.cluster or getattr(options, "idempotent", False):
-        found.append((AclResourceType.CLUSTER, CLUSTER_NAME, PatternType.LITERAL))
-    return found
-
-
-def _resource_filters(options: Namespace) -> list[AclFilter]:
-    return [AclFilter(kind, name, pattern_type=how) for kind, name, how in _resources(options)]
-
-
-def _acls(options: Namespace) -> list[Acl]:
-    """Return one ACL for each combination of principal, host, operation and resource in the
-    options.
-
-    Raises UsageError if the options are incomplete or contradictory.
-    """
-    resources = _resources(options)
-    grants: list[tuple[str, PermissionType, str]] = []
-    if not resources:
-        raise UsageError(
-            f"specify a resource with {', '.join(RESOURCE_OPTIONS.values())} or --cluster"
-        )
-    for permission in (PermissionType.ALLOW, PermissionType.DENY):
-        word = permission.name.lower()
-        principals, hosts = getattr(options, f"{word}_principal"), getattr(options, f"{word}_host")
-        if hosts and not principals:
-            raise UsageError(f"--{word}-host needs --{word}-principal")
-        grants += product(map(_principal, principals), [permission], hosts or [WILDCARD])
-    acls = {
-        Acl(kind, name, principal, operation, permission, host, pattern)
-        for kind, name, pattern in resources
-        for operation in _operations(kind, options)
-        for principal, permission, host in grants
-    }
-    return sorted(acls)
-
-
-def _operations(kind: AclResourceType, options: Namespace) -> list[AclOperation]:
-    if roles := _roles(options):
-        names = [name for role in roles for name in _ROLES[role].get(kind.name, "").split()]
-        if not names:
-            raise UsageError(f"--{roles[0]} does not apply to a {kind.name} resource")
-        return [AclOperation[name] for name in names]
-    known = ["ALL", *_OPERATIONS[kind.name].split()]
-    by_word = {name.replace("_", ""): AclOperation[name] for name in known}
-    words = [word.upper().replace("_", "").replace("-", "") for word in options.operation]
-    if unknown := [word for word in words if word not in by_word]:
-        raise UsageError(
-            f"{unknown[0]} is not an operation on a {kind.name} resource; choose from "
-            f"{', '.join(known)}"
-        )
-    return [by_word[word] for word in words or ["ALL"]]
-
-
-def _roles(options: Namespace) -> list[str]:
-    roles = [role for role in _ROLES if getattr(options, role)]
-    if options.idempotent and not options.producer:
-        raise UsageError("--idempotent needs --producer")
-    if roles and (options.operation or options.deny_principal):
-        raise UsageError(f"--{roles[0]} cannot be combined with --operation or --deny-principal")
-    if roles and not options.TOPIC:
-        raise UsageError(f"--{roles[0]} needs --topic")
-    if options.consumer and not options.GROUP:
-        raise UsageError("--consumer needs --group")
-    return roles
-
-
-def _principal(word: str) -> str:
-    if ":" not in word:
-        raise UsageError(f"a principal must start with its type, as in User:{word}")
-    return word.strip()
 
 
 def _print(acls: list[Acl], options: Namespace) -> None:
