@@ -78,11 +78,15 @@ class Cluster:
         advertised_host: The host name in `bootstrap` and in metadata responses. It must resolve to
             127.0.0.1 for the clients.
         fsync: Whether the brokers flush to disk as they do in production.
-        security: How the client listener is secured: "tls", "mtls", "plain", "scram-sha-256",
+        security: How the main listener is secured: "tls", "mtls", "plain", "scram-sha-256",
             "scram-sha-512" (or "scram") or "oauthbearer". For more control, pass a dict with that
             string as "kind" and any of these keys: "tls" (False for SASL without encryption),
             "users" (a list of names, or passwords by name) and "rights" (ACLs by user, such as
             `{"shop": ["read,write topic orders"]}`).
+        listeners: Further client listeners by name, such as
+            `{"EXTERNAL": "scram", "LOCAL": "plaintext"}`. Each value is "plaintext" or anything
+            that `security` accepts. A dict can also have the key "port", the first node's port.
+            All listeners share their users and ACLs.
         registry: Whether to start a schema registry with the cluster; see `registry_url`. This
             needs the extra `registry`.
         registry_port: The port of the schema registry. Any other value than 0, which selects a free
@@ -94,7 +98,9 @@ class Cluster:
         aio: The same methods as coroutines.
         bootstrap: The value for `bootstrap.servers`. This attribute and the following ones exist
             once the cluster has started.
-        addresses: The `host:port` of each node's client listener, by node id.
+        addresses: The `host:port` of each node's main listener, by node id.
+        bootstraps: The value for `bootstrap.servers` of every client listener, by its name in upper
+            case. The main listener is named after its security protocol.
         metrics_addresses: The `host:port` of /metrics, /livez and /readyz, by node id. Only nodes
             that set `minikafka.metrics.port` are included.
         pids: The process ids of the nodes that are up, by node id.
@@ -106,6 +112,7 @@ class Cluster:
 
     bootstrap: str
     addresses: dict[int, str]
+    bootstraps: dict[str, str]
     metrics_addresses: dict[int, str]
     pids: Mapping[int, int]
     faults: Faults
@@ -124,6 +131,7 @@ class Cluster:
         advertised_host: str = HOST,
         fsync: bool = False,
         security: Security | None = None,
+        listeners: Mapping[str, Security] | None = None,
         registry: bool = False,
         registry_port: int = 0,
         launcher: Launcher | None = None,
@@ -136,7 +144,7 @@ class Cluster:
             advertised_host=require_host(advertised_host),
             port=port,
             fsync=fsync,
-            security=security_options(security),
+            security=security_options(security, listeners),
             registry=bool(registry or registry_port),
             registry_port=registry_port,
         )
@@ -160,12 +168,19 @@ class Cluster:
         if self._resources is not None:
             raise ClusterError("the cluster is already running")
         with ExitStack() as resources:
-            ports, metrics = reserve_ports(self.options.configs, self.options.port, resources)
+            ports, metrics = reserve_ports(self.options, resources)
             nodes, self.keys, self._registry = _launch(
                 self.options, ports, metrics, self._launcher, resources
             )
-            host = self.options.advertised_host
-            self.addresses = {node: f"{host}:{own.client}" for node, own in ports.items()}
+            host, names = (
+                self.options.advertised_host,
+                [each.name for each in self.options.listeners],
+            )
+            self.addresses = {n: f"{host}:{own.clients[names[0]]}" for n, own in ports.items()}
+            self.bootstraps = {
+                name: ",".join(f"{host}:{own.clients[name]}" for own in ports.values())
+                for name in names
+            }
             self.metrics_addresses = {node: f"{HOST}:{port}" for node, port in metrics.items()}
             access = Access(nodes, self.keys)
             access.set_up()
@@ -208,7 +223,12 @@ class Cluster:
         self.__exit__(*error)  # Closing takes only milliseconds, and cancellation must not skip it.
 
     def client_settings(
-        self, client: str, user: str = ADMIN, *, password: str | None = None
+        self,
+        client: str,
+        user: str = ADMIN,
+        *,
+        password: str | None = None,
+        listener: str | None = None,
     ) -> dict[str, Any]:
         """Return the settings that a client library needs to connect to this cluster.
 
@@ -218,16 +238,19 @@ class Cluster:
             user: The user to authenticate as. It is ignored if the cluster has no `security`. The
                 default is the super user "admin".
             password: A password to use instead of the user's initial one.
+            listener: The name of one of the cluster's `listeners`. The default is the main
+                listener.
 
         Returns:
             The settings under the library's own names. They include the bootstrap servers, except
             for "sdk", which takes them as a positional argument.
 
         Raises:
-            ValueError: The library or the user is unknown.
+            ValueError: The library, the user or the listener is unknown.
         """
         make = real_import("minikafka.testing.security.client_settings").client_settings
-        return dict(make(client, self.bootstrap, self.keys, user, password))
+        chosen = self.options.listener(listener)
+        return dict(make(client, self.bootstraps[chosen.name], self.keys, chosen, user, password))
 
     def start_registry(self) -> str:
         """Start the cluster's schema registry, unless it is already running.
@@ -698,7 +721,7 @@ def _launch(
             | ({METRICS_PORT: str(metrics_ports[node])} if node in metrics_ports else {}),
             features=options.features,
             api_versions=options.api_versions,
-            node_by_port={port: owner for owner, own in ports.items() for port in own},
+            node_by_port={port: owner for owner, own in ports.items() for port in own.all},
             fsync=options.fsync,
         )
         for node in ports

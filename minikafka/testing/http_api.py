@@ -129,6 +129,7 @@ class HttpApi(_LimitedServer):
             "bootstrap": self._cluster.bootstrap,
             "brokers": self._cluster.addresses,
             "url": f"http://{HOST}:{self.server_address[1]}",
+            **({"listeners": named} if len(named := self._cluster.bootstraps) > 1 else {}),
             **({"metrics": metrics} if (metrics := self._cluster.metrics_addresses) else {}),
             **({"registry": url} if (url := self._cluster.registry_url) else {}),
             **({"properties": self._properties} if self._properties else {}),

@@ -48,6 +48,10 @@ _OPTIONS = {
         "KIND",
         "Secure the cluster with tls, mtls, plain, scram-sha-256, scram-sha-512 or oauthbearer.",
     ),
+    "listeners": (
+        "NAME:KIND[:PORT] [tls=false]",
+        "Add a client listener, whose kind is plaintext or a kind of security. Can be repeated.",
+    ),
     "env": (
         "NAME[=TEMPLATE]",
         "Set an environment variable to the cluster's address before conftest.py is imported. A "

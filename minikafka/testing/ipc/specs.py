@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from minikafka.protocol.types import TopicPartition
 
-CLIENT_LISTENERS: Final = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
-"""The possible names of the client listener, which is named after its security protocol."""
+NODE_LISTENERS: Final = ("INTERNAL", "CONTROLLER")
+"""The listeners on which the nodes connect to each other. All other listeners are for clients."""
 CLIENTS: Final = "clients"
 """The value that represents all clients in the list of connection endpoints that a network fault
 affects.

@@ -28,7 +28,7 @@ from minikafka.testing.node.positions import Positions
 from minikafka.testing.node.preparation import check_spec, format_node
 from minikafka.testing.node.queues import Queues
 from minikafka.testing.node.request_faults import RequestFaults
-from minikafka.testing.node.security import ClientListener, SecurityMetadata
+from minikafka.testing.node.security import ClientListeners, SecurityMetadata
 
 _WAIT_S: Final = 0.25
 """The longest time that a command waits. A node runs one command at a time, so a longer wait would
@@ -47,7 +47,7 @@ class Agent:
         self._events = events
         self._log = BrokerLog(events, network)
         self._left_over = LeftOverClients(network, events)
-        self._listener = ClientListener()
+        self._listener = ClientListeners()
         self._clock = MovableClock()
         self._disk = FaultyDisk(spec.node_id, fsync=spec.fsync)
         self._request_faults = RequestFaults(spec.node_id)

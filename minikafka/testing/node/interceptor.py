@@ -29,7 +29,7 @@ from minikafka.server.network.region_sender import (
     release_regions,
 )
 from minikafka.testing.ipc.shared_files import EventLog
-from minikafka.testing.ipc.specs import CLIENT_LISTENERS
+from minikafka.testing.ipc.specs import NODE_LISTENERS
 from minikafka.testing.ipc.topic_fields import api_title
 from minikafka.testing.node.call import Call
 from minikafka.testing.node.left_over import LeftOverClients
@@ -74,7 +74,7 @@ class RequestFilters:
         internal topic is missing, or writes to a topic that a cluster reset has deleted, the topic
         may be created first.
         """
-        if context.listener not in CLIENT_LISTENERS:
+        if context.listener in NODE_LISTENERS:
             self._dispatcher.handle(api, context, request)
             return
         services = context.services

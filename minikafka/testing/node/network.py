@@ -3,8 +3,8 @@
 
 Faults are applied by a `Relay`. Each connection has one relay, in the node that can identify both
 parties. For a client connection, that is the node that accepted the connection. For a connection
-between nodes, it is the node that opened the connection. Clients use a separate listener, which
-distinguishes them from nodes.
+between nodes, it is the node that opened the connection. Clients use separate listeners, which
+distinguish them from nodes.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from typing import Any
 
 import uvloop
 
-from minikafka.testing.ipc.specs import CLIENT_LISTENERS, CLIENTS, LinkFault, NodeSpec, Peer
+from minikafka.server.settings.keys.listeners import parse_protocol_map
+from minikafka.testing.ipc.specs import CLIENTS, NODE_LISTENERS, LinkFault, NodeSpec, Peer
 from minikafka.testing.node.relay import Relay
 
 
@@ -24,6 +25,7 @@ class Network:
 
     def __init__(self, spec: NodeSpec) -> None:
         self._node = spec.node_id
+        self.protocols = parse_protocol_map(spec.config["listener.security.protocol.map"])
         self.node_by_port = spec.node_by_port
         self._relays: dict[Relay, None] = {}
         self._client_relays: dict[tuple[object, ...], Relay] = {}
@@ -158,10 +160,10 @@ class NodeLoop(uvloop.Loop):
     ) -> Any:
         def accept() -> Any:
             connection = factory()
-            if connection.listener not in CLIENT_LISTENERS:
+            if connection.listener in NODE_LISTENERS:
                 return connection
             relay = self.network.relay(connection, CLIENTS)
-            relay.is_encrypted = connection.listener.endswith("SSL")
+            relay.is_encrypted = self.network.protocols.get(connection.listener, "").endswith("SSL")
             return relay
 
         return await super().connect_accepted_socket(accept, sock)

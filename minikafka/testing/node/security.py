@@ -19,7 +19,7 @@ from minikafka.runtime.entropy import random_source
 from minikafka.server.broker_services.node_services import BrokerServices
 from minikafka.server.controller_core.access.scram_credentials import credential_record
 from minikafka.server.metadata.image import BROKER_RESOURCE
-from minikafka.testing.ipc.specs import CLIENT_LISTENERS
+from minikafka.testing.ipc.specs import NODE_LISTENERS
 from minikafka.testing.node.metadata import Metadata
 from minikafka.testing.security.options import Acl
 
@@ -87,9 +87,9 @@ class SecurityMetadata:
         return await self._metadata.commit(records)
 
 
-class ClientListener:
-    """The test kit's commands that reload the TLS keys of a broker's client listener and expire its
-    OAuth tokens.
+class ClientListeners:
+    """The test kit's commands that reload the TLS keys of a broker's client listeners and expire
+    their OAuth tokens.
 
     The commands may arrive before the broker has started. Tokens are validated against a separate
     clock, because `Cluster.advance` does not move the clocks of the clients that create the tokens.
@@ -112,11 +112,11 @@ class ClientListener:
                 sasl.wall_clock = self._clock
 
     def expire_tokens(self, are_expired: bool) -> None:
-        """Set whether the broker's client listener treats every OAuth token as expired."""
+        """Set whether the broker's client listeners treat every OAuth token as expired."""
         self._clock.offset_ms = _CENTURY_MS if are_expired else 0
 
     def read_keys(self, renewal_count: int) -> None:
-        """Reload the TLS key store of the broker's client listener. Nothing happens if the broker
+        """Reload the TLS key store of the broker's client listeners. Nothing happens if the broker
         has not started.
 
         The value of `renewal_count` is not used. The test process skips a command whose arguments
@@ -126,6 +126,6 @@ class ClientListener:
             return
         for listener in services.settings.listeners:
             tls = services.security.of_listener(listener).tls
-            if tls is not None and listener.name in CLIENT_LISTENERS:
+            if tls is not None and listener.name not in NODE_LISTENERS:
                 key = f"listener.name.{listener.name.lower()}.ssl.keystore.location"
                 tls.reconfigure(services.settings, [key])

@@ -37,22 +37,28 @@ _DEFAULTS: Final = {
 
 
 class Ports(NamedTuple):
-    """The ports on which a node accepts clients, other brokers and controller traffic."""
+    """The ports on which a node accepts clients (by listener name), other brokers and controller
+    traffic.
+    """
 
-    client: int
+    clients: Mapping[str, int]
     internal: int
     controller: int
 
+    @property
+    def all(self) -> tuple[int, ...]:
+        return *self.clients.values(), self.internal, self.controller
+
 
 def reserve_ports(
-    nodes: Mapping[int, Mapping[str, str]], first_port: int, until: ExitStack
+    options: ClusterOptions, until: ExitStack
 ) -> tuple[dict[int, Ports], dict[int, int]]:
     """Reserve the ports of all nodes, and return the listener ports and the metrics ports by node
     id.
 
-    Client ports are consecutive from `first_port`, or arbitrary if it is 0. A node gets a metrics
-    port only if its settings request one. Nodes that request the same metrics port get consecutive
-    ports. Raises ClusterError if a port is unavailable.
+    The ports of a client listener are consecutive from its `port`, or arbitrary if that is 0. A
+    node gets a metrics port only if its settings request one. Nodes that request the same metrics
+    port get consecutive ports. Raises ClusterError if a port is unavailable.
 
     On Linux, a node can listen on a port that this process has also bound. The ports therefore stay
     bound until `until` is closed, so no other program can take one while its node is down, and
@@ -70,8 +76,15 @@ def reserve_ports(
                 raise ClusterError(f"cannot listen on {HOST}:{port}: {error}") from None
             return int(sock.getsockname()[1])
 
-        clients = {node: reserve(first_port and first_port + n) for n, node in enumerate(nodes)}
-        ports = {node: Ports(port, reserve(), reserve()) for node, port in clients.items()}
+        nodes = options.configs
+        clients = {
+            node: {each.name: reserve(each.port and each.port + n) for each in options.listeners}
+            for n, node in enumerate(nodes)
+        }
+        ports = {node: Ports(own, reserve(), reserve()) for node, own in clients.items()}
+        used = [port for own in clients.values() for port in own.values()]
+        if shared := [port for port in used if used.count(port) > 1]:
+            raise ClusterError(f"two listeners cannot both use the port {shared[0]}")
         metrics: dict[int, int] = {}
         for node, config in nodes.items():
             if (wanted := config.get(METRICS_PORT, "")).isdecimal():
@@ -96,26 +109,27 @@ def node_config(
     """
     own, voters = ports[node], list(ports)[: voter_count(len(ports))]
     given = dict(options.configs[node])
-    listener = "PLAINTEXT" if keys is None else keys.options.protocol
+    listener, *others = own.clients
     if keys is not None:
         given = keys.broker_settings() | given
         given["super.users"] = keys.super_users(given.get("super.users", ""))
-    usual = f"{listener}://{options.advertised_host}:{own.client}"
+    usual = f"{listener}://{options.advertised_host}:{own.clients[listener]}"
     advertised = given.pop("advertised.listeners", usual)
     if "," in advertised or not advertised.upper().startswith(f"{listener}://"):
         raise ValueError(
             f"advertised.listeners must be a single listener such as {usual}, not {advertised}"
         )
+    advertised += "".join(f",{n}://{options.advertised_host}:{own.clients[n]}" for n in others)
+    bound = ",".join(f"{name}://{HOST}:{port}" for name, port in own.clients.items())
+    protocols = ",".join(f"{each.name}:{each.protocol}" for each in options.listeners)
     internal = f",INTERNAL://{HOST}:{own.internal}"
     controller = f",CONTROLLER://{HOST}:{own.controller}" if node in voters else ""
     fixed = {
         "node.id": str(node),
         "process.roles": "broker,controller" if node in voters else "broker",
-        "listeners": f"{listener}://{HOST}:{own.client}{internal}{controller}",
+        "listeners": bound + internal + controller,
         "advertised.listeners": advertised + internal,
-        "listener.security.protocol.map": (
-            f"{listener}:{listener},INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT"
-        ),
+        "listener.security.protocol.map": f"{protocols},INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
         "inter.broker.listener.name": "INTERNAL",
         "controller.listener.names": "CONTROLLER",
         "controller.quorum.voters": ",".join(f"{n}@{HOST}:{ports[n].controller}" for n in voters),

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from minikafka.server.settings.keys.listeners import parse_host_and_port
 from minikafka.testing.names import api_named
-from minikafka.testing.security.options import SecurityOptions
+from minikafka.testing.security.options import PLAINTEXT, ClientListener, SecurityOptions
 
 Topics = Iterable[str] | Mapping[str, int | Mapping[str, Any]]
 """Topic names, or a dict from name to a partition count or to keyword arguments of `create_topic`.
@@ -37,6 +37,26 @@ class ClusterOptions(NamedTuple):
     security: SecurityOptions | None
     registry: bool = False
     registry_port: int = 0
+
+    @property
+    def listeners(self) -> tuple[ClientListener, ...]:
+        """The listeners for clients, starting with the main one."""
+        main, *others = (PLAINTEXT,) if self.security is None else self.security.listeners
+        return main._replace(port=self.port), *others
+
+    @property
+    def has_fixed_port(self) -> bool:
+        """Whether any client listener has a fixed port."""
+        return any(each.port for each in self.listeners)
+
+    def listener(self, name: str | None) -> ClientListener:
+        """Return the listener `name`, or the main one for None. Raises ValueError if there is no
+        such listener.
+        """
+        by_name = {each.name: each for each in self.listeners}
+        if name is not None and name.upper() not in by_name:
+            raise ValueError(f"there is no listener {name!r}; the listeners are {list(by_name)}")
+        return self.listeners[0] if name is None else by_name[name.upper()]
 
 
 def node_configs(

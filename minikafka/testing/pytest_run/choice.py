@@ -12,6 +12,7 @@ import pytest
 
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.processes.options import node_configs, topic_arguments
+from minikafka.testing.pytest_run.options import with_free_ports
 from minikafka.testing.pytest_run.pool import ClusterPool
 
 Arguments = Mapping[str, Any]
@@ -95,8 +96,10 @@ def _without_addresses(run: Arguments) -> dict[str, Any]:
         return {key: value for key, value in config.items() if key != "advertised.listeners"}
 
     by_node = {node: cleared(config) for node, config in run.get("broker_config", {}).items()}
-    ports = {"port": 0, "registry_port": 0}
-    return {**run, **ports, "config": cleared(run.get("config", {})), "broker_config": by_node}
+    return with_free_ports(run) | {
+        "config": cleared(run.get("config", {})),
+        "broker_config": by_node,
+    }
 
 
 class SessionCheck:

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from minikafka.testing.errors import ClusterError
+from minikafka.testing.pytest_run.options import with_free_ports
 from minikafka.testing.pytest_run.pool import ClusterPool
 
 
@@ -23,9 +24,7 @@ class ConfiguredRun:
         self._pool = pool
         self._port = pool.run.cluster.get("port")
         if _is_xdist_worker():
-            pool.run = pool.run._replace(
-                cluster={**pool.run.cluster, "port": 0, "registry_port": 0}
-            )
+            pool.run = pool.run._replace(cluster=with_free_ports(pool.run.cluster))
         try:
             self._cluster = pool.share()
             config.add_cleanup(pool.export(self._cluster).undo)

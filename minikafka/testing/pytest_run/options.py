@@ -23,7 +23,9 @@ class RunOptions(NamedTuple):
         """Whether tests can reach the cluster without a fixture, through an environment variable or
         a fixed port.
         """
-        return bool(self.env or self.cluster.get("port") or self.cluster.get("registry_port"))
+        listeners = self.cluster.get("listeners", {}).values()
+        ports = (self.cluster.get("port"), self.cluster.get("registry_port"))
+        return any((self.env, *ports, *(each["port"] for each in listeners)))
 
     @property
     def exports_registry(self) -> bool:
@@ -40,6 +42,12 @@ class RunOptions(NamedTuple):
             name: _PLACEHOLDER.sub(lambda found: parts[found[1]], template)
             for name, template in self.env.items()
         }
+
+
+def with_free_ports(cluster: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the run's `Cluster` arguments without fixed ports, which clusters cannot share."""
+    listeners = {name: {**each, "port": 0} for name, each in cluster.get("listeners", {}).items()}
+    return {**cluster, "port": 0, "registry_port": 0, "listeners": listeners}
 
 
 def parse_run_options(given: Mapping[str, Sequence[str]]) -> RunOptions:
@@ -104,6 +112,19 @@ def _topics(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
     return topics
 
 
+def _listeners(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
+    listeners: dict[str, dict[str, Any]] = {}
+    for line in lines:
+        found = re.fullmatch(r"([\w-]+):([\w-]+)(?::(\d+))?(\s+tls=false)?", line.strip())
+        if found is None:
+            raise ValueError(f"{line!r} does not have the form NAME:KIND[:PORT] [tls=false]")
+        name, kind, port, is_unencrypted = found.groups()
+        listeners[name] = {"kind": kind, "port": int(port or 0)}
+        if is_unencrypted:
+            listeners[name]["tls"] = False
+    return listeners
+
+
 def _templates(lines: Iterable[str], default: str = "{bootstrap}") -> dict[str, str]:
     templates: dict[str, str] = {}
     for line in lines:
@@ -130,6 +151,7 @@ _PARSERS: Final[Mapping[str, Callable[[Sequence[str]], Any]]] = {
     "first_node_id": lambda lines: _number(lines[-1]),
     "advertised_host": lambda lines: lines[-1],
     "security": lambda lines: {"kind": lines[-1]},
+    "listeners": _listeners,
     "env": _templates,
     "registry_env": lambda lines: _templates(lines, "{registry}"),
     "registry_port": lambda lines: _number(lines[-1]),

@@ -107,7 +107,7 @@ class ClusterPool:
                 self._clusters.append(cluster)
                 return cluster
         for cluster in list(self._clusters):
-            wants_its_port = (wanted.options.port and cluster.options.port) or (
+            wants_its_port = (wanted.options.has_fixed_port and cluster.options.has_fixed_port) or (
                 wanted.options.registry_port and cluster.options.registry_port
             )
             is_full = len(self._clusters) >= _CLUSTERS_MAX

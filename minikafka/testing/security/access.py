@@ -45,8 +45,8 @@ class Access:
         """Write the SCRAM credentials and the ACLs to the metadata of a new cluster."""
         if self._keys is not None:
             options = self._keys.options
-            if options.kind.startswith("scram"):
-                self._commit("security.set_scram", options.mechanism, options.passwords)
+            for mechanism in options.scram_mechanisms:
+                self._commit("security.set_scram", mechanism, options.passwords)
             if options.acls:
                 self._commit("security.set_acls", sorted(options.acls), ())
 
@@ -56,11 +56,11 @@ class Access:
 
         def apply() -> None:
             passwords = {**options.passwords, **dict(self._passwords)}
-            if options.kind == "plain":
-                assert self._keys is not None, "a cluster with passwords must have a Keys object"
-                self._commit("security.set_config", *self._keys.listener_jaas(passwords))
-            else:
-                self._commit("security.set_scram", options.mechanism, {user: passwords[user]})
+            assert self._keys is not None, "a cluster with passwords must have a Keys object"
+            for key, value in self._keys.plain_settings(passwords):
+                self._commit("security.set_config", key, value)
+            for mechanism in options.scram_mechanisms:
+                self._commit("security.set_scram", mechanism, {user: passwords[user]})
 
         entry = options.require_user(user), require_password(password)
         return _change(self._passwords, entry, apply)
@@ -112,7 +112,7 @@ class Access:
         return _change(self._expired_tokens, None, apply)
 
     def _options(self, what: str, *kinds: str) -> SecurityOptions:
-        if self._keys is None or self._keys.options.kind not in kinds:
+        if self._keys is None or not self._keys.options.of_kind(*kinds):
             raise ValueError(
                 f"this cluster has no {what}: its security is not {' or '.join(kinds)}"
             )

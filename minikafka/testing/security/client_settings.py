@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 from minikafka.testing.other_tools import real_time_ns
 from minikafka.testing.security.keys import Keys, jaas_entry
+from minikafka.testing.security.options import ClientListener
 
 Settings = dict[str, Any]
 
@@ -39,7 +40,12 @@ class _Credentials(NamedTuple):
 
 
 def client_settings(
-    client: str, bootstrap: str, keys: Keys | None, user: str, password: str | None = None
+    client: str,
+    bootstrap: str,
+    keys: Keys | None,
+    listener: ClientListener,
+    user: str,
+    password: str | None = None,
 ) -> Settings:
     """Return the connection settings of the library `client` for `user`.
 
@@ -48,7 +54,7 @@ def client_settings(
     """
     if client not in _CLIENTS:
         raise ValueError(f"unknown client library {client!r}; use one of {', '.join(_CLIENTS)}")
-    credentials = _Credentials() if keys is None else _credentials(keys, user, password)
+    credentials = _Credentials() if keys is None else _credentials(keys, listener, user, password)
     settings = _CLIENTS[client](bootstrap, credentials)
     return {key: value for key, value in settings.items() if value is not None}
 
@@ -66,15 +72,17 @@ def as_properties_file(settings: Mapping[str, str]) -> bytes:
     return "\n".join([*lines, ""]).encode()
 
 
-def _credentials(keys: Keys, user: str, password: str | None) -> _Credentials:
+def _credentials(
+    keys: Keys, listener: ClientListener, user: str, password: str | None
+) -> _Credentials:
     options = keys.options
     options.require_user(user)
-    ca_file = keys.ca_file if options.has_tls else None
-    key_file = keys.key_file(user) if options.kind == "mtls" else None
-    credentials = _Credentials(options.protocol, ca_file, key_file, options.mechanism)
-    if options.mechanism == "OAUTHBEARER":
+    ca_file = keys.ca_file if listener.has_tls else None
+    key_file = keys.key_file(user) if listener.kind == "mtls" else None
+    credentials = _Credentials(listener.protocol, ca_file, key_file, listener.mechanism)
+    if listener.mechanism == "OAUTHBEARER":
         return credentials._replace(token_user=user)
-    if options.mechanism is not None:
+    if listener.mechanism is not None:
         password = options.passwords[user] if password is None else password
         return credentials._replace(user=user, password=password)
     return credentials

@@ -12,7 +12,7 @@ from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka.server.settings.keys.sasl import JAVA_PACKAGE
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.other_tools import real_import, real_os
-from minikafka.testing.security.options import ADMIN, SecurityOptions
+from minikafka.testing.security.options import ADMIN, ClientListener, SecurityOptions
 
 if TYPE_CHECKING:
     from minikafka.testing.security.authority import Authority
@@ -40,7 +40,7 @@ class Keys:
         if options.has_tls:
             self._authority = _new_authority()
             self.write(self.ca_file, self._authority.certificate)
-            for user in (None, *(options.passwords if options.kind == "mtls" else ())):
+            for user in (None, *(options.passwords if options.of_kind("mtls") else ())):
                 self.issue(user, is_expired=False)
 
     def key_file(self, user: str | None) -> str:
@@ -76,33 +76,44 @@ class Keys:
         options, settings = self.options, {}
         if options.has_tls:
             settings["ssl.keystore.location"] = self.key_file(None)
-        if options.kind == "mtls":
+        if options.of_kind("mtls"):
             settings["ssl.truststore.location"] = self.ca_file
-            settings["ssl.client.auth"] = "required"
             settings["ssl.principal.mapping.rules"] = "RULE:^CN=([^,]*)$/$1/,DEFAULT"
-        if options.mechanism is not None:
-            settings["sasl.enabled.mechanisms"] = options.mechanism
-            settings.update([self.listener_jaas(options.passwords)])
+        for index, listener in enumerate(options.listeners):
+            prefix = f"listener.name.{listener.name.lower()}." if index else ""
+            if listener.kind == "mtls":
+                settings[f"{prefix}ssl.client.auth"] = "required"
+            elif listener.kind == "tls" and prefix:
+                settings[f"{prefix}ssl.client.auth"] = "none"
+            elif listener.mechanism is not None:
+                settings[f"{prefix}sasl.enabled.mechanisms"] = listener.mechanism
+                settings.update([listener_jaas(listener, options.passwords)])
         if options.acls is not None:
             settings["authorizer.class.name"] = STANDARD_AUTHORIZER
         return settings
+
+    def plain_settings(self, passwords: Mapping[str, str]) -> list[tuple[str, str]]:
+        """Return the settings that make all PLAIN listeners accept the given passwords."""
+        return [listener_jaas(each, passwords) for each in self.options.of_kind("plain")]
 
     def super_users(self, given: str) -> str:
         """Return the value of `super.users`: the test kit's own super users followed by those in
         `given`.
         """
-        nodes = [] if self.options.kind == "tls" else ["User:ANONYMOUS", f"User:{ADMIN}"]
+        has_users = any(each.mechanism or each.kind == "mtls" for each in self.options.listeners)
+        nodes = ["User:ANONYMOUS", f"User:{ADMIN}"] if has_users else []
         return ";".join(filter(None, [*nodes, given]))
 
-    def listener_jaas(self, passwords: Mapping[str, str]) -> tuple[str, str]:
-        """Return the name and value of the `sasl.jaas.config` setting of the brokers' client
-        listener. For the PLAIN mechanism, the value lists the users and their passwords.
-        """
-        options = self.options
-        assert options.mechanism is not None, "the listener must use SASL"
-        users = {f"user_{user}": password for user, password in passwords.items()}
-        key = f"listener.name.{options.protocol}.{options.mechanism}.sasl.jaas.config".lower()
-        return key, jaas_entry(options.mechanism, users if options.mechanism == "PLAIN" else {})
+
+def listener_jaas(listener: ClientListener, passwords: Mapping[str, str]) -> tuple[str, str]:
+    """Return the name and value of a listener's `sasl.jaas.config` setting. For the PLAIN
+    mechanism, the value lists the users and their passwords.
+    """
+    mechanism = listener.mechanism
+    assert mechanism is not None, "the listener must use SASL"
+    users = {f"user_{user}": password for user, password in passwords.items()}
+    key = f"listener.name.{listener.name}.{mechanism}.sasl.jaas.config".lower()
+    return key, jaas_entry(mechanism, users if mechanism == "PLAIN" else {})
 
 
 def jaas_entry(mechanism: str, options: Mapping[str, str]) -> str:

@@ -1,4 +1,4 @@
-"""Validates and normalizes the `security` argument of `Cluster`."""
+"""Validates and normalizes the `security` and `listeners` arguments of `Cluster`."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
 from minikafka.protocol.acls import CLUSTER_NAME, AclOperation, PatternType, ResourceType
+from minikafka.testing.ipc.specs import NODE_LISTENERS
 
 Security = str | Mapping[str, Any]
 """The type of the `security` argument of `Cluster`: a name such as "tls" or "scram-sha-512", or a
@@ -16,6 +17,7 @@ dict with the key "kind" and optionally "tls", "users" and "rights".
 ADMIN: Final = "admin"
 """The name of the super user that every cluster with authentication has."""
 KINDS: Final = ("tls", "mtls", "plain", "scram-sha-256", "scram-sha-512", "oauthbearer")
+_OPEN: Final = "plaintext"
 _KEYS: Final = ("kind", "tls", "users", "rights")
 
 
@@ -32,27 +34,54 @@ class Acl(NamedTuple):
     name: str
 
 
-class SecurityOptions(NamedTuple):
-    """The normalized security options. `passwords` lists every user. If `acls` is None, there is no
-    authorizer.
-    """
+class ClientListener(NamedTuple):
+    """A listener for clients. `port` is that of the first node, or 0 for free ports."""
 
+    name: str
     kind: str
     has_tls: bool
+    port: int = 0
+
+    @property
+    def mechanism(self) -> str | None:
+        """The SASL mechanism, or None if the listener does not use SASL."""
+        return None if self.kind in (_OPEN, "tls", "mtls") else self.kind.upper()
+
+    @property
+    def protocol(self) -> str:
+        """The security protocol."""
+        transport = "SSL" if self.has_tls else "PLAINTEXT"
+        return transport if self.mechanism is None else f"SASL_{transport}"
+
+
+PLAINTEXT: Final = ClientListener("PLAINTEXT", _OPEN, has_tls=False)
+"""The main listener of a cluster without `security`."""
+
+
+class SecurityOptions(NamedTuple):
+    """The normalized security options.
+
+    The first of `listeners` is the main listener, which is named after its security protocol. All
+    listeners share the users in `passwords`. If `acls` is None, there is no authorizer.
+    """
+
+    listeners: tuple[ClientListener, ...]
     passwords: Mapping[str, str]
     acls: frozenset[Acl] | None
 
     @property
-    def mechanism(self) -> str | None:
-        """The SASL mechanism, or None if the cluster does not use SASL."""
-        return None if self.kind in ("tls", "mtls") else self.kind.upper()
+    def has_tls(self) -> bool:
+        """Whether any listener uses TLS."""
+        return any(each.has_tls for each in self.listeners)
 
     @property
-    def protocol(self) -> str:
-        """The security protocol, which is also the name of the client listener."""
-        if self.mechanism is None:
-            return "SSL"
-        return "SASL_SSL" if self.has_tls else "SASL_PLAINTEXT"
+    def scram_mechanisms(self) -> list[str]:
+        """The SCRAM mechanisms that any listener offers."""
+        return sorted({each.kind.upper() for each in self.listeners if "scram" in each.kind})
+
+    def of_kind(self, *kinds: str) -> list[ClientListener]:
+        """Return the listeners that have one of the given kinds."""
+        return [each for each in self.listeners if each.kind in kinds]
 
     def require_user(self, user: str) -> str:
         """Return `user` if the cluster has that user, or else raise ValueError."""
@@ -61,35 +90,89 @@ class SecurityOptions(NamedTuple):
         return user
 
 
-def security_options(given: Security | None) -> SecurityOptions | None:
-    """Parse the `security` argument of `Cluster`. Raises ValueError if it is invalid."""
-    if given is None:
+def security_options(
+    security: Security | None, listeners: Mapping[str, Security] | None = None
+) -> SecurityOptions | None:
+    """Parse the `security` and `listeners` arguments of `Cluster`. Raises ValueError if one is
+    invalid.
+    """
+    if security is None and not listeners:
         return None
+    if not isinstance(listeners, Mapping | None):
+        raise ValueError(f"listeners must map each name to its security, not {listeners!r}")
+    found, dicts = [PLAINTEXT], []
+    if security is not None:
+        dicts.append(_fields("security", security, _KEYS))
+        main = _listener("security", dicts[0], KINDS)
+        found = [main._replace(name=main.protocol)]
+    for name, given in (listeners or {}).items():
+        what = f"listener {name}"
+        dicts.append(_fields(what, given, (*_KEYS, "port")))
+        listener = _listener(what, dicts[-1], (_OPEN, *KINDS))
+        found.append(listener._replace(name=_listener_name(name, found)))
+    return SecurityOptions(tuple(found), *_users_and_acls(dicts))
+
+
+def _fields(what: str, given: Security, keys: tuple[str, ...]) -> Mapping[str, Any]:
     fields: Mapping[str, Any] = given if isinstance(given, Mapping) else {"kind": given}
-    if unknown := sorted(fields.keys() - _KEYS):
+    if unknown := sorted(fields.keys() - keys):
         raise ValueError(
-            f"security has the unknown key {unknown[0]!r}; the valid keys are {', '.join(_KEYS)}"
+            f"{what} has the unknown key {unknown[0]!r}; the valid keys are {', '.join(keys)}"
         )
+    return fields
+
+
+def _listener(what: str, fields: Mapping[str, Any], kinds: tuple[str, ...]) -> ClientListener:
     kind = str(fields.get("kind")).lower()
     kind = "scram-sha-512" if kind == "scram" else kind
-    if kind not in KINDS:
-        raise ValueError(f"security must be one of {', '.join(KINDS)}, not {fields.get('kind')!r}")
-    has_tls, rights = fields.get("tls", True), fields.get("rights")
-    if not isinstance(has_tls, bool) or (kind in ("tls", "mtls") and not has_tls):
-        raise ValueError(f"security {kind} cannot have tls={has_tls!r}")
-    if kind == "tls" and (fields.get("users") or rights is not None):
+    if kind not in kinds:
+        raise ValueError(f"{what} must be one of {', '.join(kinds)}, not {fields.get('kind')!r}")
+    has_tls, port = fields.get("tls", kind != _OPEN), fields.get("port", 0)
+    listener = ClientListener("", kind, has_tls, port)
+    if not isinstance(has_tls, bool) or (not listener.mechanism and has_tls == (kind == _OPEN)):
+        raise ValueError(f"{what} {kind} cannot have tls={has_tls!r}")
+    if kind in (_OPEN, "tls") and (fields.get("users") or fields.get("rights") is not None):
         raise ValueError(
-            "security='tls' does not authenticate users; 'users' and 'rights' need 'mtls' or SASL"
+            f"{what}={kind!r} does not authenticate users; 'users' and 'rights' need 'mtls' or SASL"
         )
-    if not isinstance(rights, Mapping | None):
-        raise ValueError(f"'rights' must map each user to a list of permissions, not {rights!r}")
-    acls = [acl for user, own in (rights or {}).items() for acl in parse_permissions(user, own)]
-    passwords = _passwords(fields.get("users") or (), rights or ())
-    return SecurityOptions(kind, has_tls, passwords, None if rights is None else frozenset(acls))
+    if type(port) is not int or not 0 <= port <= 65535:
+        raise ValueError(f"the port of {what} must be from 0 to 65535, not {port!r}")
+    return listener
 
 
-def _passwords(users: Iterable[Any], others: Iterable[Any]) -> dict[str, str]:
-    names = [ADMIN, *_as_list(users), *others]
+def _listener_name(name: object, earlier: Iterable[ClientListener]) -> str:
+    if not (isinstance(name, str) and re.fullmatch(r"[A-Za-z][\w-]*", name, re.ASCII)):
+        raise ValueError(f"a listener's name must have letters, digits, '_' or '-', not {name!r}")
+    taken = [*(each.name for each in earlier), *NODE_LISTENERS]
+    if name.upper() in taken:
+        raise ValueError(f"listener {name} needs another name; these exist: {', '.join(taken)}")
+    return name.upper()
+
+
+def _users_and_acls(
+    dicts: Iterable[Mapping[str, Any]],
+) -> tuple[dict[str, str], frozenset[Acl] | None]:
+    """Merge the keys "users" and "rights" of all listeners."""
+    names: list[Any] = []
+    passwords: dict[Any, Any] = {}
+    acls: frozenset[Acl] | None = None
+    for fields in dicts:
+        users, rights = fields.get("users") or (), fields.get("rights")
+        if not isinstance(rights, Mapping | None):
+            raise ValueError(
+                f"'rights' must map each user to a list of permissions, not {rights!r}"
+            )
+        names += [*_as_list(users), *(rights or ())]
+        for user, password in users.items() if isinstance(users, Mapping) else ():
+            if passwords.setdefault(user, password) != password:
+                raise ValueError(f"the user {user!r} must have the same password on all listeners")
+        if rights is not None:
+            own = (acl for user, each in rights.items() for acl in parse_permissions(user, each))
+            acls = frozenset((*(acls or ()), *own))
+    return _passwords([ADMIN, *names], passwords), acls
+
+
+def _passwords(names: list[Any], given: Mapping[str, Any]) -> dict[str, str]:
     for name in names:
         if not (isinstance(name, str) and re.fullmatch(r"\w[\w.-]{0,63}", name, re.ASCII)):
             raise ValueError(
@@ -97,7 +180,6 @@ def _passwords(users: Iterable[Any], others: Iterable[Any]) -> dict[str, str]:
             )
         if name == "ANONYMOUS":
             raise ValueError("the user name ANONYMOUS is reserved for connections between nodes")
-    given = users if isinstance(users, Mapping) else {}
     return {name: require_password(given.get(name, f"{name}-secret")) for name in names}
 
 
