@@ -22,12 +22,13 @@ from minikafka.runtime.connection_table import (
     ConnectionTable,
     default_connections_max,
 )
+from minikafka.server.settings.properties import format_properties
 from minikafka.testing.active_faults import Fault
 from minikafka.testing.cluster import AsyncCluster, Cluster
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.faults import AsyncFaults
 from minikafka.testing.processes.layout import HOST
-from minikafka.testing.security.client_settings import PLAIN_DATA, as_properties_file
+from minikafka.testing.security.client_settings import PLAIN_DATA
 from minikafka.testing.state import Snapshot
 
 T = TypeVar("T")
@@ -117,7 +118,7 @@ class HttpApi(_LimitedServer):
         if (keys := cluster.keys) is not None:
             for user in keys.options.passwords:
                 path = self._properties[user] = f"{keys.directory}/{user}.properties"
-                keys.write(path, as_properties_file(cluster.client_settings("java", user)))
+                keys.write(path, format_properties(cluster.client_settings("java", user)).encode())
 
     def describe(self) -> dict[str, object]:
         """Return the addresses of the test cluster's brokers, of this HTTP server, and of the

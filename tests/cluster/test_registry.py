@@ -18,8 +18,8 @@ from harness.registry_requests import HttpRegistry, record
 from minikafka.registry.api.access import Access
 from minikafka.registry.api.bodies import BODY_MAX_BYTES
 from minikafka.registry.core.errors import Code, RegistryError
+from minikafka.server.settings.properties import format_properties
 from minikafka.testing import Cluster
-from minikafka.testing.security.client_settings import as_properties_file
 
 A = record("R", "a")
 
@@ -152,7 +152,7 @@ def test_secured_cluster_needs_only_permissions_on_the_topic(tmp_path):
     security = {"kind": "scram", "users": list(rights), "rights": rights}
     with Cluster(security=security) as cluster:
         for user in rights:
-            (tmp_path / user).write_bytes(as_properties_file(cluster.client_settings("java", user)))
+            (tmp_path / user).write_text(format_properties(cluster.client_settings("java", user)))
         output = tmp_path / "output"
         with RunningRegistry(cluster.bootstrap, output, "-F", tmp_path / "registry") as registry:
             assert registry.register("s", A) == 1

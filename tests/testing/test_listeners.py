@@ -45,7 +45,7 @@ def test_every_listener_serves_the_same_topics_with_the_same_acls(cluster):
 def test_each_listener_advertises_its_own_addresses(cluster):
     assert cluster.bootstraps["SSL"] == cluster.bootstrap
     with connect(Admin, cluster.bootstraps["OPEN"]) as admin:
-        advertised = {f"{each.host}:{each.port}" for each in admin.describe_cluster().brokers}
+        advertised = {f"{each.host}:{each.port}" for each in admin.describe_cluster().nodes}
     assert advertised == set(cluster.bootstraps["OPEN"].split(","))
     java = cluster.client_settings("java", listener="plain_text")
     assert java["bootstrap.servers"] == cluster.bootstraps["PLAIN_TEXT"]

@@ -213,9 +213,10 @@ class Broker:
                 intercept=self._intercept,
             )
             node_arguments = self._service_arguments(storage, quorum.image, controller=channel)
-            await server.start(self.failed, **node_arguments)
+            await server.start(self.failed, partial(self._provision, channel), **node_arguments)
         else:
             await unless_failed(self.failed, wait_for_leader(quorum))
+            await self._provision(channel)
         bound = [*self.addresses, *self.controller_addresses]
         logger.info(
             "node %d of cluster %s listens on %s",
@@ -341,6 +342,13 @@ class Broker:
             self._metrics = MetricsEndpoint(
                 self._settings, self.status, self._disk, self._wall_clock
             )
+
+    async def _provision(self, controller: NodeToControllerChannel) -> None:
+        settings = self._settings
+        if settings.minikafka_create_topics or settings.minikafka_scram_users:
+            from minikafka.server.node.provisioning import provision
+
+            await unless_failed(self.failed, provision(settings, controller, self._scope))
 
     async def _open_storage(self) -> Storage:
         settings, cluster_id = self._settings, self._given_cluster_id

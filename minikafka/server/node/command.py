@@ -15,18 +15,19 @@ from functools import partial
 
 from minikafka import __version__
 from minikafka.runtime.parent import parent_to_follow
-from minikafka.server.log.checkpoints import META_PROPERTIES
 from minikafka.server.node.banner import banner, ready_line
 from minikafka.server.node.command_line import HELP, CommandLine, UsageError, parse_command_line
 from minikafka.server.node.configuration import LoadedConfig, load
-from minikafka.server.node.configuration_files import read_properties
+from minikafka.server.node.configuration_files import read_properties, write_properties
 from minikafka.server.node.log_output import set_up_logging
-from minikafka.server.node.process import Announcement, run_broker
+from minikafka.server.node.process import FAILED, Announcement, run_broker
+from minikafka.server.node.volumes import is_formatted, require_usable
+from minikafka.server.raft_runtime.storage import StorageError
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.accepted import is_removed
 from minikafka.server.settings.keys.sasl import require_allowed_urls, system_properties
-from minikafka.server.settings.presets import ALONE, DATA_DIRECTORY, DEV
+from minikafka.server.settings.presets import DATA_DIRECTORY, DEV, internal_replication
 from minikafka.server.settings.text_file import TextFileError
 
 USAGE_ERROR = 2
@@ -55,16 +56,28 @@ def run_command(args: Sequence[str]) -> int:
                 loaded.values["log.dirs"] = _temporary_directory(cleanup)
             settings = loaded.settings(system_properties(os.environ))
             require_allowed_urls(settings.originals, settings.system_properties)
+            if line.write_config is not None:
+                write_properties(line.write_config, loaded.values | loaded.references)
+                return 0
+            require_usable(settings)
         except (SettingError, TextFileError, OSError) as error:
             return _usage_error(str(error))
+        except StorageError as error:
+            sys.stderr.write(f"minikafka-broker: {error}\n")
+            return FAILED
         set_up_logging(settings.minikafka_log_level, settings.minikafka_log_format)
+        announce = _announcement(line, temporary=temporary)
+        if loaded.translation is not None:
+            from minikafka.server.node.container import prepare
+
+            announce = prepare(loaded.translation, settings.node_id, announce)
         _warn_of_unknown(loaded)
         _warn_of_unresolved_references(loaded)
         _warn_of_ineffective_settings(settings)
         return run_broker(
             settings,
-            cluster_id=line.cluster_id or _cluster_id_of_image(settings),
-            announce=_announcement(line, temporary=temporary),
+            cluster_id=line.cluster_id or _cluster_id_of_image(loaded, settings),
+            announce=announce,
             parent=parent_to_follow(
                 line.exit_with_parent, is_temporary=temporary, has_any_port=line.port == "0"
             ),
@@ -77,17 +90,14 @@ def _announcement(line: CommandLine, *, temporary: bool) -> Announcement | None:
     return ready_line if line.json or line.dev or line.port == "0" else None
 
 
-def _cluster_id_of_image(settings: BrokerSettings) -> str | None:
-    """Return `CLUSTER_ID` from the environment, unless a log directory is already formatted.
+def _cluster_id_of_image(loaded: LoadedConfig, settings: BrokerSettings) -> str | None:
+    """Return the cluster id from the environment, unless a log directory is already formatted.
 
-    The apache/kafka container image uses this variable to format empty directories.
+    Kafka's container images use their variable only to format empty directories.
     """
-    given = os.environ.get("CLUSTER_ID")
-    if not given or any(
-        os.access(f"{path}/{META_PROPERTIES}", os.F_OK) for path in settings.log_dirs
-    ):
+    if loaded.translation is None or any(map(is_formatted, settings.log_dirs)):
         return None
-    return given
+    return loaded.translation.cluster_id
 
 
 def _usage_error(text: str) -> int:
@@ -100,15 +110,17 @@ def _load(line: CommandLine) -> LoadedConfig:
     These settings take precedence over the defaults that options such as `--dev` imply.
     """
     from_file = None if line.file is None else read_properties(line.file)
-    defaults = dict(ALONE) if from_file is None else {}
-    if line.dev:
-        defaults |= DEV
+    defaults = dict(DEV) if line.dev else {}
     if line.port is not None:
         host = "127.0.0.1" if line.dev else ""
         defaults["listeners"] = f"PLAINTEXT://{host}:{line.port}"
     loaded = load(from_file, line.overrides, os.environ, defaults)
-    if from_file is None and not line.dev and not _names_a_directory(loaded):
-        loaded.values["log.dirs"] = DATA_DIRECTORY
+    if from_file is None:
+        brokers = 1 if loaded.translation is None else loaded.translation.broker_count
+        for key, value in internal_replication(brokers).items():
+            loaded.values.setdefault(key, value)
+        if not line.dev and not _names_a_directory(loaded):
+            loaded.values["log.dirs"] = DATA_DIRECTORY
     return loaded
 
 

@@ -23,6 +23,7 @@ file, the broker runs as a single-node cluster on port 9092 and stores its data 
   --log-format FORMAT    the format of the log on stderr: text, or json (one object per line)
   --exit-with-parent     shut down when the parent process exits; this is the default with
                          temporary data, except in a background job or with --no-exit-with-parent
+  --write-config FILE    write the settings from all sources to a properties file, and exit
   --version, --help
 
 Settings can also be environment variables: KAFKA_LOG_RETENTION_MS=1000 sets log.retention.ms=1000.
@@ -31,6 +32,15 @@ SIGTERM, SIGINT and SIGHUP start a graceful shutdown. If a SIGTERM or SIGINT arr
 Exit status: 0 after a graceful shutdown, 1 if the broker fails to start or a disk fails, 2 for an
 invalid argument or setting, and 128 plus the signal number after such an immediate exit.
 """
+
+_WITH_VALUE: Final = (
+    "--override",
+    "--cluster-id",
+    "--log-format",
+    "--port",
+    "--metrics-port",
+    "--write-config",
+)
 
 
 class UsageError(ValueError):
@@ -51,6 +61,7 @@ class CommandLine:
         "overrides",
         "port",
         "version",
+        "write_config",
     )
 
     def __init__(self) -> None:
@@ -58,6 +69,7 @@ class CommandLine:
         self.overrides: list[str] = []
         self.cluster_id: str | None = None
         self.port: str | None = None
+        self.write_config: str | None = None
         self.dev = False
         self.banner = False
         self.json = False
@@ -80,7 +92,7 @@ def parse_command_line(args: Sequence[str]) -> CommandLine:
             setattr(line, "help" if option == "-h" else option[2:], True)
         elif arg in ("--exit-with-parent", "--no-exit-with-parent"):
             line.exit_with_parent = arg == "--exit-with-parent"
-        elif option in ("--override", "--cluster-id", "--log-format", "--port", "--metrics-port"):
+        elif option in _WITH_VALUE:
             if not equals:
                 if not rest:
                     raise UsageError(f"{option} requires a value")
@@ -109,6 +121,8 @@ def _take(line: CommandLine, option: str, value: str) -> None:
         line.overrides.append(f"minikafka.log.format={value}")
     elif option == "--cluster-id":
         line.cluster_id = value
+    elif option == "--write-config":
+        line.write_config = value
     elif not value.isdecimal() or int(value) > 65535:
         raise UsageError(f"{option} must be a number from 0 to 65535, not {value}")
     elif option == "--port":

@@ -1,15 +1,17 @@
 """Merges a node's settings from the file, environment, command line and config providers."""
 
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.server.node.config_providers import resolve_references
 from minikafka.server.node.configuration_files import read_properties
-from minikafka.server.node.image_secrets import image_secrets
 from minikafka.server.settings.broker import BrokerSettings, unknown_keys
 from minikafka.server.settings.declare import SettingError
-from minikafka.server.settings.environment import from_environment
+from minikafka.server.settings.environment import has_variables
 from minikafka.server.settings.properties import PropertiesError, printable_argument, printable_keys
+
+if TYPE_CHECKING:
+    from minikafka.server.settings.environment.translation import Translation
 
 
 class LoadedConfig(NamedTuple):
@@ -21,12 +23,14 @@ class LoadedConfig(NamedTuple):
         references: The original text of each value that a config provider resolved. The resolved
             values must never appear in messages.
         missing_files: The files that image variables name but that do not exist, by key.
+        translation: What else the environment asks for, or None if it has no variable for Kafka.
     """
 
     values: dict[str, str]
     unknown: list[tuple[str, str | None]]
     references: dict[str, str]
     missing_files: dict[str, str]
+    translation: "Translation | None" = None
 
     def settings(self, system_properties: Mapping[str, str] | None = None) -> BrokerSettings:
         """Parse and validate the node's raw setting values, and return them as `BrokerSettings`.
@@ -34,6 +38,8 @@ class LoadedConfig(NamedTuple):
         Raises `SettingError` for an invalid value. If a config provider supplied that value, the
         message shows the `${...}` reference instead.
         """
+        if self.translation is not None:
+            system_properties = {**self.translation.system_properties, **(system_properties or {})}
         try:
             return BrokerSettings.parse(self.values, system_properties, self.missing_files)
         except SettingError as error:
@@ -66,19 +72,24 @@ def load(
 
     `from_file` holds the contents of server.properties, or None if no file was given. Raises
     `PropertiesError` if an override is malformed, or if a file was given but no source sets
-    anything. This keeps a node from starting with defaults after its file was truncated. The values
-    are validated later, by `BrokerSettings.parse`.
+    anything. This keeps a node from starting with defaults after its file was truncated. Raises
+    `SettingError` for unusable variables. The values are validated later, by `BrokerSettings.parse`.
     """
-    from_overrides = parse_overrides(overrides)
-    overlay, misspelt = from_environment(environ or {})
-    secrets = image_secrets(environ or {})
-    missing = {key: text for key, text in secrets.missing.items() if key not in from_overrides}
-    given = {**(from_file or {}), **overlay, **secrets.values, **from_overrides}
+    from_overrides, environ, defaults = parse_overrides(overrides), environ or {}, defaults or {}
+    given = {**(from_file or {}), **from_overrides}
+    values, found = {**defaults, **given}, None
+    if has_variables(environ):
+        from minikafka.server.node.container import translate_environment
+
+        found = translate_environment(environ, from_file, from_overrides, defaults)
+        given, values = found.given, found.values
     if from_file is not None:
         _require_settings(given)
-    values = {**(defaults or {}), **given}
-    resolved, references = _without_references(values, environ or {})
-    return LoadedConfig(resolved, _unknown(values) + misspelt, references, missing)
+    resolved, references = _without_references(values, environ)
+    if found is None:
+        return LoadedConfig(resolved, _unknown(values), references, {})
+    unknown = [*_unknown(values), *found.misspelt]
+    return LoadedConfig(resolved, unknown, references, found.missing_files, found)
 
 
 def load_file(path: str, environ: Mapping[str, str]) -> LoadedConfig:

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from minikafka.server.node.configuration_files import read_text
-from minikafka.server.settings.environment import STORE_VARIABLES, key_of
+from minikafka.server.settings.environment.names import STORE_VARIABLES, key_of
 
 SECRETS: Final = "/etc/kafka/secrets"
 

@@ -212,8 +212,8 @@ def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement |
         metrics = next(
             (f"{connectable_host(host)}:{port}" for _, host, port in broker.metrics_addresses), None
         )
-        text = announce(clients, broker.controller_addresses, settings.log_dirs, metrics)
-        print_line(sys.stdout, text)
+        if text := announce(clients, broker.controller_addresses, settings.log_dirs, metrics):
+            print_line(sys.stdout, text)
 
 
 def _tune_garbage_collector() -> None:

@@ -112,9 +112,14 @@ class BrokerServer:
         """Send a heartbeat immediately to report the failed log directory to the controller."""
         self._lifecycle.send_heartbeat_now()
 
-    async def start(self, failed: asyncio.Future[None], **node_arguments: Any) -> None:
+    async def start(
+        self,
+        failed: asyncio.Future[None],
+        provision: Callable[[], Coroutine[Any, Any, None]],
+        **node_arguments: Any,
+    ) -> None:
         """Start the broker role: register with the controller, load the logs, wait to be unfenced,
-        and then accept clients.
+        call `provision`, and then accept clients.
 
         Startup is aborted if the `failed` future completes. `node_arguments` holds the arguments of
         `NodeServices`. Raises `StartError`, `KafkaError`, `ListenError` or `OSError`.
@@ -166,6 +171,7 @@ class BrokerServer:
         await unless_failed(failed, lifecycle.unfence())
         for each in coordinators:
             each.start()
+        await provision()
         if self._intercept is not None:
             dispatcher.interceptor = self._intercept(dispatcher)
         refuse = partial(illegal_sasl_state_response, services, SERVED)

@@ -16,7 +16,7 @@ from minikafka.server.settings.keys.quorum import Voter
 from minikafka.server.settings.keys.sasl import PRINCIPAL_BUILDER, require_known_class
 from minikafka.server.settings.keys.ssl import require_whole_pem
 
-__all__ = ["BrokerSettings", "Listener", "Voter", "find_setting", "unknown_keys"]
+__all__ = ["BrokerSettings", "Listener", "Voter", "find_setting", "is_known", "unknown_keys"]
 
 
 class DynamicConfigs(Protocol):
@@ -187,11 +187,16 @@ def unprefixed(key: str) -> str:
     return rest if find_setting(rest) is not None else rest.partition(".")[2]
 
 
+def is_known(key: str) -> bool:
+    """Return whether `key` is a setting of the node, of one of its listeners or of a plugin."""
+    return find_setting(key) is not None or _belongs_to_plugin(key)
+
+
 def unknown_keys(values: Mapping[str, str]) -> list[tuple[str, str | None]]:
     """Return (key, suggestion) for each unknown key. The suggestion is a similar known key, or
     None.
     """
-    unknown = [key for key in values if find_setting(key) is None and not _belongs_to_plugin(key)]
+    unknown = [key for key in values if not is_known(key)]
     if not unknown:
         return []
     import difflib  # The import takes 3 ms and is needed only for unknown keys.

@@ -19,6 +19,7 @@ from minikafka.server.settings.keys.authorizer import AuthorizerSettings
 from minikafka.server.settings.keys.groups import GroupSettings
 from minikafka.server.settings.keys.listeners import ListenerSettings
 from minikafka.server.settings.keys.log import LogSettings
+from minikafka.server.settings.keys.provisioning import ProvisioningSettings
 from minikafka.server.settings.keys.quorum import QuorumSettings
 from minikafka.server.settings.keys.replication import ReplicationSettings
 from minikafka.server.settings.keys.requests import RequestSettings
@@ -93,8 +94,11 @@ not given. |
 and their passwords](security.md#key-stores-and-trust-stores). |
 | `KAFKA_OPTS` and the other `KAFKA_*_OPTS` | The node reads only the [security \
 options](security.md#jvm-options) from these variables. |
-| `KAFKA_HOME`, `KAFKA_CLUSTER_ID` and other variables of Kafka's scripts | The \
-node ignores these variables. |
+| `KAFKA_CFG_*`, `KAFKA_CREATE_TOPICS` and the other variables of Kafka's container images | See \
+[Containers](containers.md#variables). |
+
+Without a properties file, the internal topics have one replica, unless the variables describe \
+[several brokers](containers.md#several-brokers).
 
 ## Unknown keys and invalid values
 
@@ -103,11 +107,10 @@ The node ignores unknown keys. Whether it logs a warning depends on the source o
 - An unknown key in the file or in `--override` causes one warning at startup. The warning \
 suggests a similar key if
   there is one, or says that Kafka 4 has removed the key.
-- An unknown `KAFKA_*` variable causes a warning only if it resembles a known key, as \
-`KAFKA_NUM_PARTITION` does. Any
-  other variable is ignored silently, because the environment often contains unrelated ones, such \
-as the `KAFKA_PORT` of
-  a Kubernetes service. For example, `KAFKA_ZOOKEEPER_CONNECT` causes no warning.
+- An unknown `KAFKA_*` variable that resembles a known key, as `KAFKA_NUM_PARTITION` does, causes \
+the same warning.
+  One further warning names all other variables that have no effect, such as the `KAFKA_PORT` of a \
+Kubernetes service.
 - Keys that start with `config.providers.`, `rsm.config.` or `rlmm.config.` belong to plugins and \
 never cause a warning.
 
@@ -216,6 +219,7 @@ _DYNAMIC: Final = {None: "", "per-broker": "per broker", "cluster-wide": "cluste
 
 _SECTIONS: Final = (
     ("Node identity, directories and topic creation", ServerSettings),
+    ("Topics and users that are created at startup", ProvisioningSettings),
     ("Listeners and connections", ListenerSettings),
     ("Requests", RequestSettings),
     ("TLS", SslSettings),

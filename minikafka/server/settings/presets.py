@@ -43,6 +43,14 @@ ALONE: Final = {
 }
 
 
+def internal_replication(brokers: int) -> dict[str, str]:
+    """Return the replication of the internal topics for a node without a configuration file.
+
+    A cluster of at least three brokers uses Kafka's defaults.
+    """
+    return {} if brokers >= 3 else {key: replicated(brokers)[key] for key in ALONE}
+
+
 def voter_count(brokers: int) -> int:
     """Return the number of controllers in a local cluster: three if it has at least three nodes,
     and otherwise one.

@@ -49,6 +49,23 @@ def parse_properties(text: str) -> dict[str, str]:
     return pairs
 
 
+def format_properties(pairs: Mapping[str, str]) -> str:
+    """Return the text of a properties file. It is ASCII, because Kafka's tools read Latin-1."""
+    return "".join(
+        f"{_escape(key, ' =:#!')}={_escape(value, '')}\n" for key, value in pairs.items()
+    )
+
+
+def _escape(text: str, special: str) -> str:
+    data = text.replace("\\", "\\\\").encode("utf-16-be", "surrogatepass")
+    units = (int.from_bytes(data[at : at + 2]) for at in range(0, len(data), 2))
+    escaped = "".join(
+        chr(unit) if 32 <= unit < 127 and chr(unit) not in special else f"\\u{unit:04x}"
+        for unit in units
+    )
+    return f"\\{escaped}" if escaped.startswith(" ") else escaped
+
+
 def printable_keys(pairs: Mapping[str, str]) -> dict[str, str]:
     """Return the text with which messages may refer to each key of a properties file.
 

@@ -5,14 +5,15 @@ a given user.
 from __future__ import annotations
 
 import ssl
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from importlib import import_module
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
 
 from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
+from minikafka.server.settings.keys.sasl import jaas_entry
 from minikafka.testing.other_tools import real_time_ns
-from minikafka.testing.security.keys import Keys, jaas_entry
+from minikafka.testing.security.keys import Keys
 from minikafka.testing.security.options import ClientListener
 
 Settings = dict[str, Any]
@@ -57,19 +58,6 @@ def client_settings(
     credentials = _Credentials() if keys is None else _credentials(keys, listener, user, password)
     settings = _CLIENTS[client](bootstrap, credentials)
     return {key: value for key, value in settings.items() if value is not None}
-
-
-def as_properties_file(settings: Mapping[str, str]) -> bytes:
-    """Encode settings as a properties file for the `--command-config` option of Kafka's tools.
-
-    The tools read Latin-1, so all non-ASCII characters are escaped.
-    """
-    lines = []
-    for key, value in settings.items():
-        data = value.replace("\\", "\\\\").encode("utf-16-be")
-        units = (int.from_bytes(data[at : at + 2]) for at in range(0, len(data), 2))
-        lines.append(f"{key}=" + "".join(chr(u) if u < 127 else f"\\u{u:04x}" for u in units))
-    return "\n".join([*lines, ""]).encode()
 
 
 def _credentials(

@@ -5,23 +5,17 @@ that use them.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from minikafka.extras import install_hint
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
-from minikafka.server.settings.keys.sasl import JAVA_PACKAGE
+from minikafka.server.settings.keys.sasl import jaas_entry
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.other_tools import real_import, real_os
 from minikafka.testing.security.options import ADMIN, ClientListener, SecurityOptions
 
 if TYPE_CHECKING:
     from minikafka.testing.security.authority import Authority
-
-_LOGIN_MODULES: Final = {
-    "PLAIN": "plain.PlainLoginModule",
-    "SCRAM": "scram.ScramLoginModule",
-    "OAUTHBEARER": "oauthbearer.OAuthBearerLoginModule",
-}
 
 
 class Keys:
@@ -114,13 +108,6 @@ def listener_jaas(listener: ClientListener, passwords: Mapping[str, str]) -> tup
     users = {f"user_{user}": password for user, password in passwords.items()}
     key = f"listener.name.{listener.name}.{mechanism}.sasl.jaas.config".lower()
     return key, jaas_entry(mechanism, users if mechanism == "PLAIN" else {})
-
-
-def jaas_entry(mechanism: str, options: Mapping[str, str]) -> str:
-    """Build a `sasl.jaas.config` value for the mechanism's login module with the given options."""
-    quoted = {key: text.replace("\\", "\\\\").replace('"', '\\"') for key, text in options.items()}
-    pairs = "".join(f' {key}="{text}"' for key, text in quoted.items())
-    return f"{JAVA_PACKAGE}{_LOGIN_MODULES[mechanism.partition('-')[0]]} required{pairs};"
 
 
 def _new_authority() -> Authority:

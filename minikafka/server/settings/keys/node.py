@@ -6,6 +6,7 @@ from minikafka.server.settings.keys.authorizer import AuthorizerSettings
 from minikafka.server.settings.keys.groups import GroupSettings
 from minikafka.server.settings.keys.listeners import ListenerSettings
 from minikafka.server.settings.keys.log import LogSettings
+from minikafka.server.settings.keys.provisioning import ProvisioningSettings
 from minikafka.server.settings.keys.quorum import QuorumSettings
 from minikafka.server.settings.keys.replication import ReplicationSettings
 from minikafka.server.settings.keys.requests import RequestSettings
@@ -33,6 +34,7 @@ class NodeSettings(
     TransactionSettings,
     ShareCoordinatorSettings,
     AuthorizerSettings,
+    ProvisioningSettings,
 ):
     """All settings of a node. Each key is an attribute, with underscores in place of dots."""
 

@@ -1,0 +1,37 @@
+# An image that replaces confluentinc/cp-kafka, apache/kafka and bitnami/kafka: docs/containers.md.
+# BASE can be any Debian image that has Python 3.11 or later with its venv module.
+ARG BASE=docker.io/library/python:3.13-slim-bookworm
+
+FROM ${BASE} AS build
+RUN apt-get update && apt-get install --yes --no-install-recommends binutils
+COPY pyproject.toml README.md LICENSE /src/
+COPY clients /src/clients
+COPY minikafka /src/minikafka
+# The wheels of these four packages contain tens of megabytes of debugging symbols.
+RUN python3 -m venv /opt/minikafka \
+    && /opt/minikafka/bin/pip install --no-cache-dir \
+        '/src[avro,compression,console,json-schema,opentelemetry,protobuf,registry,security]' \
+    && /opt/minikafka/bin/pip uninstall --yes pip \
+    && cd /opt/minikafka/lib/python3*/site-packages \
+    && find aiohttp fastavro lz4 uvloop -name '*.so' -exec strip --strip-debug {} +
+
+FROM ${BASE}
+# Health checks call nc and curl. Python's image has no bytecode for the standard library, and a
+# user other than root cannot write it, so every start would compile it again.
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends curl netcat-openbsd \
+    && rm -rf /var/lib/apt/lists/* \
+    && python3 -m compileall -q -x '/(ensurepip|idlelib|lib2to3|site-packages|test|tkinter|turtledemo)/' \
+        "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
+COPY --from=build /opt/minikafka /opt/minikafka
+COPY container/root /
+RUN bash /usr/local/share/minikafka/lay-out
+
+ENV MINIKAFKA_IMAGE=1 LANG=C.UTF-8 PATH=/opt/bitnami/kafka/bin:${PATH}
+USER 1000
+WORKDIR /home/appuser
+VOLUME /var/lib/kafka/data
+EXPOSE 9092
+# Docker checks only every five seconds during a start period, so retries cover the startup instead.
+HEALTHCHECK --interval=1s --timeout=5s --retries=120 CMD ["minikafka-health"]
+CMD ["minikafka-start"]

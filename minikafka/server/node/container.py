@@ -1,0 +1,98 @@
+"""Does the I/O for a node that is configured by the variables of Kafka's container images."""
+
+import logging
+import os
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from minikafka.server.node.banner import Addresses
+from minikafka.server.node.configuration_files import (
+    GENERATED,
+    read_text,
+    write_properties,
+    write_text,
+)
+from minikafka.server.node.image_secrets import image_secrets
+from minikafka.server.node.process import Announcement
+from minikafka.server.settings.environment.bitnami import CONFIG
+from minikafka.server.settings.environment.translation import Sources, Translation, translate
+from minikafka.server.settings.text_file import TextFileError
+
+HEALTH_FILE: Final = "/dev/shm/minikafka-health"
+"""The file from which the image's health check reads the address of /readyz. Its directory is
+writable even in a read-only container, and is emptied when the container restarts.
+"""
+
+_NAMES_PER_LINE: Final = 40
+
+_LOG = logging.getLogger("minikafka.settings")
+_BROKER_LOG = logging.getLogger("minikafka.broker")
+
+
+class _LocalFiles:
+    def exists(self, path: str) -> bool:
+        return os.access(path, os.F_OK)
+
+    def read(self, path: str) -> str:
+        return read_text(path)
+
+
+def translate_environment(
+    environ: Mapping[str, str],
+    from_file: Mapping[str, str] | None,
+    overrides: Mapping[str, str],
+    defaults: Mapping[str, str],
+) -> Translation:
+    """Call `translate` with this machine's files."""
+    sources = Sources(from_file, overrides, defaults, *image_secrets(environ))
+    return translate(environ, sources, _LocalFiles())
+
+
+def prepare(translation: Translation, node_id: int, announce: Announcement | None) -> Announcement:
+    """Report on the variables, and write the clients' settings. Return an announcement that
+    extends `announce` by telling the tools around a container that the node is ready.
+    """
+
+    def announce_ready(
+        clients: Addresses, controllers: Addresses, log_dirs: Sequence[str], metrics: str | None
+    ) -> str:
+        _report_ready(translation, node_id, metrics)
+        return "" if announce is None else announce(clients, controllers, log_dirs, metrics)
+
+    _report_variables(translation)
+    if translation.in_image and translation.client_settings:
+        _write_client_settings(translation.client_settings)
+    return announce_ready
+
+
+def _report_variables(translation: Translation) -> None:
+    if translation.keeps_startup_lines:
+        for logger in (_LOG, _BROKER_LOG):
+            logger.setLevel(logging.INFO)
+        _LOG.info("KAFKA_LOG4J_ROOT_LOGLEVEL does not hide the lines about startup and shutdown")
+    for text in translation.warnings:
+        _LOG.warning("%s", text)
+    for first in range(0, len(translation.ignored), _NAMES_PER_LINE):
+        names = ", ".join(translation.ignored[first : first + _NAMES_PER_LINE])
+        _LOG.warning("ignoring these environment variables, which have no effect: %s", names)
+
+
+def _write_client_settings(settings: Mapping[str, str]) -> None:
+    for path in (f"{CONFIG}/producer.properties", f"{CONFIG}/consumer.properties"):
+        try:
+            # The image's own file is empty or was generated. Any other file is the operator's.
+            if GENERATED.startswith(read_text(path)[: len(GENERATED)]):
+                write_properties(path, settings)
+        except (OSError, TextFileError) as error:
+            _LOG.warning("cannot write the settings for clients: %s", error)
+
+
+def _report_ready(translation: Translation, node_id: int, metrics_address: str | None) -> None:
+    if translation.replaces_zookeeper:
+        # Scripts that were written for such a broker wait for this line.
+        _BROKER_LOG.info("[KafkaServer id=%d] started", node_id)
+    if translation.in_image:
+        try:
+            write_text(HEALTH_FILE, f"{metrics_address or ''}\n")
+        except OSError as error:
+            _LOG.warning("the health check will fail: %s", error)

@@ -1,0 +1,133 @@
+"""Creates the topics and SCRAM users that a node's settings name, before it serves clients.
+
+Both are ordinary requests to the active controller, so they work on any node and on existing data.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING, Final
+
+from minikafka.protocol.apis import ApiKey, valid_versions
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.alter_user_scram_credentials import (
+    AlterUserScramCredentialsRequest,
+    AlterUserScramCredentialsResponse,
+    ScramCredentialUpsertion,
+)
+from minikafka.protocol.messages.create_topics import (
+    CreatableTopic,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+    CreateTopicsResponse,
+)
+from minikafka.protocol.scram import MIN_ITERATIONS, SCRAM_BY_NAME
+from minikafka.runtime.entropy import new_nonce
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
+    from minikafka.server.settings.broker import BrokerSettings
+    from minikafka.server.settings.keys.provisioning import InitialTopic
+
+_LOG = logging.getLogger("minikafka.broker")
+
+_CLIENT_ID: Final = "minikafka-provisioning"
+_RETRY_S: Final = 0.5
+
+
+async def provision(
+    settings: BrokerSettings, controller: NodeToControllerChannel, scope: Scope
+) -> None:
+    """Create the users and the topics. Topics that need more brokers are created in `scope` later.
+
+    Raises `KafkaError` if the controller rejects a user or a topic, and `SettingError` if the users
+    are malformed.
+    """
+    if passwords := settings.scram_users():
+        for mechanism in _scram_mechanisms(settings):
+            await _store_users(controller, mechanism, passwords)
+    if settings.is_broker and (
+        waiting := await _create(controller, settings.minikafka_create_topics)
+    ):
+        names = ", ".join(topic.name for topic in waiting)
+        _LOG.warning("these topics will be created when enough brokers are running: %s", names)
+        scope.spawn(_create_later(controller, waiting), "create topics")
+
+
+def _scram_mechanisms(settings: BrokerSettings) -> list[str]:
+    """Return the SCRAM mechanisms that this node's listeners offer or with which it connects."""
+    used = {settings.sasl_mechanism_controller_protocol}
+    for listener in settings.listeners:
+        used.update(settings.of_listener(listener.name, "sasl.enabled.mechanisms"))
+    return sorted(used & SCRAM_BY_NAME.keys())
+
+
+async def _store_users(
+    controller: NodeToControllerChannel, mechanism: str, passwords: dict[str, str]
+) -> None:
+    scram, upsertions = SCRAM_BY_NAME[mechanism], []
+    for name, password in passwords.items():
+        salt = new_nonce().encode()
+        upsertions.append(
+            ScramCredentialUpsertion(
+                name=name,
+                mechanism=scram.number,
+                iterations=MIN_ITERATIONS,
+                salt=salt,
+                salted_password=scram.salted_password(password.encode(), salt, MIN_ITERATIONS),
+            )
+        )
+    request = AlterUserScramCredentialsRequest(deletions=[], upsertions=upsertions)
+    version = valid_versions(ApiKey.ALTER_USER_SCRAM_CREDENTIALS)[1]
+    response = await controller.handle(request, version, _CLIENT_ID)
+    assert isinstance(response, AlterUserScramCredentialsResponse)
+    for result in response.results:
+        if result.error_code:
+            raise _refusal(f"the SCRAM user {result.user}", result.error_code, result.error_message)
+
+
+async def _create(
+    controller: NodeToControllerChannel, topics: Sequence[InitialTopic]
+) -> list[InitialTopic]:
+    """Create the topics that do not exist, and return those that need more brokers."""
+    if not topics:
+        return []
+    request = CreateTopicsRequest(topics=[_creatable(topic) for topic in topics], timeout_ms=30_000)
+    response = await controller.handle(request, valid_versions(ApiKey.CREATE_TOPICS)[1], _CLIENT_ID)
+    assert isinstance(response, CreateTopicsResponse)
+    waiting = set()
+    for result in response.topics:
+        if result.error_code == ErrorCode.INVALID_REPLICATION_FACTOR:
+            waiting.add(result.name)
+        elif result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
+            raise _refusal(f"the topic {result.name}", result.error_code, result.error_message)
+    return [topic for topic in topics if topic.name in waiting]
+
+
+async def _create_later(controller: NodeToControllerChannel, topics: list[InitialTopic]) -> None:
+    while topics:
+        await asyncio.sleep(_RETRY_S)
+        try:
+            topics = await _create(controller, topics)
+        except KafkaError as error:
+            if error.code not in (ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_CONTROLLER):
+                _LOG.error("%s", error)
+                return
+
+
+def _creatable(topic: InitialTopic) -> CreatableTopic:
+    policy = CreatableTopicConfig(name="cleanup.policy", value=topic.cleanup_policy)
+    return CreatableTopic(
+        name=topic.name,
+        num_partitions=topic.partitions,
+        replication_factor=topic.replicas,
+        configs=[policy] if topic.cleanup_policy else [],
+    )
+
+
+def _refusal(what: str, code: int, message: str | None) -> KafkaError:
+    return KafkaError(ErrorCode(code), f"cannot create {what}: {message or ErrorCode(code).name}")

@@ -1,0 +1,59 @@
+"""Refuses data directories that the node must not or cannot use, before it writes to any of them."""
+
+import os
+from collections.abc import Iterator
+
+from minikafka.server.log.checkpoints import META_PROPERTIES
+from minikafka.server.log.directory import LOCK_FILE
+from minikafka.server.raft_runtime.storage import METADATA_LOG, StorageError
+from minikafka.server.settings.broker import BrokerSettings
+
+
+def is_formatted(path: str) -> bool:
+    return os.access(f"{path}/{META_PROPERTIES}", os.F_OK)
+
+
+def require_usable(settings: BrokerSettings) -> None:
+    """Raise `StorageError` if a directory holds a ZooKeeper broker's data or cannot be written.
+
+    A node that has run before only needs its metadata directory. It takes other directories offline
+    if they fail.
+    """
+    metadata = settings.metadata_log_dir or settings.log_dirs[0]
+    paths = list(dict.fromkeys((metadata, *settings.log_dirs)))
+    # A broker that was migrated to KRaft has a metadata log beside its old meta.properties.
+    if not os.access(f"{metadata}/{METADATA_LOG}", os.F_OK):
+        for path in filter(_is_from_zookeeper, paths):
+            raise StorageError(
+                f"{path} holds the data of a broker that used ZooKeeper. The topics' metadata is "
+                "in ZooKeeper, so minikafka cannot serve this data, and has changed nothing. Use "
+                "an empty directory or volume, or migrate to KRaft with Apache Kafka 3.9 first."
+            )
+    for path in [metadata] if is_formatted(metadata) else paths:
+        for blocked in _unwritable(path):
+            owner = os.stat(blocked).st_uid  # noqa: PTH116  # Importing pathlib would add 4 ms.
+            raise StorageError(
+                f"cannot write to the data directory {path}: {blocked} is read-only, or this "
+                f"process lacks the permission. Nothing was changed. Its owner is user {owner}; "
+                f'change the owner, or run as that user (in a compose file: user: "{owner}").'
+            )
+
+
+def _is_from_zookeeper(path: str) -> bool:
+    try:
+        with open(f"{path}/{META_PROPERTIES}", "rb") as file:  # noqa: PTH123  # As above.
+            words = file.read(1 << 16).split()
+    except OSError:
+        return False  # The directory is new, or `prepare_storage` reports the error.
+    return b"version=0" in words
+
+
+def _unwritable(path: str) -> Iterator[str]:
+    """Yield what prevents writing to the directory `path`, or creating it."""
+    nearest = os.path.abspath(path)  # noqa: PTH100  # As above.
+    while not os.access(nearest, os.F_OK) and nearest != (parent := os.path.dirname(nearest)):  # noqa: PTH120  # As above.
+        nearest = parent
+    # A volume's top directory often is writable for a group, although its contents are not.
+    for each in (nearest, f"{path}/{LOCK_FILE}", f"{path}/{METADATA_LOG}"):
+        if os.access(each, os.F_OK) and not os.access(each, os.W_OK):
+            yield each

@@ -1,0 +1,34 @@
+"""Translates the environment variables of Kafka's container images into plain settings (ADR 57).
+
+`translation.translate` is the entry point. A node imports it only if `has_variables` is true, so
+that a node without such variables starts as fast as possible.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+IN_IMAGE: Final = "MINIKAFKA_IMAGE"
+"""The variable that the Dockerfile sets. It selects the directories and ports of a container."""
+
+_PREFIXES: Final = ("KAFKA_", "CONFLUENT_", "BITNAMI_", "JMX_", "LOG4J_")
+_OTHERS: Final = (
+    "ALLOW_PLAINTEXT_LISTENER",
+    "BROKER_ID_COMMAND",
+    "CLUSTER_ID",
+    "CUSTOM_INIT_SCRIPT",
+    "EXTRA_ARGS",
+    "HOSTNAME_COMMAND",
+    "PORT_COMMAND",
+    "RACK_COMMAND",
+    "STORAGE_FORMAT_ARGS",
+)
+
+
+def is_image_variable(name: str) -> bool:
+    """Return whether one of Kafka's images would read an environment variable with this name."""
+    return name.startswith(_PREFIXES) or name in _OTHERS
+
+
+def has_variables(names: Iterable[str]) -> bool:
+    """Return whether there is anything to translate in an environment with these variables."""
+    return any(name == IN_IMAGE or is_image_variable(name) for name in names)

@@ -1,0 +1,174 @@
+"""Translates the users and passwords of Bitnami's image into JAAS entries and SCRAM users."""
+
+import re
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from minikafka.server.settings.environment.bitnami import CONFIG, mounted_directory
+from minikafka.server.settings.environment.draft import Draft, VariableError
+from minikafka.server.settings.keys.listeners import parse_protocol_map
+from minikafka.server.settings.keys.sasl import JAAS_FILE, jaas_entry
+
+_DEFAULT_PASSWORD: Final = "bitnami"
+#: The mechanisms that use a password, in ascending order of strength.
+_MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
+_ENABLED: Final = "sasl.enabled.mechanisms"
+
+
+class Account(NamedTuple):
+    name: str
+    password: str
+
+
+class Accounts:
+    """Configures the SASL listeners of a node that has Bitnami's variables.
+
+    The constructor adds a mounted JAAS file to `system_properties`. If the operator has supplied
+    any JAAS configuration, the image's default user is not created.
+    """
+
+    def __init__(self, draft: Draft, system_properties: dict[str, str]) -> None:
+        self._draft = draft
+        self._scram_users: dict[str, str] = {}
+        self._with_default_password: set[str] = set()
+        self._protocols = {each.name: each.security_protocol for each in draft.listeners()}
+        mapped = parse_protocol_map(draft.values.get("listener.security.protocol.map", ""))
+        controller = draft.controller_names[0]
+        self._protocols.setdefault(controller, mapped.get(controller, ""))
+        self._names = [name for name, each in self._protocols.items() if each.startswith("SASL")]
+        directories = (mounted_directory(draft), CONFIG) if self._names else ()
+        if path := draft.first_file(*(f"{each}/kafka_jaas.conf" for each in directories)):
+            system_properties.setdefault(JAAS_FILE, path)
+        self._has_file = JAAS_FILE in system_properties
+        self._is_mounted = path is not None
+        self._has_jaas = self._has_file or any(
+            key.endswith(".sasl.jaas.config") for key in draft.values
+        )
+
+    def derive(self) -> dict[str, str]:
+        """Add the settings of all SASL listeners, and return those that a local client needs."""
+        draft = self._draft
+        if not self._names:
+            return {}
+        draft.values.setdefault(_ENABLED, ",".join(_MECHANISMS))
+        of_clients = [name for name in self._names if name not in draft.controller_names]
+        clients = self._clients() if of_clients else []
+        for name in self._names:
+            if name in of_clients:
+                self._broker_listener(name, clients)
+            else:
+                self._controller_listener(name)
+        if self._scram_users:
+            lines = (f"{name}={password}" for name, password in self._scram_users.items())
+            draft.values.setdefault("minikafka.scram.users", "\n".join(lines))
+        if self._with_default_password:
+            draft.warnings.append(
+                "these users have the publicly known default password of Bitnami's image: "
+                + ", ".join(sorted(self._with_default_password))
+            )
+        return self._client_settings(of_clients, clients[0]) if clients else {}
+
+    def _clients(self) -> list[Account]:
+        users = self._draft.take("KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS")
+        secrets = self._draft.take("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS")
+        if self._has_jaas and not (users or secrets):
+            return []
+        names = re.findall(r"[^,;\s]+", users or "user")
+        passwords = re.findall(r"[^,;\s]+", secrets or _DEFAULT_PASSWORD)
+        if len(names) != len(passwords):
+            raise VariableError(
+                "KAFKA_CLIENT_PASSWORDS",
+                f"has {len(passwords)} passwords, but KAFKA_CLIENT_USERS has {len(names)} users; "
+                "commas, semicolons and spaces separate the entries of both lists",
+            )
+        return [
+            _account("KAFKA_CLIENT_USERS", *pair) for pair in zip(names, passwords, strict=True)
+        ]
+
+    def _node_account(self, prefix: str, default_name: str) -> Account | None:
+        name, password = (self._draft.take(f"{prefix}_{each}") for each in ("USER", "PASSWORD"))
+        if not (name or password):
+            return None
+        return _account(f"{prefix}_USER", name or default_name, password or _DEFAULT_PASSWORD)
+
+    def _broker_listener(self, name: str, clients: list[Account]) -> None:
+        values = self._draft.values
+        enabled = self._enabled(name)
+        protocol = values.get("security.inter.broker.protocol", "PLAINTEXT")
+        login = None
+        if name == values.get("inter.broker.listener.name", protocol).strip().upper():
+            # The image would add its default user here, even beside the operator's own users.
+            login = self._node_account("KAFKA_INTER_BROKER", "user") or next(iter(clients), None)
+            if enabled:
+                values.setdefault("sasl.mechanism.inter.broker.protocol", enabled[0])
+        for mechanism in enabled:
+            self._offer(name, mechanism, [*clients, *filter(None, [login])], login)
+
+    def _controller_listener(self, name: str) -> None:
+        values = self._draft.values
+        mechanism = values.setdefault("sasl.mechanism.controller.protocol", "PLAIN").strip()
+        values.setdefault(f"listener.name.{name.lower()}.{_ENABLED}", mechanism)
+        login = self._node_account("KAFKA_CONTROLLER", "controller_user")
+        if login is None and not self._has_file:
+            login = Account("controller_user", _DEFAULT_PASSWORD)
+        if login is not None and mechanism in _MECHANISMS:
+            self._offer(name, mechanism, [login], login)
+
+    def _enabled(self, listener: str) -> list[str]:
+        words = self._draft.words
+        enabled = words(f"listener.name.{listener.lower()}.{_ENABLED}") or words(_ENABLED)
+        return [each for each in enabled if each in _MECHANISMS]
+
+    def _offer(
+        self, listener: str, mechanism: str, accounts: list[Account], login: Account | None
+    ) -> None:
+        """Let `accounts` authenticate on a listener, to which this node connects as `login`."""
+        key = f"listener.name.{listener}.{mechanism}.sasl.jaas.config".lower()
+        is_given = (
+            key in self._draft.values or self._is_mounted or (self._has_file and not accounts)
+        )
+        options = {} if login is None else {"username": login.name, "password": login.password}
+        if mechanism != "PLAIN":
+            accounts = [each for each in accounts if not self._would_reset(each)]
+            self._scram_users.update(accounts)
+        elif is_given:
+            if accounts:
+                text = f"PLAIN on the listener {listener} takes its users from your JAAS "
+                self._draft.warnings.append(text + "configuration, and not from KAFKA_CLIENT_USERS")
+            return
+        else:
+            options |= {f"user_{name}": password for name, password in accounts}
+        self._with_default_password.update(
+            name for name, password in accounts if password == _DEFAULT_PASSWORD
+        )
+        if not is_given:
+            self._draft.values[key] = jaas_entry(mechanism, options)
+
+    def _would_reset(self, account: Account) -> bool:
+        """Return whether storing a default password could undo a change of that password."""
+        directories = self._draft.words("log.dirs") or self._draft.words("log.dir")
+        is_formatted = self._draft.first_file(*(f"{each}/meta.properties" for each in directories))
+        return account.password == _DEFAULT_PASSWORD and is_formatted is not None
+
+    def _client_settings(self, listeners: list[str], user: Account) -> dict[str, str]:
+        draft = self._draft
+        name = draft.take("KAFKA_CLIENT_LISTENER_NAME", "KAFKA_CLIENT_LISTENER").upper() or "CLIENT"
+        enabled = self._enabled(name) if name in listeners else []
+        if not enabled:
+            return {}
+        wanted = draft.take("KAFKA_CLIENT_SASL_MECHANISM")
+        mechanism = wanted if wanted in enabled else max(enabled, key=_MECHANISMS.index)
+        options: Mapping[str, str] = {"username": user.name, "password": user.password}
+        return {
+            "security.protocol": self._protocols[name],
+            "sasl.mechanism": mechanism,
+            "sasl.jaas.config": jaas_entry(mechanism, options),
+        }
+
+
+def _account(variable: str, name: str, password: str) -> Account:
+    if "=" in name or not (name + password).isprintable():
+        raise VariableError(
+            variable, "a user's name cannot contain '=', and a name or password must be one line"
+        )
+    return Account(name, password)

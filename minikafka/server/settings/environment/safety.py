@@ -1,0 +1,61 @@
+"""Stops a node whose variables ask for security that its settings would not provide."""
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from minikafka.server.settings.broker import unprefixed
+from minikafka.server.settings.environment.bitnami import SECURITY_VARIABLES
+from minikafka.server.settings.environment.draft import Draft, VariableError
+
+_LISTENER_KEYS: Final = ("listeners", "advertised.listeners", "listener.security.protocol.map")
+_SECURED_NAME: Final = re.compile(
+    r"([\w-]+)\s*:\s*(?:SSL|SASL_SSL|SASL_PLAINTEXT)\b|\b(SSL|SASL_SSL|SASL_PLAINTEXT)://"
+)
+_TRUE: Final = ("1", "true", "yes")
+
+
+def require_no_lost_security(draft: Draft, lost: Mapping[str, str]) -> None:
+    """Raise `VariableError` if a variable that has no effect would have secured the node.
+
+    `lost` maps each misspelled or overridden variable to the setting that it was meant for.
+    """
+    protocols = {each.name: each.security_protocol for each in draft.listeners()}
+    is_all_open = set(protocols.values()) <= {"PLAINTEXT", ""}
+    for variable, key in lost.items():
+        text, actual = draft.variables[variable].strip(), draft.values.get(key, "").strip()
+        if key in _LISTENER_KEYS:
+            names = ["".join(found) for found in _SECURED_NAME.findall(text.upper())]
+            # A protocol map often lists the protocols under their own names without using them.
+            meant = [name for name in names if f"{name}:{name}" not in text.upper()]
+            is_lost = bool(meant) and (is_all_open or "PLAINTEXT" in map(protocols.get, meant))
+        elif unprefixed(key) == "ssl.client.auth":
+            is_lost = text == "required" != actual and not is_all_open
+        else:
+            is_lost = key == "authorizer.class.name" and bool(text) and not actual
+        if is_lost:
+            raise VariableError(
+                variable,
+                f"this variable is misspelled or overridden, so {key} would not secure the node "
+                "as intended; correct or remove the variable",
+            )
+
+
+def require_intended_plaintext(draft: Draft) -> None:
+    """Raise `VariableError` if Bitnami's variables ask for security, but no listener has any.
+
+    A listener that the operator has declared as PLAINTEXT is intended, unless it is forbidden.
+    """
+    if any(each.security_protocol != "PLAINTEXT" for each in draft.client_listeners):
+        return
+    if draft.words("process.roles") == ("controller",):
+        return
+    allowed = draft.variables.get("ALLOW_PLAINTEXT_LISTENER", "").strip("\"' ").lower()
+    asking = [name for name in SECURITY_VARIABLES if draft.variables.get(name)]
+    if allowed in _TRUE or not (allowed or (asking and "listeners" not in draft.given)):
+        return
+    raise VariableError(
+        "ALLOW_PLAINTEXT_LISTENER" if allowed else asking[0],
+        "no client listener uses TLS or SASL, so anyone could connect. Set KAFKA_CFG_LISTENERS "
+        "and KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, or set ALLOW_PLAINTEXT_LISTENER=yes",
+    )

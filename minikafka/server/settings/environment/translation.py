@@ -1,0 +1,231 @@
+"""Merges a node's environment variables with its other settings, and derives what the images do.
+
+From the lowest to the highest precedence, the sources are `KAFKA_CFG_*`, the properties file,
+`KAFKA_*` and `--override`. Whatever is derived only fills settings that none of them has set.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from minikafka.server.settings.broker import find_setting, is_known, unknown_keys, unprefixed
+from minikafka.server.settings.environment import bitnami, safety, topology
+from minikafka.server.settings.environment.accounts import Accounts
+from minikafka.server.settings.environment.draft import Draft, Files
+from minikafka.server.settings.environment.names import (
+    BITNAMI_ALIASES,
+    BITNAMI_PREFIX,
+    STORE_VARIABLES,
+    key_of,
+)
+from minikafka.server.settings.keys.accepted import is_removed
+from minikafka.server.settings.keys.sasl import system_properties
+from minikafka.server.settings.properties import PropertiesError, parse_properties
+
+_MOUNTED_FILES: Final = (
+    "/mnt/shared/config/server.properties",
+    "/opt/kafka/config/server.properties",
+    f"{bitnami.CONFIG}/server.properties",
+)
+_LOG_LEVELS: Final = {
+    **{level: level for level in ("DEBUG", "INFO", "WARN", "ERROR")},
+    "ALL": "DEBUG",
+    "TRACE": "DEBUG",
+    "FATAL": "ERROR",
+    "OFF": "ERROR",
+}
+#: The JVM options that a node reads; it warns about those among them that it does not use.
+_SECURITY_OPTION: Final = re.compile(
+    r"-D(java\.security|javax\.net|jdk\.|org\.apache\.kafka|com\.sun\.(net|security)|ocsp|ssl\.)"
+)
+
+
+class Sources(NamedTuple):
+    """A node's other sources of settings.
+
+    Attributes:
+        file: The properties file, or None if none was given.
+        defaults: The defaults of options such as `--dev`.
+        stores: The settings of the variables in `STORE_VARIABLES`.
+        missing_stores: For each of those variables whose file is missing, the text by key.
+    """
+
+    file: Mapping[str, str] | None
+    overrides: Mapping[str, str]
+    defaults: Mapping[str, str]
+    stores: Mapping[str, str]
+    missing_stores: Mapping[str, str]
+
+
+class Translation(NamedTuple):
+    """The settings of a node, and what else its variables ask for.
+
+    Attributes:
+        given: The settings from the variables, the file and the overrides.
+        values: Those settings, the defaults, and the derived settings.
+        misspelt: Each variable that resembles a setting, with that setting.
+        ignored: The other variables that have no effect.
+        broker_count: The expected number of brokers, for the defaults of the internal topics.
+        client_settings: The content of Bitnami's producer.properties and consumer.properties.
+        keeps_startup_lines: Whether the log level must not hide the lines that tools wait for.
+    """
+
+    given: dict[str, str]
+    values: dict[str, str]
+    missing_files: dict[str, str]
+    system_properties: dict[str, str]
+    cluster_id: str | None
+    misspelt: list[tuple[str, str]]
+    ignored: list[str]
+    warnings: list[str]
+    broker_count: int
+    client_settings: dict[str, str]
+    in_image: bool
+    replaces_zookeeper: bool
+    keeps_startup_lines: bool
+
+
+def translate(environ: Mapping[str, str], sources: Sources, files: Files) -> Translation:
+    """Return a node's settings. Most of them are validated later, by `BrokerSettings.parse`.
+
+    Raises `SettingError` if a variable is invalid or the node would not be what the variables
+    describe, and `OSError` or `TextFileError` if a file cannot be read.
+    """
+    draft = Draft(environ, files)
+    bitnami.read_secret_files(draft)
+    is_bitnami = bitnami.has_bitnami_variables(draft.variables)
+    lost, misspelt = _merge(draft, sources)
+    topology.derive_listeners(draft, is_bitnami=is_bitnami)
+    topology.derive_topics(draft)
+    topology.choose_data_directory(draft, is_bitnami=is_bitnami)
+    properties = system_properties({**environ, **draft.variables})
+    client_settings = {}
+    if is_bitnami:
+        bitnami.derive_quorum(draft)
+        bitnami.derive_tls(draft)
+        client_settings = _with_stores(Accounts(draft, properties).derive(), draft.values)
+        safety.require_intended_plaintext(draft)
+    safety.require_no_lost_security(draft, lost | misspelt)
+    replaces_zookeeper = topology.replace_zookeeper(draft)
+    broker_count = topology.expected_brokers(draft, is_bitnami=is_bitnami)
+    keeps_startup_lines = _derive_log_level(draft)
+    _serve_health_check(draft)
+    cluster_id = draft.take("CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID")
+    return Translation(
+        given=draft.given,
+        values=draft.values,
+        missing_files=draft.missing_files,
+        system_properties=properties,
+        cluster_id=cluster_id or None,
+        misspelt=[(name, key) for name, key in misspelt.items() if name in draft.unused],
+        ignored=_ignored(draft, draft.unused - misspelt.keys()),
+        warnings=draft.warnings,
+        broker_count=broker_count,
+        client_settings=client_settings,
+        in_image=draft.in_image,
+        replaces_zookeeper=replaces_zookeeper,
+        keeps_startup_lines=keeps_startup_lines,
+    )
+
+
+def _merge(draft: Draft, sources: Sources) -> tuple[dict[str, str], dict[str, str]]:
+    """Put the settings of all sources into the draft.
+
+    Return the overridden variables and the misspelled ones, each with the setting that was meant.
+    """
+    file, is_exclusive = (sources.file, False) if sources.file is not None else _mounted_file(draft)
+    keys: dict[str, str] = {}
+    # The first pass finds the names of the listeners, which the second needs for their settings.
+    for _ in range(2):
+        own = (*draft.listeners(), *draft.listeners("advertised.listeners"))
+        names = {*(each.name for each in own), *draft.controller_names}
+        keys = {name: key for name in sorted(draft.variables) if (key := _key(draft, name, names))}
+        known = {name: key for name, key in keys.items() if is_known(key)}
+        long, short = {}, {}
+        for name, key in () if is_exclusive else known.items():
+            is_long = name.startswith(BITNAMI_PREFIX) or name in BITNAMI_ALIASES
+            (long if is_long else short)[key] = draft.variables[name]
+        draft.given = {**long, **file, **short, **sources.stores, **sources.overrides}
+        draft.values = {**sources.defaults, **draft.given}
+    draft.missing_files = {
+        key: text for key, text in sources.missing_stores.items() if key not in sources.overrides
+    }
+    stores = sources.stores.keys() | sources.missing_stores.keys()
+    draft.unused -= {name for name, key in STORE_VARIABLES.items() if key in stores}
+    lost = {n: key for n, key in known.items() if draft.values.get(key) != draft.variables[n]}
+    draft.unused -= {name for name, key in known.items() if name not in lost and _has_effect(key)}
+    unknown = {key: name for name, key in keys.items() if name not in known and not is_removed(key)}
+    return lost, {unknown[key]: meant for key, meant in unknown_keys(unknown) if meant is not None}
+
+
+def _key(draft: Draft, variable: str, listeners: set[str]) -> str | None:
+    if variable in BITNAMI_ALIASES:
+        return BITNAMI_ALIASES[variable] if draft.in_image else None
+    if variable in bitnami.SECURITY_VARIABLES or "_ADVERTISED_HOST" in variable:
+        return None  # These variables resemble settings, but are not misspelled.
+    key = key_of(variable, listeners)
+    # The images take these variables as unset if they are empty.
+    is_unset = key in ("listeners", "process.roles") and not draft.variables[variable]
+    return None if is_unset else key
+
+
+def _mounted_file(draft: Draft) -> tuple[Mapping[str, str], bool]:
+    """Return the settings of a file that is mounted into the container, and whether that file
+    replaces the variables, as it does in Bitnami's image.
+    """
+    if not draft.in_image:
+        return {}, False
+    exclusive = f"{bitnami.mounted_directory(draft)}/server.properties"
+    path = draft.first_file(exclusive, *_MOUNTED_FILES)
+    if path is None:
+        return {}, False
+    try:
+        found = parse_properties(draft.files.read(path))
+    except PropertiesError as error:
+        raise PropertiesError(f"{path}: {error}") from None
+    if path == exclusive:
+        draft.warnings.append(f"the settings come from {path}, and not from variables")
+    return found, path == exclusive
+
+
+def _has_effect(key: str) -> bool:
+    declared = find_setting(unprefixed(key))
+    return key.startswith("config.providers.") or (declared is not None and declared.acted_upon)
+
+
+def _with_stores(client: dict[str, str], values: Mapping[str, str]) -> dict[str, str]:
+    """Add the node's key store and trust store to the settings of a local client."""
+    stores = ("ssl.keystore.", "ssl.key.", "ssl.truststore.")
+    return client | {key: text for key, text in values.items() if key.startswith(stores)}
+
+
+def _derive_log_level(draft: Draft) -> bool:
+    """Translate the level of Kafka's root logger, and return whether that has hidden INFO lines."""
+    variable = "KAFKA_LOG4J_ROOT_LOGLEVEL"
+    level = _LOG_LEVELS.get(draft.variables.get(variable, "").strip().upper())
+    if level is None or "minikafka.log.level" in draft.values:
+        return False
+    draft.take(variable)
+    draft.values["minikafka.log.level"] = level
+    return level in ("WARN", "ERROR")
+
+
+def _serve_health_check(draft: Draft) -> None:
+    """Let the image's health check reach /readyz, whatever security the listeners have."""
+    if draft.in_image and "minikafka.metrics.port" not in draft.values:
+        draft.values["minikafka.metrics.port"] = "0"
+        draft.values.setdefault("minikafka.metrics.host", "127.0.0.1")
+
+
+def _ignored(draft: Draft, unused: set[str]) -> list[str]:
+    found = []
+    for name in sorted(unused):
+        if any(f":{name}}}" in text for text in draft.values.values()):
+            continue  # A config provider reads the variable.
+        words = draft.variables[name].split() if name.endswith(("_OPTS", "_ARGS")) else []
+        read_count = sum(bool(_SECURITY_OPTION.search(word)) for word in words)
+        if not read_count:
+            found.append(name)
+        elif read_count < len(words):
+            found.append(f"{name} (except for its security options)")
+    return found

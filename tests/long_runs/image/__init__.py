@@ -1,0 +1,1 @@
+"""`make image`: builds the container image, and runs its contents without Docker."""

@@ -1,0 +1,33 @@
+"""Builds the image and runs `checks.py` against it. Further arguments are passed to pytest.
+
+It needs root on Debian or Ubuntu, and installs the missing tools with apt-get. The checks run in a
+network namespace that has only a loopback interface, so that they can contact nothing else.
+"""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from long_runs.image import building
+
+ADDED_BYTES_MAX = 150_000_000
+
+
+def main() -> int:
+    if sys.platform != "linux" or os.geteuid() != 0:
+        sys.exit("make image needs root on Linux, for namespaces and mounts")
+    building.install_tools()
+    building.build_base()
+    building.build_image()
+    added = building.size_bytes(building.IMAGE) - building.size_bytes(building.BASE)
+    sys.stdout.write(f"The image adds {added / 1e6:.0f} MB to its base.\n")
+    sys.stdout.flush()
+    checks = str(Path(__file__).with_name("checks.py"))
+    pytest = [sys.executable, "-m", "pytest", "--quiet", "-s", checks, *sys.argv[1:]]
+    status = subprocess.call(["unshare", "--net", "--mount", *pytest])
+    return status or int(added >= ADDED_BYTES_MAX)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,206 @@
+"""Runs the built image with public compose files, our own examples and testcontainers' commands."""
+
+import shlex
+import socket
+import statistics
+import subprocess
+import tomllib
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+import yaml
+from harness.certificates import Identity, jks
+
+from long_runs.image import building
+from long_runs.image.containers import Network
+from long_runs.image.start_commands import NODE_WITH_SCRAM, SCRIPT, STARTS
+from minikafka.server.settings.keys.sasl import jaas_entry
+from minikafka.server.settings.properties import format_properties
+
+SETUPS = tomllib.loads(Path(__file__).with_name("public_setups.toml").read_text(encoding="utf-8"))
+DATA, BITNAMI = "/var/lib/kafka/data", "/opt/bitnami/kafka"
+AUTHORITY = Identity("CN=authority")
+BROKER = Identity("CN=broker", AUTHORITY, hosts=["localhost", "127.0.0.1"])
+
+
+@pytest.fixture(scope="module")
+def image():
+    interfaces = {name for _, name in socket.if_nameindex()}
+    assert interfaces == {"lo"}, "these checks need their own network namespace: use make image"
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    container = building.buildah("from", "--pull-never", building.IMAGE)
+    yield building.buildah("mount", container), building.configuration()
+    building.buildah("rm", container)
+
+
+@pytest.fixture
+def network(image, tmp_path):
+    with ExitStack() as cleanup:
+        yield Network(*image, tmp_path, cleanup)
+
+
+def assert_round_trip(client, bootstrap, properties=None):
+    """Create a topic, write a record and read it in a group, with scripts from all three places."""
+    to = f"--bootstrap-server {bootstrap} --topic trip"
+    to += f" --command-config {properties}" if properties else ""
+    client.output(f"kafka-topics {to} --create --if-not-exists")
+    client.output(f"echo hello | kafka-console-producer.sh {to}")
+    consumer = "/opt/kafka/bin/kafka-console-consumer.sh --from-beginning --max-messages 1"
+    assert client.output(f"{consumer} {to}") == "hello\n"
+
+
+def put_stores(container, password):
+    certificates = "/bitnami/kafka/config/certs"
+    container.put(f"{certificates}/kafka.keystore.jks", jks(password, [BROKER]))
+    container.put(f"{certificates}/kafka.truststore.jks", jks(password, trusted=[AUTHORITY]))
+
+
+@pytest.mark.parametrize("name", SETUPS)
+def test_public_compose_file(network, name):
+    setup, nodes = SETUPS[name], []
+    for host in setup["hosts"]:
+        lines = setup["variables"].replace("{n}", host[-1]).splitlines()
+        variables = dict(line.split("=", 1) for line in lines)
+        nodes.append(network.create(host, variables, shares_ports=len(setup["hosts"]) > 1))
+    for node in nodes:
+        if "store_password" in setup:
+            put_stores(node, setup["store_password"])
+        node.start()
+    for node in nodes:
+        node.wait_until_healthy()
+        node.wait_for_line("Kafka Server started")
+        node.output(setup.get("check", "true"))
+        node.output(["test", "-f", f"{setup.get('data', DATA)}/meta.properties"])
+    client = network.create("client", {}).start(["sleep", "infinity"])
+    assert client.is_healthy()
+    client.output(f"cub kafka-ready -b {setup['bootstrap']} {len(nodes)} 30")
+    topics = client.output(f"kafka-topics --bootstrap-server {setup['bootstrap']} --list")
+    assert topics.split() == setup.get("topics", [])
+    assert_round_trip(client, setup["bootstrap"])
+    assert [node.stop() for node in nodes] == [0] * len(nodes)
+
+
+def start_as_testcontainers(network, start):
+    node = network.create("kafka", start.variables)
+    node.put("/etc/kafka/secrets/server.keystore.pfx", BROKER.pkcs12("store-secret"))
+    assert not node.start(start.command).is_healthy()
+    node.put(SCRIPT, start.script)
+    if start.awaited_line is None:
+        node.wait_until_healthy()
+    else:
+        node.wait_for_line(start.awaited_line)
+    return node
+
+
+@pytest.mark.parametrize("module", STARTS)
+def test_start_command_of_testcontainers(network, module):
+    assert_round_trip(start_as_testcontainers(network, STARTS[module]), "localhost:9093")
+
+
+def test_testcontainers_for_node_adds_a_scram_user(network):
+    node = start_as_testcontainers(network, NODE_WITH_SCRAM)
+    node.put("/tmp/authority.pem", AUTHORITY.chain_pem)
+    client = {
+        "security.protocol": "SASL_SSL",
+        "sasl.mechanism": "SCRAM-SHA-512",
+        "sasl.jaas.config": jaas_entry("SCRAM-SHA-512", {"username": "app", "password": "secret"}),
+        "ssl.truststore.type": "PEM",
+        "ssl.truststore.location": "/tmp/authority.pem",
+    }
+    node.put("/tmp/client.properties", format_properties(client))
+    assert_round_trip(node, "localhost:9096", "/tmp/client.properties")
+
+
+def example(file):
+    text = (building.PROJECT / "container" / file).read_text(encoding="utf-8")
+    return yaml.safe_load(text)["services"]
+
+
+def test_example_with_registry_and_console(network):
+    services = example("compose.yaml")
+    created = [network.create(name, each.get("environment", {})) for name, each in services.items()]
+    for container in created:
+        container.start(shlex.split(services[container.name].get("command", "")))
+        container.wait_until_healthy()
+    kafka, _, console = created
+    assert_round_trip(kafka, "localhost:9092")
+    schema = '{"schemaType": "PROTOBUF", "schema": "syntax = \\"proto3\\"; message A {}"}'
+    url = "http://registry:8081/subjects/orders-value/versions"
+    assert '"id"' in kafka.output(["curl", "-fsS", "--json", schema, url])
+    console.wait_for_line(r"http://\S+:9080/")
+    assert kafka.output(["curl", "-sS", "-i", "http://console:9080/"]).startswith("HTTP/1.1")
+    assert [each.stop() for each in reversed(created)] == [0, 0, 0]
+
+
+def test_example_with_three_brokers(network):
+    services = example("compose.cluster.yaml").items()
+    nodes = [network.create(n, each["environment"], shares_ports=True) for n, each in services]
+    for node in nodes:
+        node.start()
+    for node in nodes:
+        node.wait_until_healthy()
+    assert_round_trip(nodes[0], "kafka-1:19092")
+    for topic in ("orders", "__consumer_offsets"):
+        describe = f"kafka-topics --bootstrap-server kafka-2:19092 --describe --topic {topic}"
+        assert "ReplicationFactor: 3" in nodes[0].output(describe)
+
+
+def test_time_until_healthy_on_a_read_only_root(network):
+    times_s = []
+    for number in range(5):
+        node = network.create(f"kafka-{number}", {}).start(read_only=True)
+        times_s.append(node.wait_until_healthy())
+        assert "minikafka-broker" in node.output(["cat", "/proc/1/cmdline"])
+        assert node.output(["stat", "--format=%u", "/proc/1"]) == "1000\n"
+        assert node.stop() == 0
+    print(f"\nHealthy after {statistics.median(times_s):.2f} s (median of 5).")  # noqa: T201 -- a result
+
+
+def test_every_extra_works_after_its_symbols_were_stripped(network):
+    modules = (
+        "aiohttp._http_parser, cramjam, cryptography.x509, fastavro._read, jwt, lz4.frame, uvloop"
+    )
+    assert (
+        network.create("python", {})
+        .start(["/opt/minikafka/bin/python", "-c", f"import {modules}"])
+        .wait()
+        == 0
+    )
+
+
+def test_bitnamis_user_certificates_commands_and_scripts(network):
+    variables = {
+        "KAFKA_NODE_ID_COMMAND": "echo $((2 + 3))",
+        "KAFKA_CFG_LISTENERS": "CLIENT://:9092",
+        "KAFKA_CFG_ADVERTISED_LISTENERS": "CLIENT://localhost:9092",
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CLIENT:SASL_SSL",
+        "KAFKA_CFG_INTER_BROKER_LISTENER_NAME": "CLIENT",
+        "KAFKA_CLIENT_USERS": "app",
+        "KAFKA_CLIENT_PASSWORDS_FILE": "/run/secrets/passwords",
+        "KAFKA_CERTIFICATE_PASSWORD": "store-secret",
+    }
+    node = network.create("kafka", variables)
+    node.user = "1001"
+    put_stores(node, "store-secret")
+    node.put("/run/secrets/passwords", "secret\n")
+    node.put("/docker-entrypoint-initdb.d/once.sh", "#!/bin/sh\necho ran >> /bitnami/kafka/ran")
+    for _ in range(2):
+        node.start(["/entrypoint.sh", "/run.sh"]).wait_until_healthy()
+        assert_round_trip(node, "localhost:9092", f"{BITNAMI}/config/producer.properties")
+        assert node.output(["cat", "/bitnami/kafka/ran"]) == "ran\n"
+        assert "node 5 of cluster" in node.log()
+        assert node.stop() == 0
+
+
+def test_volume_of_another_user_is_left_untouched(network):
+    node = network.create("kafka", {"KAFKA_CFG_NODE_ID": "1"})
+    node.user = "1001"
+    node.start().wait_until_healthy()
+    node.stop()
+    volume = node.root / "bitnami"
+    before = {path: path.stat().st_mtime_ns for path in volume.rglob("*")}
+    node.user = "1000"
+    assert node.start().wait() == 1
+    assert 'user: "1001"' in node.log()
+    assert {path: path.stat().st_mtime_ns for path in volume.rglob("*")} == before
