@@ -17,7 +17,7 @@ NOT_QUICK := node/test_main_process.py node/test_process_logging.py api/test_eve
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools metrics test-kit bench answers clean
+.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools metrics test-kit image bench answers clean
 
 ##@ Every day
 
@@ -129,6 +129,10 @@ console: browser foreign  ## run all scenes, test the console on Apache Kafka an
 test-kit: $(VENV)/.test  ## try the wheel's pytest plugin in empty projects and with eight workers
 	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.installations $(KIT_PYTHONS)
 	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.parallel_runs
+
+image: $(VENV)/.test  ## build the container image and run it with public compose files; needs root; ten minutes
+	$(INSTALL) 'pyyaml>=6'
+	PYTHONPATH=tests $(BIN)/python -m long_runs.image $(PYTEST_ARGS)
 
 ##@ Measurements
 

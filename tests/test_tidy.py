@@ -108,6 +108,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/node/banner.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/server/raft_core/election_state.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/server/node/command.py", rules.imports, "TemporaryDirectory", _OPTIONAL),
+    ("minikafka/server/node/co*.py", rules.imports, "node.container", _NOT_AT_START),
+    ("minikafka/server/node/broker.py", rules.imports, "provision", _NOT_AT_START),
     ("minikafka/testing/http_api.py", rules.repeatable, "time.", "clients send in real time"),
     ("minikafka/testing/timing.py", rules.repeatable, "time.", "a test waits in real time"),
     ("minikafka/testing/client_loop.py", rules.supervised, "threads", "a loop beside the test's"),

@@ -69,7 +69,8 @@ async def examine_node(
     host = observe_host(settings, start.user)
     # The container image uses CLUSTER_ID only to format empty directories, so it does not affect a
     # running node.
-    cluster_id = start.cluster_id or (None if host.process else os.environ.get("CLUSTER_ID"))
+    of_image = None if host.process or not loaded.translation else loaded.translation.cluster_id
+    cluster_id = start.cluster_id or of_image
     report = Report.of([*judge_host(settings, host, cluster_id), *_misspelt(loaded)])
     report += await _examine_quorum(start.file, settings, host, timeout_s)
     unseen = [] if host.process else [_UNSEEN_PROCESS]

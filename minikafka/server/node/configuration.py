@@ -73,7 +73,7 @@ def load(
     `from_file` holds the contents of server.properties, or None if no file was given. Raises
     `PropertiesError` if an override is malformed, or if a file was given but no source sets
     anything. This keeps a node from starting with defaults after its file was truncated. Raises
-    `SettingError` for unusable variables. The values are validated later, by `BrokerSettings.parse`.
+    `SettingError` for unusable variables. `BrokerSettings.parse` validates the values later.
     """
     from_overrides, environ, defaults = parse_overrides(overrides), environ or {}, defaults or {}
     given = {**(from_file or {}), **from_overrides}

@@ -42,7 +42,7 @@ def read_properties(path: str) -> dict[str, str]:
 def write_text(path: str, text: str) -> None:
     """Write a file. If it is new, only its owner can read it. Raises `OSError`."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with open(descriptor, "w", encoding="utf-8") as file:
+    with os.fdopen(descriptor, "w", encoding="utf-8") as file:
         file.write(text)
 
 

@@ -159,14 +159,7 @@ class BrokerServer:
         quorum.on_publish(services.channels.publish)
         quorum.on_publish(services.departed_brokers.publish)
         _start_replication(services, lifecycle)
-        assignments = AssignmentsManager(
-            self._settings.node_id,
-            image=quorum.image,
-            replicas=replicas,
-            lifecycle=lifecycle,
-            controller=self._controller,
-        )
-        self._scope.spawn(assignments.run(), "assign replicas to directories")
+        self._start_assignments(services)
         self._status.enter(Phase.UNFENCING)
         await unless_failed(failed, lifecycle.unfence())
         for each in coordinators:
@@ -179,6 +172,16 @@ class BrokerServer:
         services.producer_ids.start()
         _log_available_upgrades(quorum.image)
         self._logs.start_background_tasks(self._dynamic_config)
+
+    def _start_assignments(self, services: BrokerServices) -> None:
+        assignments = AssignmentsManager(
+            self._settings.node_id,
+            image=self._quorum.image,
+            replicas=services.replicas,
+            lifecycle=self._lifecycle,
+            controller=self._controller,
+        )
+        self._scope.spawn(assignments.run(), "assign replicas to directories")
 
     async def stop(self, *, is_controlled: bool) -> None:
         """Stop serving clients. Delayed requests are completed before the connections close.

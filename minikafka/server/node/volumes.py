@@ -1,4 +1,4 @@
-"""Refuses data directories that the node must not or cannot use, before it writes to any of them."""
+"""Refuses data directories that the node must not or cannot use, before it writes to them."""
 
 import os
 from collections.abc import Iterator

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from minikafka.extras import install_hint
+from minikafka.server.settings.jaas_text import jaas_entry
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
-from minikafka.server.settings.keys.sasl import jaas_entry
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.other_tools import real_import, real_os
 from minikafka.testing.security.options import ADMIN, ClientListener, SecurityOptions

@@ -1,13 +1,13 @@
 """Translates the users and passwords of Bitnami's image into JAAS entries and SCRAM users."""
 
 import re
-from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from minikafka.server.settings.environment.bitnami import CONFIG, mounted_directory
 from minikafka.server.settings.environment.draft import Draft, VariableError
+from minikafka.server.settings.jaas_text import jaas_entry
 from minikafka.server.settings.keys.listeners import parse_protocol_map
-from minikafka.server.settings.keys.sasl import JAAS_FILE, jaas_entry
+from minikafka.server.settings.keys.sasl import JAAS_FILE
 
 _DEFAULT_PASSWORD: Final = "bitnami"
 #: The mechanisms that use a password, in ascending order of strength.
@@ -158,7 +158,7 @@ class Accounts:
             return {}
         wanted = draft.take("KAFKA_CLIENT_SASL_MECHANISM")
         mechanism = wanted if wanted in enabled else max(enabled, key=_MECHANISMS.index)
-        options: Mapping[str, str] = {"username": user.name, "password": user.password}
+        options = {"username": user.name, "password": user.password}
         return {
             "security.protocol": self._protocols[name],
             "sasl.mechanism": mechanism,

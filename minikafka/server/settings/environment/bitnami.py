@@ -76,7 +76,7 @@ def mounted_directory(draft: Draft) -> str:
 
 
 def derive_quorum(draft: Draft) -> None:
-    """Add the KRaft settings that Bitnami's image has by default, or takes from its own variables."""
+    """Add the KRaft settings that Bitnami's image has by default or takes from its variables."""
     values = draft.values
     if "controller.quorum.voters" not in values and (
         text := draft.take("KAFKA_INITIAL_CONTROLLERS")
@@ -97,7 +97,7 @@ def derive_quorum(draft: Draft) -> None:
 
 
 def derive_tls(draft: Draft) -> None:
-    """Configure the TLS listeners with the mounted certificates. Explicit settings take precedence."""
+    """Configure the TLS listeners with the mounted certificates, unless settings do so."""
     listeners = [each for each in draft.listeners() if each.security_protocol.endswith("SSL")]
     protocols = draft.values.get("listener.security.protocol.map", "").upper().replace(" ", "")
     calls_tls = any(
