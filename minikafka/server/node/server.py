@@ -113,9 +113,14 @@ class BrokerServer:
         """Send a heartbeat immediately to report the failed log directory to the controller."""
         self._lifecycle.send_heartbeat_now()
 
-    async def start(self, failed: asyncio.Future[None], **node_arguments: Any) -> None:
+    async def start(
+        self,
+        failed: asyncio.Future[None],
+        provision: Callable[[], Coroutine[Any, Any, None]],
+        **node_arguments: Any,
+    ) -> None:
         """Start the broker role: register with the controller, load the logs, wait to be unfenced,
-        and then accept clients.
+        call `provision`, and then accept clients.
 
         Startup is aborted if the `failed` future completes. `node_arguments` holds the arguments of
         `NodeServices`. Raises `StartError`, `KafkaError`, `ListenError` or `OSError`.
@@ -155,18 +160,12 @@ class BrokerServer:
         quorum.on_publish(services.channels.publish)
         quorum.on_publish(services.departed_brokers.publish)
         _start_replication(services, lifecycle)
-        assignments = AssignmentsManager(
-            self._settings.node_id,
-            image=quorum.image,
-            replicas=replicas,
-            lifecycle=lifecycle,
-            controller=self._controller,
-        )
-        self._scope.spawn(assignments.run(), "assign replicas to directories")
+        self._start_assignments(services)
         self._status.enter(Phase.UNFENCING)
         await unless_failed(failed, lifecycle.unfence())
         for each in coordinators:
             each.start()
+        await provision()
         if self._intercept is not None:
             dispatcher.interceptor = self._intercept(dispatcher)
         refuse = partial(illegal_sasl_state_response, services, SERVED)
@@ -174,6 +173,16 @@ class BrokerServer:
         services.producer_ids.start()
         _log_available_upgrades(quorum.image)
         self._logs.start_background_tasks(self._dynamic_config)
+
+    def _start_assignments(self, services: BrokerServices) -> None:
+        assignments = AssignmentsManager(
+            self._settings.node_id,
+            image=self._quorum.image,
+            replicas=services.replicas,
+            lifecycle=self._lifecycle,
+            controller=self._controller,
+        )
+        self._scope.spawn(assignments.run(), "assign replicas to directories")
 
     async def stop(self, *, is_controlled: bool) -> None:
         """Stop serving clients. Delayed requests are completed before the connections close.

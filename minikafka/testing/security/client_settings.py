@@ -5,14 +5,16 @@ a given user.
 from __future__ import annotations
 
 import ssl
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from importlib import import_module
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
 
 from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
+from minikafka.server.settings.jaas_text import jaas_entry
 from minikafka.testing.other_tools import real_time_ns
-from minikafka.testing.security.keys import Keys, jaas_entry
+from minikafka.testing.security.keys import Keys
+from minikafka.testing.security.options import ClientListener
 
 Settings = dict[str, Any]
 
@@ -39,7 +41,12 @@ class _Credentials(NamedTuple):
 
 
 def client_settings(
-    client: str, bootstrap: str, keys: Keys | None, user: str, password: str | None = None
+    client: str,
+    bootstrap: str,
+    keys: Keys | None,
+    listener: ClientListener,
+    user: str,
+    password: str | None = None,
 ) -> Settings:
     """Return the connection settings of the library `client` for `user`.
 
@@ -48,33 +55,22 @@ def client_settings(
     """
     if client not in _CLIENTS:
         raise ValueError(f"unknown client library {client!r}; use one of {', '.join(_CLIENTS)}")
-    credentials = _Credentials() if keys is None else _credentials(keys, user, password)
+    credentials = _Credentials() if keys is None else _credentials(keys, listener, user, password)
     settings = _CLIENTS[client](bootstrap, credentials)
     return {key: value for key, value in settings.items() if value is not None}
 
 
-def as_properties_file(settings: Mapping[str, str]) -> bytes:
-    """Encode settings as a properties file for the `--command-config` option of Kafka's tools.
-
-    The tools read Latin-1, so all non-ASCII characters are escaped.
-    """
-    lines = []
-    for key, value in settings.items():
-        data = value.replace("\\", "\\\\").encode("utf-16-be")
-        units = (int.from_bytes(data[at : at + 2]) for at in range(0, len(data), 2))
-        lines.append(f"{key}=" + "".join(chr(u) if u < 127 else f"\\u{u:04x}" for u in units))
-    return "\n".join([*lines, ""]).encode()
-
-
-def _credentials(keys: Keys, user: str, password: str | None) -> _Credentials:
+def _credentials(
+    keys: Keys, listener: ClientListener, user: str, password: str | None
+) -> _Credentials:
     options = keys.options
     options.require_user(user)
-    ca_file = keys.ca_file if options.has_tls else None
-    key_file = keys.key_file(user) if options.kind == "mtls" else None
-    credentials = _Credentials(options.protocol, ca_file, key_file, options.mechanism)
-    if options.mechanism == "OAUTHBEARER":
+    ca_file = keys.ca_file if listener.has_tls else None
+    key_file = keys.key_file(user) if listener.kind == "mtls" else None
+    credentials = _Credentials(listener.protocol, ca_file, key_file, listener.mechanism)
+    if listener.mechanism == "OAUTHBEARER":
         return credentials._replace(token_user=user)
-    if options.mechanism is not None:
+    if listener.mechanism is not None:
         password = options.passwords[user] if password is None else password
         return credentials._replace(user=user, password=password)
     return credentials
