@@ -67,3 +67,22 @@ jobs:
       # The Makefile installs these only when it runs as root. The runner already has Chromium.
       - run: sudo apt-get update && sudo apt-get install --yes kcat zsh fish
       - run: make interop browser
+
+  # These runners use no make, so that the jobs also try the commands of the README.
+  other-systems:
+    name: ${{ matrix.system }}, Python ${{ matrix.python }}
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [windows-latest, macos-latest]
+        python: ["3.11", "3.14"]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: ${{ matrix.python }}
+      - run: python -m pip install ".[compression,console]"
+      - run: python -m pip install pytest pytest-asyncio pytest-timeout
+      - run: python -m pytest --quiet tests/platforms

@@ -57,6 +57,7 @@ def is_refusal(error: OSError) -> bool:
     quotes all the errors.
     """
     if error.errno is not None or isinstance(error, ConnectionRefusedError):
-        return error.errno == ECONNREFUSED
-    text = str(error)
+        # asyncio's default loop on Windows raises this class with an unrelated errno.
+        return isinstance(error, ConnectionRefusedError) or error.errno == ECONNREFUSED
+    text = str(error).replace("[WinError 1225]", f"[Errno {ECONNREFUSED}]")
     return 0 < text.count("[Errno ") == text.count(f"[Errno {ECONNREFUSED}]")

@@ -52,7 +52,7 @@ class Result:
         directory.mkdir(parents=True, exist_ok=True)
         text = json.dumps({"run": asdict(self.run), "rows": rows})
         partial = directory / f"{self.experiment.name}.partial"
-        partial.write_text(text + "\n", encoding="utf-8")
+        partial.write_text(text + "\n", encoding="utf-8", newline="\n")
         partial.replace(partial.with_suffix(".json"))
 
 

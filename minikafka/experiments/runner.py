@@ -17,6 +17,7 @@ from minikafka.experiments.lab.meters import OtherLoad, describe_machine, now_s
 from minikafka.experiments.results import Result, Run
 from minikafka.experiments.table import Row, median_rows
 from minikafka.runtime.clock import WallClock
+from minikafka.runtime.parent import stop_signals
 from minikafka.testing import ClusterError
 from minikafka_client import ClientError
 
@@ -112,12 +113,8 @@ def interrupt_on_termination() -> Iterator[None]:
     with ExitStack() as restore:
         # A shell starts background jobs with SIGINT ignored, so restore its default handler. Leave
         # an ignored SIGHUP alone, because that is how nohup works.
-        handlers: dict[int, Callable[..., None]] = {
-            signal.SIGINT: signal.default_int_handler,
-            signal.SIGTERM: interrupt,
-        }
-        if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:
-            handlers[signal.SIGHUP] = interrupt
+        handlers: dict[int, Callable[..., None]] = dict.fromkeys(stop_signals(), interrupt)
+        handlers[signal.SIGINT] = signal.default_int_handler
         for number, handler in handlers.items():
             restore.callback(signal.signal, number, signal.signal(number, handler))
         yield

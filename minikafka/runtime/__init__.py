@@ -3,4 +3,6 @@
 Time, sockets, timers and tasks are provided by the running event loop. This package adds what the
 event loop lacks: disk access (`disk`, `local_disk`), the wall clock and the clock for data expiry
 (`clock`), supervised tasks (`tasks`), and randomness (`entropy`).
+
+Only this package may depend on the operating system. Most of those differences are in `system`.
 """

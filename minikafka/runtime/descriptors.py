@@ -2,13 +2,10 @@
 
 import errno
 import os
-from contextlib import suppress
-from resource import RLIM_INFINITY, RLIMIT_NOFILE, getrlimit, setrlimit
 from typing import Final, NamedTuple
 
-_LIMIT_MAX: Final = 1 << 20
-_MACOS_OPEN_MAX: Final = 10_240
-"""macOS reports an unlimited hard limit, but may reject a soft limit above this value."""
+from minikafka.runtime.system import descriptor_limits
+
 METADATA_FILES: Final = 8
 
 
@@ -33,27 +30,10 @@ class DescriptorShares(NamedTuple):
 
 def descriptor_shares() -> DescriptorShares:
     """Divide the process's current file descriptor limit among its uses."""
-    limit = _bounded(getrlimit(RLIMIT_NOFILE)[0])
+    limit = descriptor_limits()[0]
     shares = (limit // 4, limit // 16, 16 + limit // 32, 8 + limit // 64)
     clients = limit - sum(shares) - METADATA_FILES - 48
     return DescriptorShares(limit, *shares, max(clients, 8))
-
-
-def raise_descriptor_limit() -> None:
-    """Raise the soft limit on open files to the hard limit, as the JVM does.
-
-    The usual soft limit of 1,024 only exists to protect programs that use `select`.
-    """
-    soft, hard = getrlimit(RLIMIT_NOFILE)
-    for wanted in (_bounded(hard), min(_bounded(hard), _MACOS_OPEN_MAX)):
-        with suppress(ValueError, OSError):  # On failure, the current limit stays in effect.
-            if wanted > _bounded(soft):
-                setrlimit(RLIMIT_NOFILE, (wanted, hard))
-            return
-
-
-def _bounded(limit: int) -> int:
-    return _LIMIT_MAX if limit == RLIM_INFINITY else min(limit, _LIMIT_MAX)
 
 
 def has_free_descriptor() -> bool:

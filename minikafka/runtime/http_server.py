@@ -18,6 +18,7 @@ from http import HTTPStatus
 from typing import Any, Final, NamedTuple, TypeVar
 
 from minikafka.runtime.connection_table import ConnectionTable
+from minikafka.runtime.event_loop import SelectorLoop
 from minikafka.runtime.tasks import Scope
 
 T = TypeVar("T")
@@ -72,7 +73,7 @@ class HttpServer:
         self._node_loop = asyncio.get_running_loop()
         self._listener = _listen(host, port)
         self.port: int = self._listener.getsockname()[1]
-        self._loop = asyncio.SelectorEventLoop()
+        self._loop = SelectorLoop()
         self._closing = asyncio.Event()
         self._table = ConnectionTable[asyncio.Task[None]](CONNECTIONS_MAX)
         self._connections = Scope("http", log_failure)

@@ -31,6 +31,8 @@ from importlib.util import (
 from struct import Struct
 from types import CodeType, ModuleType
 
+from minikafka.runtime.system import open_unnamed_file, pread, pwrite
+
 _LOG = logging.getLogger("minikafka.imports")
 
 _PIECE_S = 0.0005
@@ -128,7 +130,7 @@ def _modules(package: str, directory: str, without: Sequence[str]) -> Iterator[t
 
 
 class _Archive:
-    """Stores bytes in an unlinked temporary file, or in memory if the file is not writable."""
+    """Stores bytes in an unlinked temporary file, or in memory if there is no such file."""
 
     def __init__(self) -> None:
         self._descriptor = -1
@@ -137,12 +139,8 @@ class _Archive:
     def add(self, content: bytes) -> _Kept:
         with suppress(OSError):  # The file system may be read-only or full.
             if self._descriptor < 0:
-                # Avoid `tempfile`, because importing it would use as much memory as the archive
-                # saves.
-                path = f"{os.environ.get('TMPDIR') or '/tmp'}/minikafka-{os.urandom(8).hex()}"
-                self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
-                os.unlink(path)
-            if os.pwrite(self._descriptor, content, self._size) == len(content):
+                self._descriptor = open_unnamed_file()
+            if pwrite(self._descriptor, content, self._size) == len(content):
                 start, self._size = self._size, self._size + len(content)
                 return slice(start, self._size)
         return content
@@ -150,7 +148,7 @@ class _Archive:
     def read(self, kept: _Kept) -> bytes:
         if isinstance(kept, bytes):
             return kept
-        return os.pread(self._descriptor, kept.stop - kept.start, kept.start)
+        return pread(self._descriptor, kept.stop - kept.start, kept.start)
 
 
 class _PinnedFinder:

@@ -8,6 +8,8 @@ from contextlib import suppress
 from threading import Condition, Thread
 from typing import Final
 
+from minikafka.runtime.system import write_to_stream
+
 QUEUED_BYTES_MAX: Final = 1 << 20
 _FLUSH_TIMEOUT_S: Final = 1.0
 
@@ -79,7 +81,7 @@ class LineWriter:
         rest = memoryview(data)
         while rest:
             try:
-                rest = rest[os.write(self._descriptor, rest) :]
+                rest = rest[write_to_stream(self._descriptor, rest) :]
             except BlockingIOError:  # Another process has made the descriptor non-blocking.
                 select.select((), (self._descriptor,), ())
             except OSError:  # The reader has exited, or the disk is full.

@@ -1,4 +1,4 @@
-"""The implementation of `Disk` for a local POSIX file system.
+"""The implementation of `Disk` for a local file system.
 
 Most operations are plain system calls on the event loop's thread. Operations that wait for the
 storage device run in worker threads, which start on first use: one thread for fsync and atomic
@@ -15,15 +15,22 @@ import os
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from contextlib import suppress
-from fcntl import LOCK_EX, LOCK_NB, flock
 from functools import partial
 from threading import Lock as ThreadLock
 from time import sleep
 
 from minikafka.runtime.descriptors import descriptor_shares, lacks_descriptors
 from minikafka.runtime.disk import FileStatus
-from minikafka.runtime.fsync import sync, sync_if_exists, sync_path
-from minikafka.runtime.local_file import InThread, LocalFile, OpenFiles
+from minikafka.runtime.local_file import InThread, LocalFile, OpenFiles, sync_if_exists
+from minikafka.runtime.system import (
+    OPEN_FLAGS,
+    change_name,
+    disk_space,
+    lock_file,
+    start_syncing_everything,
+    sync,
+    sync_path,
+)
 from minikafka.runtime.tasks import yield_to_loop
 
 _SYNC_ALL_FROM = 64
@@ -37,7 +44,7 @@ _DESCRIPTOR_WAIT_S = 0.02
 
 
 class LocalLock:
-    """A file lock that is held with flock(2)."""
+    """A lock that lasts as long as a file's descriptor is open."""
 
     __slots__ = ("_fd",)
 
@@ -176,7 +183,8 @@ class LocalDisk:
 
     def scan(self, path: str) -> list[FileStatus]:
         with self._with_descriptor(os.scandir, path) as entries:
-            found = [_status(entry.name, entry.stat()) for entry in entries]
+            # On Windows, `entry.stat()` can return an old size for a file that is open.
+            found = [_status(entry.name, os.stat(entry.path)) for entry in entries]
         found.sort(key=lambda status: status.name)
         return found
 
@@ -189,26 +197,24 @@ class LocalDisk:
             os.mkdir(path, 0o750)
 
     def rmdir(self, path: str) -> None:
-        os.rmdir(path)
+        change_name(os.rmdir, path)
 
     def rename(self, source: str, target: str) -> None:
-        os.replace(source, target)
+        change_name(os.replace, source, target)
 
     def unlink(self, path: str) -> None:
-        os.unlink(path)
+        change_name(os.unlink, path)
 
     def free_space(self, path: str) -> int:
-        status = os.statvfs(path)
-        return status.f_bavail * status.f_frsize
+        return disk_space(path)[0]
 
     def total_space(self, path: str) -> int:
-        status = os.statvfs(path)
-        return status.f_blocks * status.f_frsize
+        return disk_space(path)[1]
 
     def lock(self, path: str) -> LocalLock:
-        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+        fd = os.open(path, os.O_RDWR | os.O_CREAT | OPEN_FLAGS, 0o644)
         try:
-            flock(fd, LOCK_EX | LOCK_NB)
+            lock_file(fd)
         except OSError:
             os.close(fd)
             raise
@@ -257,7 +263,7 @@ def _status(name: str, result: os.stat_result) -> FileStatus:
 
 
 def _read_bytes(path: str) -> bytes:
-    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    fd = os.open(path, os.O_RDONLY | OPEN_FLAGS)
     try:
         parts = []
         while part := os.read(fd, 1 << 20):
@@ -275,7 +281,7 @@ def _sync_paths(paths: tuple[str, ...]) -> None:
         return
     from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
 
-    os.sync()  # sync(2) reports no errors, so each file still needs an fsync.
+    start_syncing_everything()  # It reports no errors, so each file still needs an fsync.
     with ThreadPoolExecutor(_SYNCS_AT_ONCE, thread_name_prefix="minikafka-sync") as pool:
         for every in (paths, directories):
             list(pool.map(sync_if_exists, every))  # This raises the first error.
@@ -289,9 +295,9 @@ def remove_paths(paths: tuple[str, ...]) -> None:
                 with os.scandir(path) as entries:
                     inside = tuple(entry.path for entry in entries)
                 remove_paths(inside)
-                os.rmdir(path)
+                change_name(os.rmdir, path)
             else:
-                os.unlink(path)
+                change_name(os.unlink, path)
 
 
 def _replace_file_locked(lock: ThreadLock, path: str, data: bytes, *, durable: bool) -> None:
@@ -301,7 +307,7 @@ def _replace_file_locked(lock: ThreadLock, path: str, data: bytes, *, durable: b
 
 def _replace_file(path: str, data: bytes, *, durable: bool) -> None:
     temporary = f"{path}.tmp"
-    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o640)
+    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | OPEN_FLAGS, 0o640)
     try:
         rest = memoryview(data)
         while rest:
@@ -310,6 +316,6 @@ def _replace_file(path: str, data: bytes, *, durable: bool) -> None:
             sync(fd)
     finally:
         os.close(fd)
-    os.replace(temporary, path)
+    change_name(os.replace, temporary, path)
     if durable:
         sync_path(os.path.dirname(path))

@@ -10,14 +10,15 @@ are evicted last. If a pinned file is evicted and then closed, those byte ranges
 import errno
 import os
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from operator import attrgetter
 from typing import TypeVar
 
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.fsync import sync_data, sync_if_exists
 from minikafka.runtime.preallocation import FROM_BYTES, preallocate
+from minikafka.runtime.system import OPEN_FLAGS, pread, pwrite, pwritev, sync_data, sync_path
 
 _CLOSED = -1
 _BUFFERS_PER_WRITE = 1024
@@ -26,6 +27,11 @@ _EVICTION_SCAN_MAX = 32
 
 ResultT = TypeVar("ResultT")
 InThread = Callable[..., Awaitable[None]]
+
+
+def sync_if_exists(path: str) -> None:
+    with suppress(FileNotFoundError):
+        sync_path(path)
 
 
 class OpenFiles:
@@ -51,7 +57,7 @@ class OpenFiles:
         """
         if len(self._files) >= self._limit:
             self.evict_one()
-        return self.with_descriptor(os.open, path, os.O_RDWR | os.O_CLOEXEC | flags, 0o644)
+        return self.with_descriptor(os.open, path, os.O_RDWR | OPEN_FLAGS | flags, 0o644)
 
     def with_descriptor(self, work: Callable[..., ResultT], *arguments: object) -> ResultT:
         """Call `work` and return its result. If it fails because the process is out of file
@@ -154,14 +160,14 @@ class LocalFile:
         position = self.size
         if len(buffers) == 1:
             size = len(buffers[0])
-            written = os.pwrite(fd, buffers[0], position)
+            written = pwrite(fd, buffers[0], position)
         else:
             if len(buffers) > _BUFFERS_PER_WRITE:
                 buffers = (b"".join(buffers),)
             size = 0
             for buffer in buffers:
                 size += len(buffer)
-            written = os.pwritev(fd, buffers, position)
+            written = pwritev(fd, buffers, position)
         if written != size:
             self._finish_short_write(fd, b"".join(buffers), position, written)
         self.size = position + size
@@ -174,7 +180,7 @@ class LocalFile:
         if fd < 0:
             fd = self._open()
         self.touched = True
-        return os.pread(fd, size, position)
+        return pread(fd, size, position)
 
     def truncate(self, size: int) -> None:
         """Shrink the file to `size` bytes. Do nothing if the file is not larger than that."""
@@ -299,7 +305,7 @@ class LocalFile:
         """
         try:
             while written < len(data):
-                more = os.pwrite(fd, data[written:], position + written)
+                more = pwrite(fd, data[written:], position + written)
                 if more == 0:
                     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), self.path)
                 written += more

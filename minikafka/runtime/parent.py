@@ -5,9 +5,15 @@ import os
 import signal
 import stat
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
+from minikafka.runtime.system import HANGUP, INTERRUPT_SIGNALS, is_detached, parent_exit_check
+
 _CHECK_INTERVAL_S: Final = 0.2
+
+Parent = Callable[[Callable[[], object]], object]
+"""A function that arranges for a callback to run on the event loop when the parent is gone."""
 
 
 def stop_signals() -> list[signal.Signals]:
@@ -15,23 +21,14 @@ def stop_signals() -> list[signal.Signals]:
 
     SIGHUP is not included if the process was started with `nohup`.
     """
-    is_nohup = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
-    return [signal.SIGTERM, signal.SIGINT, *([] if is_nohup else [signal.SIGHUP])]
+    is_nohup = signal.getsignal(HANGUP) is signal.SIG_IGN
+    return [*INTERRUPT_SIGNALS, *([] if is_nohup else [HANGUP])]
 
 
-def is_detached() -> bool:
-    """Return whether this process was started to outlive its parent, with `&`, nohup or setsid.
-
-    Call this before installing signal handlers. A script's `&` makes the process ignore SIGINT, and
-    nohup makes it ignore SIGHUP. An interactive shell and setsid both make it a process group
-    leader.
-    """
-    handlers = (signal.getsignal(signal.SIGINT), signal.getsignal(signal.SIGHUP))
-    return signal.SIG_IGN in handlers or os.getpgrp() == os.getpid()
-
-
-def parent_to_follow(asked: bool | None, *, is_temporary: bool, has_any_port: bool) -> int | None:
-    """Return the parent's pid if this process should exit with its parent, and None otherwise.
+def parent_to_follow(
+    asked: bool | None, *, is_temporary: bool, has_any_port: bool
+) -> Parent | None:
+    """Return the parent if this process should exit with it, and None otherwise.
 
     `asked` is the user's explicit choice. If it is None, the process exits with its parent only if
     its data is temporary and one of these conditions holds:
@@ -41,28 +38,40 @@ def parent_to_follow(asked: bool | None, *, is_temporary: bool, has_any_port: bo
       pipe knows the port.
     """
     if asked is None:
-        asked = is_temporary and (not is_detached() or (has_any_port and _writes_to_pipe()))
-    return os.getppid() if asked else None
+        asked = is_temporary and (not is_detached() or (has_any_port and is_pipe(1)))
+    return partial(_poll, parent_exit_check()) if asked else None
 
 
-def _writes_to_pipe() -> bool:
+def follow_stdin(callback: Callable[[], object]) -> None:
+    """Run `callback` when the pipe on stdin is closed. This function is a `Parent`.
+
+    A parent can close the pipe to request a graceful shutdown, which no signal can do on Windows.
+    The operating system closes the pipe if the parent is killed.
+    """
+    from minikafka.runtime.pipes import PipeWatch  # Imported late for a faster startup.
+
+    PipeWatch(0, callback)
+
+
+def is_pipe(fd: int) -> bool:
     try:
-        mode = os.fstat(1).st_mode
+        mode = os.fstat(fd).st_mode
     except OSError:
         return False
     return stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode)
 
 
-def call_when_orphaned(parent: int | None, callback: Callable[[], object]) -> None:
-    """Run `callback` on the event loop when the process with the pid `parent` exits.
+def call_when_orphaned(parent: Parent | None, callback: Callable[[], object]) -> None:
+    """Run `callback` on the event loop when `parent` is gone. If it is None, do nothing."""
+    if parent is not None:
+        parent(callback)
 
-    If `parent` is None, do nothing.
 
-    This function polls. The parent death signal on Linux fires when the parent thread exits, not
-    the process, and macOS has no such signal.
+def _poll(has_exited: Callable[[], bool], callback: Callable[[], object]) -> None:
+    """Poll, because the parent death signal on Linux fires when the parent thread exits, not the
+    process, and other systems have no such signal.
     """
-    if parent == os.getppid():
-        loop = asyncio.get_running_loop()
-        loop.call_later(_CHECK_INTERVAL_S, call_when_orphaned, parent, callback)
-    elif parent is not None:
+    if has_exited():
         callback()
+    else:
+        asyncio.get_running_loop().call_later(_CHECK_INTERVAL_S, _poll, has_exited, callback)

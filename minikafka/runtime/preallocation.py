@@ -8,6 +8,7 @@ The file size does not change. Where preallocation is not supported, writes are 
 import os
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache
 
 FROM_BYTES = 8 << 20
@@ -39,11 +40,11 @@ def preallocate(fd: int, end: int) -> int:
 
 
 def _free_bytes(fd: int) -> int:
-    try:
-        status = os.fstatvfs(fd)
-    except OSError:
-        return 0  # If the disk is failing, the next write will report it.
-    return status.f_bavail * status.f_frsize
+    if sys.platform == "linux":
+        with suppress(OSError):  # If the disk is failing, the next write will report it.
+            status = os.fstatvfs(fd)
+            return status.f_bavail * status.f_frsize
+    return 0
 
 
 @cache

@@ -1,12 +1,13 @@
 """Reports the resource usage of this process. Some values are only available on Linux."""
 
 import os
-import resource
 import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
+
+from minikafka.runtime.system import descriptor_limits
 
 
 class ProcessUsage(NamedTuple):
@@ -27,7 +28,7 @@ def process_usage() -> ProcessUsage:
     resident_kib, io = _numbers_in("status").get("VmRSS"), _numbers_in("io")
     return ProcessUsage(
         cpu_s=time.process_time(),
-        max_descriptors=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
+        max_descriptors=descriptor_limits()[0],
         resident_bytes=resident_kib and resident_kib << 10,
         read_bytes=io.get("read_bytes"),
         written_bytes=io.get("write_bytes"),

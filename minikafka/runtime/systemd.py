@@ -15,6 +15,8 @@ from typing import Final
 
 _LOG = logging.getLogger("minikafka.systemd")
 
+_UNIX_FAMILY: Final[int] = getattr(socket, "AF_UNIX", socket.AF_INET)
+"""Windows has neither this address family nor systemd, so sending fails there with a warning."""
 _EXTEND_EVERY_S: Final = 1.0
 _EXTENSION: Final = "EXTEND_TIMEOUT_USEC=30000000"
 
@@ -31,7 +33,7 @@ class SystemdNotifier:
         self._address = "\0" + name[1:] if name.startswith("@") else name
         self._watchdog_s = _watchdog_s(environment)
         # Create the socket now, because no descriptor may be available later.
-        self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self._socket = socket.socket(_UNIX_FAMILY, socket.SOCK_DGRAM)
         self._socket.setblocking(False)
         self._has_failed = False
         self._watchdog: asyncio.TimerHandle | None = None
@@ -92,7 +94,7 @@ class SystemdNotifier:
     def _send(self, *lines: str) -> None:
         try:
             self._socket.sendto("\n".join(lines).encode(), self._address)
-        except OSError as error:
+        except (OSError, TypeError) as error:
             if not self._has_failed:
                 _LOG.warning("systemd cannot be notified at NOTIFY_SOCKET: %s", error)
             self._has_failed = True

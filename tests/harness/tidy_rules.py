@@ -352,6 +352,31 @@ def module_state(module: Module) -> Iterator[Offence]:
             yield Offence(node.lineno, f"global {', '.join(node.names)}")
 
 
+_PLATFORM_NAMES = {"sys.platform", "os.name", "os.uname", "platform.system", "platform.platform"}
+_PLATFORM_MODULES = {"fcntl", "resource", "pwd", "grp", "termios", "msvcrt", "winreg", "_winapi"}
+_SYSTEM_MODULES = {"os", "signal", "mmap", "select"}
+
+
+def portable(module: Module) -> Iterator[Offence]:
+    """Only the runtime knows the operating system, so all other code runs the same everywhere.
+
+    mypy finds the calls that one system lacks. This rule finds the checks that would hide them.
+    """
+    for name, line in module.project.outline(module.path).imports.items():
+        if name.partition(".")[0] in _PLATFORM_MODULES:
+            yield Offence(line, f"{name} does not exist on every platform")
+    for node in module.nodes:
+        if (dotted := module.dotted(node)) in _PLATFORM_NAMES:
+            yield Offence(_line(node), f"{dotted} is a platform check")
+        elif (
+            isinstance(node, ast.Call)
+            and isinstance(node.func, ast.Name)
+            and node.func.id in ("hasattr", "getattr")
+            and module.dotted(node.args[0]) in _SYSTEM_MODULES
+        ):
+            yield Offence(node.lineno, f"{ast.unparse(node)} is a platform check")
+
+
 def honest_tests(module: Module) -> Iterator[Offence]:
     """Unit tests use the real thing and wait for conditions, never for the clock alone."""
     loops = [node for node in module.nodes if isinstance(node, ast.While)]

@@ -8,6 +8,8 @@ import stat
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+from minikafka.runtime.pipes import PipeWatch
+
 
 @asynccontextmanager
 async def stop_on_broken_pipe(fd: int) -> AsyncIterator[None]:
@@ -17,7 +19,6 @@ async def stop_on_broken_pipe(fd: int) -> AsyncIterator[None]:
     if not stat.S_ISFIFO(os.fstat(fd).st_mode):
         yield
         return
-    loop = asyncio.get_running_loop()
     task = asyncio.current_task()
     assert task is not None, "this context manager must be used in an asyncio task"
     has_gone = False
@@ -25,11 +26,9 @@ async def stop_on_broken_pipe(fd: int) -> AsyncIterator[None]:
     def gone() -> None:
         nonlocal has_gone
         has_gone = True
-        loop.remove_reader(fd)
         task.cancel()
 
-    # The writing end of a pipe becomes readable only when the reading end is closed.
-    loop.add_reader(fd, gone)
+    watch = PipeWatch(fd, gone)
     try:
         yield
     except asyncio.CancelledError:
@@ -37,4 +36,4 @@ async def stop_on_broken_pipe(fd: int) -> AsyncIterator[None]:
             raise BrokenPipeError from None
         raise
     finally:
-        loop.remove_reader(fd)
+        watch.cancel()

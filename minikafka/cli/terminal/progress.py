@@ -18,6 +18,7 @@ class Progress:
         self.records = 0
         self.size_bytes = 0
         self._shown = shown and sys.stderr.isatty()
+        self._width = 0
         self._loop = asyncio.get_running_loop()
         self._started = self._last = self._loop.time()
 
@@ -43,7 +44,9 @@ class Progress:
         elapsed = max(self._loop.time() - self._started, 0.001)
         rate = f"{self.records / elapsed:,.0f} records/s, {size_text(self.size_bytes / elapsed)}/s"
         text = f"{self.records:,} records, {size_text(self.size_bytes)}, {rate}"
-        sys.stderr.write(f"{before}{text}\x1b[K")
+        # Spaces erase the previous text, because older Windows consoles print escape sequences.
+        sys.stderr.write(before + text.ljust(self._width))
+        self._width = len(text)
         sys.stderr.flush()
 
 

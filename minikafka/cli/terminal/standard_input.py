@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
-import os
 from collections.abc import AsyncIterator
 from typing import Final
+
+from minikafka.runtime.pipes import read_some
 
 _READ_BYTES: Final = 256 * 1024
 
@@ -18,37 +18,9 @@ async def split_input(fd: int, delimiter: bytes) -> AsyncIterator[list[bytes]]:
     empty part.
     """
     rest = b""
-    async for chunk in _chunks(fd):
+    while chunk := await read_some(fd, _READ_BYTES):
         *parts, rest = (rest + chunk).split(delimiter)
         if parts:
             yield parts
     if rest:
         yield [rest]
-
-
-async def _chunks(fd: int) -> AsyncIterator[bytes]:
-    loop = asyncio.get_running_loop()
-    watched = True
-    while True:
-        readable = loop.create_future()
-        if watched:
-            try:
-                loop.add_reader(fd, _wake, readable)
-            except PermissionError:
-                watched = False  # A regular file is always readable and cannot be polled.
-        if not watched:
-            loop.call_soon(_wake, readable)
-        try:
-            await readable
-        finally:
-            if watched:
-                loop.remove_reader(fd)
-        chunk = os.read(fd, _READ_BYTES)
-        if not chunk:
-            return
-        yield chunk
-
-
-def _wake(readable: asyncio.Future[None]) -> None:
-    if not readable.done():
-        readable.set_result(None)

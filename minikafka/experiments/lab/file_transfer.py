@@ -2,7 +2,6 @@
 
 import mmap
 import os
-import resource
 import socket
 import subprocess
 import sys
@@ -12,15 +11,23 @@ from random import Random
 from tempfile import TemporaryFile
 from typing import Final
 
+from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.lab.meters import Stopwatch
+from minikafka.runtime.system import HAS_SENDFILE, sendfile
 
-CAN_EVICT: Final = hasattr(os, "posix_fadvise")
+if sys.platform != "win32":
+    import resource
+
+CAN_EVICT: Final = sys.platform == "linux"
+_NOT_ON_WINDOWS: Final = "this experiment measures sendfile, which Windows does not have"
 _HEADER: Final = bytes(64)
 _BLOCK_BYTES: Final = 512
 _RECEIVER: Final = "import os\nbuffer = bytearray(1 << 20)\nwhile os.readv(0, [buffer]): pass"
 
 
 def _read_and_write(connection: socket.socket, file: int, positions: range) -> None:
+    if sys.platform == "win32":
+        raise ExperimentError(_NOT_ON_WINDOWS)
     response = bytearray(_HEADER + bytes(positions.step))
     body = memoryview(response)[len(_HEADER) :]
     for position in positions:
@@ -29,6 +36,8 @@ def _read_and_write(connection: socket.socket, file: int, positions: range) -> N
 
 
 def _map_and_write(connection: socket.socket, file: int, positions: range) -> None:
+    if sys.platform == "win32":
+        raise ExperimentError(_NOT_ON_WINDOWS)
     with mmap.mmap(file, 0, access=mmap.ACCESS_READ) as mapped, memoryview(mapped) as view:
         for position in positions:
             connection.sendmsg([_HEADER, view[position : position + positions.step]])
@@ -39,7 +48,7 @@ def _sendfile(connection: socket.socket, file: int, positions: range) -> None:
         connection.sendall(_HEADER)
         end = position + positions.step
         while position < end:
-            position += os.sendfile(connection.fileno(), file, position, end - position)
+            position += sendfile(connection.fileno(), file, position, end - position)
 
 
 METHODS: Final = {"read, write": _read_and_write, "mmap": _map_and_write, "sendfile": _sendfile}
@@ -63,7 +72,7 @@ class FileTransfer:
         cache.
         """
         size_bytes = os.fstat(self._file).st_size
-        if cold:
+        if sys.platform == "linux" and cold:
             os.posix_fadvise(self._file, 0, 0, os.POSIX_FADV_DONTNEED)
         read_before, watch = _bytes_read_from_disk(), Stopwatch()
         METHODS[method](self._connection, self._file, range(0, size_bytes, chunk_bytes))
@@ -74,6 +83,8 @@ class FileTransfer:
 @contextmanager
 def file_transfer(size_mib: int) -> Iterator[FileTransfer]:
     """Create a temporary file and a receiver process, and yield a warmed-up `FileTransfer`."""
+    if not HAS_SENDFILE:
+        raise ExperimentError(_NOT_ON_WINDOWS)
     with TemporaryFile() as file, socket.create_server(("127.0.0.1", 0)) as listener:
         file.writelines([Random(0).randbytes(1 << 20)] * size_mib)
         file.flush()
@@ -91,4 +102,6 @@ def file_transfer(size_mib: int) -> Iterator[FileTransfer]:
 
 
 def _bytes_read_from_disk() -> int:
+    if sys.platform == "win32":
+        raise ExperimentError(_NOT_ON_WINDOWS)
     return resource.getrusage(resource.RUSAGE_SELF).ru_inblock * _BLOCK_BYTES

@@ -6,9 +6,10 @@ charged to the broker that writes. On physical hardware, touching memory takes a
 effect.
 """
 
-import os
 import tempfile
 from pathlib import Path
+
+from minikafka.runtime.system import pwrite
 
 _CHUNK = bytes(1 << 20)
 
@@ -21,4 +22,4 @@ def touch(size_bytes: int, directory: Path | None = None) -> None:
     """
     with tempfile.TemporaryFile(dir=directory, buffering=0) as file:
         for position in range(0, size_bytes, len(_CHUNK)):
-            os.pwrite(file.fileno(), _CHUNK, position)
+            pwrite(file.fileno(), _CHUNK, position)

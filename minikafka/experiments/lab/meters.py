@@ -5,6 +5,7 @@ callers pass an empty list of ids and the measured value is NaN.
 """
 
 import math
+import mmap
 import os
 import platform
 import sys
@@ -41,6 +42,8 @@ def cpu_s(pids: Sequence[int]) -> float:
     """Return the total user and system CPU seconds of the given processes, or NaN if `pids` is
     empty.
     """
+    if sys.platform != "linux":
+        return math.nan
     # These are the clock ids that clock_getcpuclockid(3) returns. /proc counts in ticks of 10 ms,
     # which is too coarse for short runs.
     clocks = [~pid << 3 | _CPUCLOCK_SCHED for pid in pids]
@@ -50,7 +53,7 @@ def cpu_s(pids: Sequence[int]) -> float:
 def resident_mb(pids: Sequence[int]) -> float:
     """Return the total resident memory of the given processes in MB, or NaN if `pids` is empty."""
     pages = sum(int(Path(f"/proc/{pid}/statm").read_bytes().split()[1]) for pid in pids)
-    return pages * os.sysconf("SC_PAGE_SIZE") / 1e6 if pids else math.nan
+    return pages * mmap.PAGESIZE / 1e6 if pids else math.nan
 
 
 class Usage(NamedTuple):
@@ -194,4 +197,6 @@ def _others_cpu_s() -> float:
 
 
 def _seconds(ticks: int) -> float:
+    if sys.platform != "linux":
+        return math.nan
     return ticks / os.sysconf("SC_CLK_TCK")

@@ -4,22 +4,20 @@ The test kit is not used here, because its hooks would distort the brokers' spee
 """
 
 import asyncio
-import ctypes
 import os
 import re
 import signal
 import sys
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from functools import partial
 from tempfile import TemporaryDirectory
 from typing import Final
 
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.lab.meters import child_pids
+from minikafka.runtime.system import SHIELDED_CHILD
 
 _START_TIMEOUT_S: Final = 60
-_PR_SET_PDEATHSIG: Final = 1
 
 
 @asynccontextmanager
@@ -33,15 +31,15 @@ async def local_brokers(
     """
     with TemporaryDirectory(prefix="minikafka-bench-") as directory:
         command = [*wrapper, sys.executable, "-m", "minikafka", "up", "--dev", "--port=0"]
-        command += [f"--brokers={count}", f"--data={directory}"]
+        command += [f"--brokers={count}", f"--data={directory}", "--exit-with-stdin"]
         command += [f"--override={key}={value}" for key, value in settings.items()]
-        # A separate process group keeps the brokers alive after Ctrl-C, so that the experiment can
+        # Shielding keeps the brokers alive after Ctrl-C, so that the experiment can
         # still delete its topics.
         process = await asyncio.create_subprocess_exec(
             *command,
+            stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
-            process_group=0,
-            preexec_fn=_exit_with_parent(),
+            **SHIELDED_CHILD,
         )
 
         def supervisor_pid() -> int:
@@ -53,6 +51,8 @@ async def local_brokers(
         finally:
             if process.returncode is None:
                 _kill_brokers(supervisor_pid())
+            assert process.stdin is not None, "the process was started with stdin=PIPE"
+            process.stdin.close()
             await process.communicate()
 
 
@@ -65,20 +65,11 @@ async def _read_addresses(output: asyncio.StreamReader) -> str:
 
 
 def _kill_brokers(supervisor_pid: int) -> None:
-    """Send SIGTERM and SIGHUP to the `minikafka up` process.
+    """Send SIGTERM and SIGHUP to the `minikafka up` process, on systems that have these signals.
 
     The second signal makes that process kill its brokers without letting them flush their data.
     """
-    with suppress(ProcessLookupError):
-        os.kill(supervisor_pid, signal.SIGTERM)
-        os.kill(supervisor_pid, signal.SIGHUP)
-
-
-def _exit_with_parent() -> Callable[[], object] | None:
-    """Return a `preexec_fn` that makes the child receive SIGTERM when this process dies.
-
-    Return None on systems other than Linux.
-    """
-    if sys.platform != "linux":
-        return None
-    return partial(ctypes.CDLL(None).prctl, _PR_SET_PDEATHSIG, signal.SIGTERM)
+    if sys.platform != "win32":
+        with suppress(ProcessLookupError):
+            os.kill(supervisor_pid, signal.SIGTERM)
+            os.kill(supervisor_pid, signal.SIGHUP)

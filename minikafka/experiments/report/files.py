@@ -20,7 +20,7 @@ def write_html(pages: Sequence[Page], path: Path) -> None:
     """Write the report pages of experiments to one self-contained HTML file."""
     document = document_html(pages, _to_svg)
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(document, encoding="utf-8")
+    path.write_text(document, encoding="utf-8", newline="\n")
 
 
 def write_markdown(results: Sequence[Result], directory: Path) -> None:
@@ -32,7 +32,7 @@ def write_markdown(results: Sequence[Result], directory: Path) -> None:
     for result, page in zip(results, pages, strict=True):
         _write_page(page, directory)
         result.save(directory / "runs")
-    (directory / "README.md").write_text(index_markdown(pages), encoding="utf-8")
+    (directory / "README.md").write_text(index_markdown(pages), encoding="utf-8", newline="\n")
 
 
 def _write_page(page: Page, directory: Path) -> None:
@@ -40,10 +40,12 @@ def _write_page(page: Page, directory: Path) -> None:
 
     def link(chart: Chart) -> str:
         name = f"pictures/{page.name}-{next(numbers)}.svg"
-        (directory / name).write_text(_to_svg(chart), encoding="utf-8")
+        (directory / name).write_text(_to_svg(chart), encoding="utf-8", newline="\n")
         return name
 
-    (directory / f"{page.name}.md").write_text(page_markdown(page, link), encoding="utf-8")
+    (directory / f"{page.name}.md").write_text(
+        page_markdown(page, link), encoding="utf-8", newline="\n"
+    )
 
 
 def _to_svg(chart: Chart) -> str:

@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection
 from typing import Final
 
 from minikafka.runtime.descriptors import descriptor_shares
+from minikafka.runtime.system import DESCRIPTOR_LIMIT_ADVICE
 from minikafka.runtime.tasks import Scope
 from minikafka.server.network.connection import Connection
 from minikafka.server.network.connection_quotas import ConnectionQuotas
@@ -95,10 +96,10 @@ class DescriptorQuota:
             logger.warning(
                 "this node has %d connections, the most that the limit of %d open files allows. "
                 "Idle connections are being closed, and new connections must wait. "
-                "Raise the limit with `ulimit -n` or with systemd's LimitNOFILE setting. "
-                "Most connections are from %s",
+                "%s Most connections are from %s",
                 self._count_sockets() + len(self.arriving),
                 descriptor_shares().limit,
+                DESCRIPTOR_LIMIT_ADVICE,
                 max(self._quotas.by_ip, key=self._quotas.by_ip.__getitem__),
             )
 

@@ -28,6 +28,8 @@ import mmap
 from struct import Struct
 from typing import Final, Protocol
 
+from minikafka.runtime.system import map_memory
+
 unpack_size = Struct(">i").unpack_from
 PREFIX_BYTES: Final = 4
 
@@ -247,9 +249,4 @@ class MemoryPool:
 def _anonymous_mapping(size: int) -> mmap.mmap:
     """Map private zeroed memory, rounding the size up so that similar requests can reuse it."""
     size = (size + _FIRST_GRANT_BYTES - 1) // _FIRST_GRANT_BYTES * _FIRST_GRANT_BYTES
-    if not hasattr(mmap, "MAP_PRIVATE"):
-        return mmap.mmap(-1, size)
-    mapping = mmap.mmap(-1, size, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
-    if hasattr(mmap, "MADV_NOHUGEPAGE"):
-        mapping.madvise(mmap.MADV_NOHUGEPAGE)  # With huge pages, the first byte could cost 2 MiB.
-    return mapping
+    return map_memory(size)

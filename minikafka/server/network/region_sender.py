@@ -23,7 +23,6 @@ The connection must then be closed, because the response size has already been s
 
 import asyncio
 import errno
-import os
 import socket
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -32,6 +31,7 @@ from typing import Final, Protocol
 
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
+from minikafka.runtime.system import HAS_SENDFILE, sendfile
 from minikafka.server.network.limits import SendPath
 
 READ_BYTES: Final = 512 << 10
@@ -50,7 +50,7 @@ _TURN_BYTES: Final = 2 << 20
 _JOIN_BELOW_BYTES: Final = 32 << 10
 """Chunks below this size are joined, because copying them is cheaper than an extra write."""
 
-_REFUSALS: Final = (errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.ESPIPE)
+_REFUSALS: Final = (errno.EINVAL, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ESPIPE)
 
 _MSG_MORE: Final[int] = getattr(socket, "MSG_MORE", 0)
 
@@ -252,7 +252,7 @@ class SendfileSender:
         assert fd is not None, "sendfile requires a file descriptor"
         start = region.position + self.position
         try:
-            sent = os.sendfile(self._socket.fileno(), fd, start, size)
+            sent = sendfile(self._socket.fileno(), fd, start, size)
         except OSError as error:
             if error.errno in _REFUSALS:
                 raise SendfileRefusedError(str(error)) from error
@@ -292,7 +292,7 @@ def should_sendfile(
     """
     return (
         (path == "sendfile" or (path == "auto" and size >= _SENDFILE_FROM_BYTES))
-        and hasattr(os, "sendfile")
+        and HAS_SENDFILE
         # The simulation and the test kit have no socket.
         and transport.get_extra_info("socket") is not None
         and transport.get_extra_info("sslcontext") is None

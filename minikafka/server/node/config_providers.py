@@ -11,7 +11,7 @@ As in Kafka, a reference to a missing or disallowed value is left unchanged.
 import os
 import re
 from collections.abc import Callable, Mapping
-from os.path import normpath
+from os.path import isabs, normcase, normpath, split
 from typing import Final
 
 from minikafka.server.node.configuration_files import read_properties, read_text
@@ -117,7 +117,7 @@ def _directories(is_allowed: Callable[[str], bool]) -> Provider:
     """
 
     def content(path: str, wanted: str) -> str | None:
-        if not path or "/" in wanted or not is_allowed(path):
+        if not path or split(wanted)[0] or not is_allowed(path):
             return None
         try:
             return read_text(f"{path}/{wanted}")
@@ -134,11 +134,11 @@ def _allowed(key: str, values: Mapping[str, str]) -> Callable[[str], bool]:
     """
     paths = parse_list(values.get(key, ""))
     for path in paths:
-        if not path.startswith("/") or not os.access(path, os.F_OK):
+        if not isabs(path) or not os.access(path, os.F_OK):  # noqa: PTH117  # pathlib is slow.
             raise SettingError(key, path, "must be an absolute path that exists")
 
     def is_allowed(path: str) -> bool:
-        plain = f"{normpath(path)}/"
-        return not paths or any(plain.startswith(f"{normpath(each)}/") for each in paths)
+        plain = normcase(f"{normpath(path)}/")
+        return not paths or any(plain.startswith(normcase(f"{normpath(each)}/")) for each in paths)
 
     return is_allowed

@@ -128,7 +128,7 @@ def _profile(options: Namespace) -> int:
 
     async def work() -> int:
         print(f"Sampling for {options.seconds} s: {load.description}", file=sys.stderr)
-        output.write_text(await profile(load, options.seconds), encoding="utf-8")
+        output.write_text(await profile(load, options.seconds), encoding="utf-8", newline="\n")
         print(output)
         return OK
 

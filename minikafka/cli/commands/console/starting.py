@@ -17,6 +17,9 @@ from minikafka.cli.exits import ToolError
 if TYPE_CHECKING:
     from minikafka.testing.cluster import Cluster
 
+_PORT_TAKEN = (errno.EADDRINUSE, errno.EACCES)
+"""Windows reports EACCES for a port that Hyper-V has reserved."""
+
 
 @contextmanager
 def running_console(
@@ -41,7 +44,7 @@ def running_console(
                 url = running.enter_context(ConsoleThread(options, breakable)).url
                 break
             except (OSError, OverflowError) as error:
-                if port is not None or not tried or getattr(error, "errno", 0) != errno.EADDRINUSE:
+                if port is not None or not tried or getattr(error, "errno", 0) not in _PORT_TAKEN:
                     reason = getattr(error, "strerror", None) or error
                     text = f"the console cannot listen on {options.host}:{tried}: {reason}"
                     raise ToolError(text) from error

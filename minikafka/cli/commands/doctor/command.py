@@ -62,8 +62,8 @@ def run(options: Namespace) -> int:
 def _user(options: Namespace) -> User | None:
     try:
         return None if options.user is None else User.of(options.user)
-    except KeyError:
-        raise UsageError(f"--user {options.user}: there is no such user") from None
+    except KeyError as error:
+        raise UsageError(f"--user {options.user}: {error.args[0]}") from None
 
 
 def _as_json(report: Report) -> dict[str, Any]:

@@ -32,6 +32,6 @@ def run(options: Namespace) -> int:
         text = (files("minikafka.server.metrics") / "files" / name).read_text(encoding="utf-8")
         if options.targets:
             text = text.replace(_SHIPPED_TARGETS, json.dumps(options.targets))
-        (directory / name).write_text(text, encoding="utf-8")
+        (directory / name).write_text(text, encoding="utf-8", newline="\n")
         print(directory / name)
     return OK

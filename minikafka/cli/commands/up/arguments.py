@@ -57,6 +57,11 @@ def parser() -> ArgumentParser:
         help="stop when the parent process exits (default: enabled if the data is temporary, "
         "unless the command was started in the background)",
     )
+    found.add_argument(
+        "--exit-with-stdin",
+        action="store_true",
+        help="stop when standard input, a pipe to which nothing is written, is closed",
+    )
     return found
 
 

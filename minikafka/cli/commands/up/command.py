@@ -24,7 +24,8 @@ from minikafka.cli.exits import ToolError, UsageError
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.runtime.parent import parent_to_follow
+from minikafka.runtime.parent import Parent, follow_stdin, is_pipe, parent_to_follow
+from minikafka.runtime.ports import is_port_taken
 from minikafka.server.controller_core.activation import bootstrap_feature_records
 from minikafka.server.log.checkpoints import MetaProperties, uuid_text
 from minikafka.server.log.directory import LogDirectory
@@ -66,9 +67,7 @@ def run(options: Namespace) -> int:
         raise UsageError("--http-port needs --faults")
     is_temporary = (options.dev or options.faults) and options.data is None
     port = default_port(options.brokers) if options.port is None else options.port
-    parent = parent_to_follow(
-        options.exit_with_parent, is_temporary=is_temporary, has_any_port=port == 0
-    )
+    parent = _parent(options, is_temporary=is_temporary, has_any_port=port == 0)
     if options.faults:
         config, http_port = _overrides(options), options.http_port or 0
         return run_with_faults(
@@ -107,6 +106,16 @@ def run(options: Namespace) -> int:
         ).run(parent)
 
 
+def _parent(options: Namespace, *, is_temporary: bool, has_any_port: bool) -> Parent | None:
+    if not options.exit_with_stdin:
+        return parent_to_follow(
+            options.exit_with_parent, is_temporary=is_temporary, has_any_port=has_any_port
+        )
+    if not is_pipe(0):
+        raise UsageError("--exit-with-stdin requires a pipe as standard input")
+    return follow_stdin
+
+
 def _complete(options: Namespace) -> None:
     """Fill in the default number of brokers and the default ports for `minikafka up`, which
     depend on other options. Raises UsageError for invalid combinations.
@@ -123,7 +132,7 @@ def _complete(options: Namespace) -> None:
         raise UsageError("--registry-port needs --registry")
     if options.registry and options.registry_port is None:
         options.registry_port = (
-            0 if options.port == 0 or _is_taken(REGISTRY_PORT) else REGISTRY_PORT
+            0 if options.port == 0 or is_port_taken(HOST, REGISTRY_PORT) else REGISTRY_PORT
         )
 
 
@@ -165,7 +174,7 @@ def default_port(count: int) -> int:
     """
     for port in _DEFAULT_PORTS:
         wanted = [number for each in plan(count, port) for number in each[1:3]]
-        taken = next((number for number in wanted if _is_taken(number)), None)
+        taken = next((number for number in wanted if is_port_taken(HOST, number)), None)
         if taken is None:
             return port
         sys.stderr.write(f"minikafka up: port {taken} is already in use\n")
@@ -173,17 +182,6 @@ def default_port(count: int) -> int:
         f"found no range of free ports starting at {_DEFAULT_PORTS[0]} or above; use --port 0 to "
         "select any free ports"
     )
-
-
-def _is_taken(port: int) -> bool:
-    with socket.socket() as probe:
-        # Like the broker, ignore closed connections that are still in TIME_WAIT.
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind((HOST, port))
-        except OSError:
-            return True
-    return False
 
 
 def _free_ports(count: int) -> list[int]:
@@ -256,7 +254,9 @@ def prepare_directory(
             if broker.metrics_port is not None:
                 settings[_METRICS_PORT] = str(broker.metrics_port)
             text = "".join(f"{key}={value}\n" for key, value in settings.items())
-            _properties_of(directory, broker.node_id).write_text(text)
+            _properties_of(directory, broker.node_id).write_bytes(
+                text.replace("\\", "\\\\").encode()  # A single backslash would start an escape.
+            )
             if broker.node_id not in found:
                 meta = MetaProperties(broker.node_id, cluster_id, random_uuid(random))
                 format_directory(disk, str(data), meta, first)
@@ -316,6 +316,7 @@ def _own_settings(broker: PlannedBroker, data: Path, *, is_voter: bool) -> dict[
 
 def _command(directory: Path, broker: PlannedBroker) -> Supervised:
     properties = _properties_of(directory, broker.node_id)
-    words = [sys.executable, "-m", "minikafka.broker", str(properties), "--banner"]
+    words = [sys.executable, "-m", "minikafka.broker", str(properties)]
+    words += ["--banner", "--exit-with-stdin"]
     output = directory / f"broker-{broker.node_id}.log"
     return Supervised(broker.node_id, f"{HOST}:{broker.port}", words, str(output))

@@ -2,22 +2,25 @@
 
 Each broker is started with `--banner`, so it prints to stdout when it is ready. Its stderr goes to
 a log file. Each broker runs in a separate session, so Ctrl-C reaches only the supervisor, which
-then shuts the brokers down gracefully.
+then shuts the brokers down gracefully by closing their stdin. The brokers therefore also shut down
+if the supervisor is killed.
 """
 
 from __future__ import annotations
 
 import asyncio
-import os
 import signal
 import subprocess
-import sys
 from collections.abc import Callable, Coroutine, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from minikafka.cli.exits import FAILED, OK, USAGE
+from minikafka.runtime.event_loop import run_in_new_loop
 from minikafka.runtime.line_writer import LineWriter
-from minikafka.runtime.parent import call_when_orphaned, stop_signals
+from minikafka.runtime.parent import Parent, call_when_orphaned, stop_signals
+from minikafka.runtime.pipes import read_some, wait_in_thread
+from minikafka.runtime.system import HANGUP, SHIELDED_CHILD
 from minikafka.runtime.tasks import Scope
 
 _WRONG_SETTINGS: Final = USAGE
@@ -28,6 +31,7 @@ _STEADY_S: Final = 10.0
 #: How long after the first signal the supervisor kills any remaining brokers.
 _STOP_S: Final = 30.0
 _TAIL_LINES: Final = 5
+_READ_BYTES: Final = 65_536
 
 
 class Supervised:
@@ -40,39 +44,33 @@ class Supervised:
         self.ready = False
         self.was_ready = False
         self.process: subprocess.Popen[bytes] | None = None
-        self.started_s = 0.0
-        self.delay_s = 0.0
         self._command = list(command)
 
-    def start(self) -> None:
-        """Start the broker process. The broker reports on its stdout pipe when it is ready."""
-        # The path comes from the command line.
-        with open(self.output, "ab") as output:  # noqa: PTH123
-            self.process = subprocess.Popen(
+    async def run(self, on_ready: Callable[[], None]) -> tuple[int, int]:
+        """Run the broker process until it exits, and return its pid and its exit status."""
+        # The path comes from the command line, and opening the file is faster than the start.
+        with open(self.output, "ab") as output:  # noqa: PTH123, ASYNC230
+            process = self.process = subprocess.Popen(  # noqa: ASYNC220  # As above.
                 self._command,
-                stdin=subprocess.DEVNULL,
+                stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=output,
-                start_new_session=True,
+                **SHIELDED_CHILD,
             )
-        self.ready = False
+        assert process.stdout is not None, "the process was started with stdout=PIPE"
+        while await read_some(process.stdout.fileno(), _READ_BYTES):
+            if not self.ready:  # The remaining lines of the banner are ignored.
+                self.ready = True
+                on_ready()
+        code = await wait_in_thread(process.wait)
+        self.request_stop()
+        process.stdout.close()
+        self.process, self.ready = None, False
+        return process.pid, code
 
-    @property
-    def stdout_fd(self) -> int:
-        assert self.process is not None
-        assert self.process.stdout is not None
-        return self.process.stdout.fileno()
-
-    def reap(self) -> int | None:
-        """If the broker process has exited, clean up after it and return its exit status. Otherwise
-        return None.
-        """
-        if self.process is None or (code := self.process.poll()) is None:
-            return None
-        assert self.process.stdout is not None
-        self.process.stdout.close()
-        self.process = None
-        return code
+    def request_stop(self) -> None:
+        if self.process is not None and self.process.stdin is not None:
+            self.process.stdin.close()
 
     def tail(self) -> str:
         """Return the last lines of the broker's log file, for use in an error message."""
@@ -95,7 +93,7 @@ class Supervisor:
     ) -> None:
         self._registry = registry
         self._registry_task: asyncio.Task[object] | None = None
-        self._scope = Scope("up", self._on_registry_failure)
+        self._scope = Scope("up", self._on_failure)
         self._brokers = list(brokers)
         self._data_directory = data_directory
         self._stopping = False
@@ -103,23 +101,22 @@ class Supervisor:
         self._announced = False
         self._messages = LineWriter(2)  # Writing must not block restarts if nobody reads stderr.
 
-    def run(self, parent: int | None = None) -> int:
+    def run(self, parent: Parent | None = None) -> int:
         """Start the broker processes and restart any that exit. Return the exit status for
         `minikafka up`.
 
         All brokers are stopped when a stop signal arrives, when the process `parent` exits, or when
         a broker fails at its first start or rejects its settings.
         """
-        return asyncio.run(self._run(parent))
+        return run_in_new_loop(self._run(parent))
 
-    async def _run(self, parent: int | None) -> int:
+    async def _run(self, parent: Parent | None) -> int:
         self._loop = asyncio.get_running_loop()
         self._ended: asyncio.Future[None] = self._loop.create_future()
-        self._loop.add_signal_handler(signal.SIGCHLD, self._on_child_exit)
         for number in stop_signals():
             self._loop.add_signal_handler(number, self._on_signal, number)
         for broker in self._brokers:
-            self._start(broker)
+            self._scope.spawn(self._keep_running(broker), f"broker {broker.node_id}")
         call_when_orphaned(parent, self._stop)
         try:
             await self._ended
@@ -129,20 +126,28 @@ class Supervisor:
             self._messages.flush()
         return self._code
 
-    def _start(self, broker: Supervised) -> None:
-        if self._stopping:
-            return
-        broker.start()
-        broker.started_s = self._loop.time()
-        self._loop.add_reader(broker.stdout_fd, self._on_output, broker, broker.stdout_fd)
+    async def _keep_running(self, broker: Supervised) -> None:
+        delay_s = 0.0
+        while not self._stopping:
+            started_s = self._loop.time()
+            pid, code = await broker.run(lambda: self._on_ready(broker))
+            if self._stopping:
+                break
+            who = f"broker {broker.node_id} (pid {pid}) {_exit_text(code)}"
+            if code == _WRONG_SETTINGS or not broker.was_ready:
+                self._log(f"{who}; the last lines of {broker.output} are:\n{broker.tail()}")
+                self._code = USAGE if code == _WRONG_SETTINGS else FAILED
+                self._stop()
+                break
+            if self._loop.time() - started_s >= _STEADY_S:
+                delay_s = 0.0
+            self._log(f"{who}; restarting" + (f" in {delay_s} s" if delay_s else ""))
+            if delay_s:
+                await asyncio.sleep(delay_s)
+            delay_s = min(max(_FIRST_DELAY_S, delay_s * 2), _LONGEST_DELAY_S)
+        self._end_if_stopped()
 
-    def _on_output(self, broker: Supervised, descriptor: int) -> None:
-        if not os.read(descriptor, 65_536):
-            self._loop.remove_reader(descriptor)
-            return
-        if broker.ready:
-            return  # Ignore the remaining lines of the banner.
-        broker.ready = True
+    def _on_ready(self, broker: Supervised) -> None:
         if broker.was_ready and self._announced:
             self._log(f"broker {broker.node_id} is back")
         broker.was_ready = True
@@ -151,83 +156,50 @@ class Supervisor:
             addresses = ",".join(each.address for each in self._brokers)
             count = len(self._brokers)
             what = f"{count} brokers listen" if count > 1 else "1 broker listens"
-            sys.stdout.write(
-                f"minikafka: {what} on {addresses}; data in {self._data_directory}. "
-                "Press Ctrl-C to stop.\n"
-            )
-            sys.stdout.flush()
+            with suppress(OSError):  # The cluster also runs if nobody reads the output.
+                print(
+                    f"minikafka: {what} on {addresses}; data in {self._data_directory}. "
+                    "Press Ctrl-C to stop.",
+                    flush=True,
+                )
             if self._registry is not None and not self._stopping:
-                self._registry_task = self._scope.spawn(self._registry(), "registry")
+                self._registry_task = self._scope.spawn(self._registry(), "the schema registry")
 
-    def _on_registry_failure(self, _: str, error: BaseException) -> None:
-        self._log(f"the schema registry has failed: {error}")
+    def _on_failure(self, name: str, error: BaseException) -> None:
+        self._log(f"{name.removeprefix('up/')} has failed: {error}")
         self._code = FAILED
         self._stop()
-
-    def _on_child_exit(self) -> None:
-        for broker in self._brokers:
-            if broker.process is None:
-                continue
-            descriptor = broker.stdout_fd
-            pid = broker.process.pid
-            # The reader may still be registered, because it may not have seen end-of-file yet.
-            if broker.process.poll() is not None:
-                self._loop.remove_reader(descriptor)
-                code = broker.reap()
-                assert code is not None
-                self._handle_exit(broker, pid, code)
-        if self._stopping and all(broker.process is None for broker in self._brokers):
-            self._end()
-
-    def _handle_exit(self, broker: Supervised, pid: int, code: int) -> None:
-        if self._stopping:
-            return
-        how = f"was killed by {_signal_name(-code)}" if code < 0 else f"exited with status {code}"
-        who = f"broker {broker.node_id} (pid {pid}) {how}"
-        if code == _WRONG_SETTINGS or not broker.was_ready:
-            self._log(f"{who}; the last lines of {broker.output} are:\n{broker.tail()}")
-            self._code = USAGE if code == _WRONG_SETTINGS else FAILED
-            self._stop()
-            return
-        lived_s = self._loop.time() - broker.started_s
-        if lived_s >= _STEADY_S:
-            broker.delay_s = 0.0
-        self._log(f"{who}; restarting" + (f" in {broker.delay_s} s" if broker.delay_s else ""))
-        self._loop.call_later(broker.delay_s, self._start, broker)
-        broker.delay_s = min(max(_FIRST_DELAY_S, broker.delay_s * 2), _LONGEST_DELAY_S)
 
     def _on_signal(self, number: int) -> None:
         if not self._stopping:
             self._stop()
-        elif number != signal.SIGHUP:  # Closing a terminal sends SIGHUP twice.
+        elif number != HANGUP:  # Closing a terminal sends SIGHUP twice.
             self._kill()
 
     def _stop(self) -> None:
-        """Send SIGTERM to all brokers, so that they shut down gracefully. Brokers that are still
-        running after 30 seconds are killed.
-        """
+        """Ask all brokers to shut down gracefully, and kill those that take over 30 seconds."""
         self._stopping = True
         if self._registry_task is not None:
             self._registry_task.cancel()
         for broker in self._brokers:
-            if broker.process is not None:
-                broker.process.terminate()
+            broker.request_stop()
         self._loop.call_later(_STOP_S, self._kill)
-        if all(broker.process is None for broker in self._brokers):
-            self._end()
+        self._end_if_stopped()
 
     def _kill(self) -> None:
         for broker in self._brokers:
             if broker.process is not None:
                 broker.process.kill()
 
-    def _end(self) -> None:
-        if not self._ended.done():
+    def _end_if_stopped(self) -> None:
+        if not self._ended.done() and all(each.process is None for each in self._brokers):
             self._ended.set_result(None)
 
     def _log(self, what: str) -> None:
         self._messages.write(f"minikafka up: {what}\n".encode(errors="backslashreplace"))
 
 
-def _signal_name(number: int) -> str:
-    return signal.Signals(number).name
+def _exit_text(code: int) -> str:
+    if code >= 0:
+        return f"exited with status {code}"
+    return f"was killed by {signal.Signals(-code).name}"

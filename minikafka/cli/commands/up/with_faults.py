@@ -11,7 +11,8 @@ from contextlib import AbstractContextManager, nullcontext
 
 from minikafka.cli.commands.console.starting import running_console
 from minikafka.cli.exits import OK, ToolError, UsageError
-from minikafka.runtime.parent import call_when_orphaned, stop_signals
+from minikafka.runtime.event_loop import run_in_new_loop
+from minikafka.runtime.parent import Parent, call_when_orphaned, stop_signals
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.http_api import HttpApi
@@ -47,7 +48,7 @@ def run_with_faults(
     *,
     port: int,
     http_port: int,
-    parent: int | None,
+    parent: Parent | None,
     has_console: bool = False,
     console_port: int | None = None,
     registry_port: int | None = None,
@@ -73,7 +74,7 @@ def run_with_faults(
         ):
             if url:  # This line is for people. Programs read the URL from the JSON line.
                 print(f"minikafka: the console is at {url}", file=sys.stderr)
-            asyncio.run(_serve(api, parent, {"console": url} if url else {}))
+            run_in_new_loop(_serve(api, parent, {"console": url} if url else {}))
     except ValueError as error:
         raise UsageError(str(error)) from error
     except ClusterError as error:
@@ -92,7 +93,7 @@ def _console(cluster: Cluster, port: int | None) -> AbstractContextManager[str]:
     return running_console(cluster.bootstrap, port, cluster, client=cluster.client_settings("sdk"))
 
 
-async def _serve(api: HttpApi, parent: int | None, more: Mapping[str, str]) -> None:
+async def _serve(api: HttpApi, parent: Parent | None, more: Mapping[str, str]) -> None:
     loop, stop = asyncio.get_running_loop(), asyncio.Event()
     for number in stop_signals():
         loop.add_signal_handler(number, stop.set)

@@ -20,6 +20,8 @@ from typing import Final
 
 from grpc_tools import protoc  # type: ignore[import-untyped]  # It has no stubs.
 
+from minikafka.runtime.system import SHIELDED_CHILD, confine_process
+
 MAX_DURATION_S: Final = 30
 MAX_MEMORY_BYTES: Final = 2**30
 MESSAGES_FILE: Final = "messages.txt"
@@ -55,7 +57,7 @@ class ProtocProcess:
     def close(self) -> None:
         child, self._child = self._child, None
         if child is not None:
-            with suppress(BrokenPipeError), child:
+            with suppress(OSError), child:
                 child.kill()
 
 
@@ -68,13 +70,13 @@ def shared_process() -> ProtocProcess:
 
 
 def _start() -> subprocess.Popen[bytes]:
-    # -P keeps this package's modules off the child's path, and the session shields it from Ctrl-C.
+    # -P keeps this package's modules off the child's path.
     return subprocess.Popen(
         [sys.executable, "-P", __file__],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         env=os.environ | {"PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
-        start_new_session=True,
+        **SHIELDED_CHILD,
     )
 
 
@@ -87,12 +89,7 @@ def _exchange(child: subprocess.Popen[bytes], request: str) -> bytes:
 
 
 def _serve() -> None:
-    if sys.platform == "linux":
-        import resource
-
-        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-        with suppress(ValueError):  # A lower limit is already in force.
-            resource.setrlimit(resource.RLIMIT_DATA, (MAX_MEMORY_BYTES, MAX_MEMORY_BYTES))
+    confine_process(MAX_MEMORY_BYTES)
     for line in sys.stdin.buffer:
         directory, arguments = json.loads(line)
         with chdir(directory), Path(MESSAGES_FILE).open("wb") as messages:

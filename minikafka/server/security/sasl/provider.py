@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import unquote, urlsplit
 
 from minikafka.runtime.http import HttpRequest, send
+from minikafka.runtime.system import path_of_file_url
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.tls.config import ssl_config_of
 from minikafka.server.security.tls.contexts import SslContexts
@@ -44,7 +45,7 @@ class Endpoint:
             parts = urlsplit("")
         if parts.scheme != "file" and not (parts.scheme in ("http", "https") and parts.hostname):
             raise config.error(f"{key} must be set to a URL with http:, https: or file:")
-        self.path = Path(unquote(parts.path)) if parts.scheme == "file" else None
+        self.path = Path(path_of_file_url(unquote(parts.path))) if parts.scheme == "file" else None
         self._tls = _tls_context(config) if parts.scheme == "https" else None
         self.display_url = parts._replace(netloc=parts.netloc.rpartition("@")[2], query="").geturl()
 

@@ -4,12 +4,11 @@ As in Java, a certificate is rejected if any certificate in its chain is revoked
 in the chain has no current list.
 """
 
-import os
 import ssl
 from collections.abc import Sequence
-from tempfile import TemporaryFile
-from typing import IO, Final
+from typing import Final
 
+from minikafka.runtime.memory_files import as_path
 from minikafka.server.security.tls import pem
 from minikafka.server.security.tls.certificate import Certificate
 from minikafka.server.security.tls.entries import StoreError
@@ -56,16 +55,6 @@ def require_complete_chains(trusted: Sequence[Certificate]) -> None:
 
 def load_lists(context: ssl.SSLContext, lists: bytes) -> None:
     """Make an SSL context check its peers' certificate chains against the PEM text `lists`."""
-    # `ssl` loads lists only by path, and they can be too large for a pipe.
-    with _anonymous_file() as file:
-        file.write(lists)
-        file.flush()
-        file.seek(0)
-        context.load_verify_locations(cafile=f"/dev/fd/{file.fileno()}")
+    with as_path(lists) as path:
+        context.load_verify_locations(cafile=path)
     context.verify_flags |= ssl.VERIFY_CRL_CHECK_CHAIN
-
-
-def _anonymous_file() -> IO[bytes]:
-    if hasattr(os, "memfd_create"):  # A container may have no writable temporary directory.
-        return os.fdopen(os.memfd_create("crl"), "w+b")
-    return TemporaryFile()

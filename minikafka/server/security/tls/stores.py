@@ -1,7 +1,8 @@
 """Reads a listener's key store and trust store, and loads them into OpenSSL.
 
 The format is detected from the content, regardless of `ssl.keystore.type`. Java also reads PKCS12
-files as "JKS", and keytool writes PKCS12 to files named `.jks`. Keys are never written to disk.
+files as "JKS", and keytool writes PKCS12 to files named `.jks`. Keys are never written to disk,
+except briefly on Windows (see `runtime.memory_files`).
 """
 
 import os
@@ -11,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
+from minikafka.runtime.memory_files import secret_as_path
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.tls import jks, pem, pkcs12, revocation
 from minikafka.server.security.tls.certificate import Certificate
@@ -67,7 +69,7 @@ def load_keys(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> Non
     with _reading(config.keystore_name):
         for entry in reversed(stores.keys):
             chain = b"".join(pem.encode(b"CERTIFICATE", each.der) for each in entry.chain)
-            with _as_path(chain) as chain_path, _as_path(entry.key_pem) as key_path:
+            with secret_as_path(chain) as chain_path, secret_as_path(entry.key_pem) as key_path:
                 try:
                     # Always pass a password, or OpenSSL would prompt for one on the terminal.
                     context.load_cert_chain(chain_path, key_path, password)
@@ -182,20 +184,6 @@ def _reading(name: str) -> Iterator[None]:
         raise SecurityConfigError(f"{name}: {error.strerror}") from None
     except ValueError as error:  # This is a StoreError or an invalid path.
         raise SecurityConfigError(f"{name}: {error}") from None
-
-
-@contextmanager
-def _as_path(content: bytes) -> Iterator[str]:
-    """Provide `content` as the path of an in-memory pipe, because `ssl` loads keys only by path."""
-    reading, writing = os.pipe()
-    try:
-        with os.fdopen(writing, "wb", buffering=0) as pipe:
-            os.set_blocking(writing, False)
-            if pipe.write(content) != len(content):
-                raise StoreError("the certificate chain is too long")
-        yield f"/dev/fd/{reading}"
-    finally:
-        os.close(reading)
 
 
 def _why_not_loaded(entry: KeyEntry, error: Exception) -> str:

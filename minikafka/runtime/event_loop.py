@@ -1,0 +1,32 @@
+"""Chooses the event loop of a process.
+
+Every loop from this module supports `add_signal_handler`, and `add_reader` for sockets, on every
+operating system. asyncio's default loop on Windows supports neither (ADR 59).
+"""
+
+import asyncio
+import sys
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from typing import Any, TypeVar
+
+if sys.platform == "win32":
+    from minikafka.runtime.system.windows_loop import WindowsLoop
+
+    SelectorLoop = WindowsLoop
+else:
+    SelectorLoop = asyncio.SelectorEventLoop
+
+T = TypeVar("T")
+
+
+def run_in_new_loop(work: Coroutine[Any, Any, T], *, prefers_uvloop: bool = False) -> T:
+    """Run a coroutine as `asyncio.run` does. uvloop is used only if it is installed."""
+    factory: Callable[[], asyncio.AbstractEventLoop] = SelectorLoop
+    if prefers_uvloop:
+        with suppress(ImportError):
+            import uvloop
+
+            factory = uvloop.new_event_loop
+    with asyncio.Runner(loop_factory=factory) as runner:
+        return runner.run(work)

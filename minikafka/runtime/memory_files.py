@@ -1,0 +1,55 @@
+"""Gives data in memory a path, for the `ssl` module, which loads keys and CRLs only by path.
+
+On Windows, the path is that of a file in the user's private temporary directory. The file exists
+only while the `with` block runs.
+"""
+
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from tempfile import TemporaryDirectory, TemporaryFile
+from typing import IO
+
+
+@contextmanager
+def secret_as_path(content: bytes) -> Iterator[str]:
+    """Yield a path from which `content` can be read once, without writing it to disk if possible.
+
+    Raises `ValueError` if the content does not fit into a pipe.
+    """
+    if sys.platform == "win32":
+        with as_path(content) as path:
+            yield path
+    else:
+        reading, writing = os.pipe()
+        try:
+            with os.fdopen(writing, "wb", buffering=0) as pipe:
+                os.set_blocking(writing, False)
+                if pipe.write(content) != len(content):
+                    raise ValueError("the key or the certificate chain is too long")
+            yield f"/dev/fd/{reading}"
+        finally:
+            os.close(reading)
+
+
+@contextmanager
+def as_path(content: bytes) -> Iterator[str]:
+    """Yield a path from which `content` of any size can be read once."""
+    if sys.platform == "win32":
+        with TemporaryDirectory(prefix="minikafka-") as directory:
+            with open(f"{directory}/content", "wb") as file:  # noqa: PTH123  # pathlib loads slowly.
+                file.write(content)
+            yield file.name
+    else:
+        with _anonymous_file() as file:
+            file.write(content)
+            file.flush()
+            file.seek(0)
+            yield f"/dev/fd/{file.fileno()}"
+
+
+def _anonymous_file() -> IO[bytes]:
+    if hasattr(os, "memfd_create"):  # A container may have no writable temporary directory.
+        return os.fdopen(os.memfd_create("content"), "w+b")
+    return TemporaryFile()

@@ -1,0 +1,105 @@
+"""Waits for pipes, terminals and child processes without blocking the event loop.
+
+An event loop can wait for any descriptor only on Linux. On Windows it takes only sockets, and on
+macOS it refuses terminals and misses the end of a regular file.
+"""
+
+import asyncio
+import os
+import select
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from threading import Thread
+from typing import Final, TypeVar
+
+if sys.platform == "win32":
+    from minikafka.runtime.system.windows import is_pipe_closed
+
+T = TypeVar("T")
+
+_CHECK_INTERVAL_S: Final = 0.1
+
+
+async def wait_in_thread(blocking: Callable[[], T]) -> T:
+    """Return the result of a call that may block forever, or raise its `OSError`.
+
+    After a cancellation the call continues. Unlike an executor's thread, its thread does not keep
+    the process from exiting.
+    """
+    loop = asyncio.get_running_loop()
+    outcome: asyncio.Future[T] = loop.create_future()
+
+    def report(setter: Callable[..., None], value: object) -> None:
+        with suppress(RuntimeError):  # The loop has been closed.
+            loop.call_soon_threadsafe(lambda: None if outcome.done() else setter(value))
+
+    def call() -> None:
+        try:
+            report(outcome.set_result, blocking())
+        except OSError as error:
+            report(outcome.set_exception, error)
+
+    Thread(target=call, name="minikafka-wait", daemon=True).start()
+    return await outcome
+
+
+async def read_some(fd: int, size: int) -> bytes:
+    """Wait for input from a file, pipe or terminal, and return at most `size` bytes of it.
+
+    The result is empty at the end of the input. A Windows console's input is returned as UTF-8.
+    """
+    if sys.platform == "linux":
+        await _until_readable(fd)
+        return os.read(fd, size)
+    else:
+        return await wait_in_thread(lambda: _read_blocking(fd, size))
+
+
+def _read_blocking(fd: int, size: int) -> bytes:
+    with open(fd, "rb", buffering=0, closefd=False) as stream:
+        data: bytes | None
+        while (data := stream.read(size)) is None:  # Another process has made it non-blocking.
+            select.select((fd,), (), ())
+        return data
+
+
+async def _until_readable(fd: int) -> None:
+    loop, readable = asyncio.get_running_loop(), asyncio.Event()
+    try:
+        loop.add_reader(fd, readable.set)
+    except PermissionError:  # A regular file is always readable and cannot be polled.
+        loop.call_soon(readable.set)
+    try:
+        await readable.wait()
+    finally:
+        loop.remove_reader(fd)
+
+
+class PipeWatch:
+    """Runs a callback once, when the other end of the pipe `fd` has been closed.
+
+    `fd` is the writing end of a pipe, or the reading end of a pipe to which nothing is written.
+    """
+
+    def __init__(self, fd: int, callback: Callable[[], object]) -> None:
+        self._fd = fd
+        self._callback = callback
+        self._loop = asyncio.get_running_loop()
+        if sys.platform == "win32":
+            self._timer = self._loop.call_soon(self._check)
+        else:
+            self._loop.add_reader(fd, self._check)
+
+    def cancel(self) -> None:
+        if sys.platform == "win32":
+            self._timer.cancel()
+        else:
+            self._loop.remove_reader(self._fd)
+
+    def _check(self) -> None:
+        if sys.platform == "win32" and not is_pipe_closed(self._fd):
+            self._timer = self._loop.call_later(_CHECK_INTERVAL_S, self._check)
+            return
+        self.cancel()
+        self._callback()

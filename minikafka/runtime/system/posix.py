@@ -1,0 +1,206 @@
+"""The system calls of Linux and macOS. `windows` defines the same names."""
+
+import errno
+import mmap
+import os
+import signal
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final
+
+assert sys.platform != "win32", "this module is not for Windows"
+
+import fcntl
+import resource
+
+# -- files --------------------------------------------------------------------------------------
+
+OPEN_FLAGS: Final = os.O_CLOEXEC
+"""The flags that every call of `os.open` needs."""
+HAS_SENDFILE: Final[bool] = True
+_NOT_SUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
+
+# These are aliases instead of wrappers, because every append and every read calls one of them.
+# Only one thread at a time may use them on a descriptor.
+pread = os.pread
+pwrite = os.pwrite
+pwritev = os.pwritev
+
+
+def sendfile(socket_fd: int, fd: int, position: int, size: int) -> int:
+    """Send a range of a file to a socket, and return the number of bytes sent."""
+    return os.sendfile(socket_fd, fd, position, size)
+
+
+def change_name(change: Callable[..., None], *paths: str) -> None:
+    """Call a function that renames or deletes `paths`, such as `os.replace`."""
+    change(*paths)
+
+
+def sync(fd: int) -> None:
+    """Flush the data and metadata of an open file to the storage device."""
+    if sys.platform == "darwin":
+        # There, fsync(2) only passes the data to the drive's cache, which a power failure loses.
+        try:
+            fcntl.fcntl(fd, fcntl.F_FULLFSYNC)
+        except OSError as error:
+            if error.errno not in _NOT_SUPPORTED:  # Network file systems lack F_FULLFSYNC.
+                raise
+        else:
+            return
+    os.fsync(fd)
+
+
+def sync_data(fd: int) -> None:
+    """Flush a file's data, and only the metadata that is needed to read the data back."""
+    if sys.platform == "darwin":
+        sync(fd)
+    else:
+        os.fdatasync(fd)
+
+
+def sync_path(path: str) -> None:
+    """Flush the file or directory at `path`."""
+    fd = os.open(path, os.O_RDONLY | OPEN_FLAGS)
+    try:
+        sync(fd)
+    finally:
+        os.close(fd)
+
+
+def start_syncing_everything() -> None:
+    """Flush all file systems where that is possible. Errors are not reported."""
+    os.sync()
+
+
+def lock_file(fd: int) -> None:
+    """Lock a file until `fd` is closed. Raises `BlockingIOError` if it is already locked."""
+    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
+def disk_space(path: str) -> tuple[int, int]:
+    """Return the usable and the total bytes of the file system that contains `path`."""
+    status = os.statvfs(path)
+    return status.f_bavail * status.f_frsize, status.f_blocks * status.f_frsize
+
+
+def is_mounted_read_only(path: str) -> bool:
+    return bool(os.statvfs(path).f_flag & os.ST_RDONLY)
+
+
+def open_unnamed_file() -> int:
+    """Create a temporary file that has no name, and return its descriptor."""
+    # Avoid `tempfile`, because importing it costs the broker time and memory.
+    path = f"{os.environ.get('TMPDIR') or '/tmp'}/minikafka-{os.urandom(8).hex()}"
+    fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
+    os.unlink(path)
+    return fd
+
+
+def path_of_file_url(url_path: str) -> str:
+    """Convert the decoded path component of a `file:` URL to a path of the file system."""
+    return url_path
+
+
+def has_lost_backslashes(path: str) -> bool:
+    """Return whether `path` looks like a Windows path whose backslashes were read as escapes."""
+    return False
+
+
+# -- standard streams ---------------------------------------------------------------------------
+
+
+def write_to_stream(fd: int, data: memoryview) -> int:
+    """Write UTF-8 text to a file, pipe or terminal, and return the number of bytes written."""
+    return os.write(fd, data)
+
+
+def prepare_standard_streams() -> None:
+    """Make stdout and stderr behave as they do on Linux."""
+
+
+def is_broken_stdout(error: OSError) -> bool:
+    """Return whether `error` means that the reader of stdout has closed the pipe."""
+    return isinstance(error, BrokenPipeError)
+
+
+# -- limits and memory --------------------------------------------------------------------------
+
+DESCRIPTOR_LIMIT_ADVICE: Final = (
+    "Raise the limit with `ulimit -n` or with systemd's LimitNOFILE setting."
+)
+_DESCRIPTORS_MAX: Final = 1 << 20
+_MACOS_OPEN_MAX: Final = 10_240
+"""macOS reports an unlimited hard limit, but may reject a soft limit above this value."""
+
+
+def descriptor_limits() -> tuple[int, int]:
+    """Return the soft and the hard limit on open files. Both are at most 2 to the power of 20."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return _bounded(soft), _bounded(hard)
+
+
+def raise_descriptor_limit() -> None:
+    """Raise the soft limit on open files to the hard limit, as the JVM does.
+
+    The usual soft limit, 1,024 on Linux and 256 on macOS, only protects programs that use `select`.
+    """
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    for wanted in (_bounded(hard), min(_bounded(hard), _MACOS_OPEN_MAX)):
+        with suppress(ValueError, OSError):  # On failure, the current limit stays in effect.
+            if wanted > _bounded(soft):
+                resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+            return
+
+
+def _bounded(limit: int) -> int:
+    return _DESCRIPTORS_MAX if limit == resource.RLIM_INFINITY else min(limit, _DESCRIPTORS_MAX)
+
+
+def confine_process(memory_max_bytes: int) -> None:
+    """Disable core dumps and limit the memory of this process, where the system enforces that."""
+    if sys.platform == "linux":
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        with suppress(ValueError):  # A lower limit is already in force.
+            resource.setrlimit(resource.RLIMIT_DATA, (memory_max_bytes, memory_max_bytes))
+
+
+def map_memory(size: int) -> mmap.mmap:
+    """Map private zeroed memory, whose pages are allocated when they are first written."""
+    mapping = mmap.mmap(-1, size, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
+    if sys.platform == "linux" and hasattr(mmap, "MADV_NOHUGEPAGE"):
+        mapping.madvise(mmap.MADV_NOHUGEPAGE)  # With huge pages, the first byte could cost 2 MiB.
+    return mapping
+
+
+# -- processes ----------------------------------------------------------------------------------
+
+INTERRUPT_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
+"""The signals with which a user or a service manager asks a process to stop."""
+HANGUP: Final[signal.Signals] = signal.SIGHUP
+"""The signal that stands for the loss of the terminal or of the parent process."""
+SHIELDED_CHILD: Final[dict[str, Any]] = {"start_new_session": True}
+"""The arguments of `subprocess.Popen` that keep the terminal's signals away from the child."""
+
+
+def allow_background_output() -> None:
+    """Keep a terminal with `stty tostop` from suspending a background job that writes output."""
+    signal.signal(signal.SIGTTOU, signal.SIG_IGN)
+
+
+def is_detached() -> bool:
+    """Return whether this process was started to outlive its parent, with `&`, nohup or setsid.
+
+    Call this before installing signal handlers. A script's `&` makes the process ignore SIGINT, and
+    nohup makes it ignore SIGHUP. An interactive shell and setsid both make it a process group
+    leader.
+    """
+    handlers = (signal.getsignal(signal.SIGINT), signal.getsignal(signal.SIGHUP))
+    return signal.SIG_IGN in handlers or os.getpgrp() == os.getpid()
+
+
+def parent_exit_check() -> Callable[[], bool]:
+    """Return a function that reports whether the current parent of this process has exited."""
+    parent = os.getppid()
+    return lambda: os.getppid() != parent

@@ -1,0 +1,88 @@
+"""An event loop for Windows that behaves like asyncio's loop on Linux (ADR 59).
+
+asyncio's selector loop on Windows takes at most 512 sockets, has no signal handlers, and before
+Python 3.13 has a clock that advances in steps of 16 ms. This module removes the three limits.
+"""
+
+import asyncio
+import ctypes
+import math
+import selectors
+import signal
+import socket
+import sys
+import time
+from array import array
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final, TypeVarTuple
+
+assert sys.platform == "win32", "this module is only for Windows"
+
+Ts = TypeVarTuple("Ts")
+
+_WINSOCK: Final = ctypes.WinDLL("ws2_32", use_last_error=True)
+_WORD: Final = "Q" if ctypes.sizeof(ctypes.c_void_p) == 8 else "I"
+
+
+class _LargeSelector(selectors.SelectSelector):
+    """Calls Winsock's `select` directly, because only Python's wrapper limits the sockets to 512.
+
+    Winsock's `fd_set` is a count that is followed by that many sockets, so it can have any size.
+    """
+
+    def _select(
+        self, readers: set[int], writers: set[int], _: object, timeout_s: float | None = None
+    ) -> tuple[list[int], list[int], list[int]]:
+        # A failed connection attempt is reported in the third set.
+        sets = [array(_WORD, (len(each), *each)) for each in (readers, writers, writers)]
+        timeout = None
+        if timeout_s is not None:
+            timeout = (ctypes.c_long * 2)(*divmod(math.ceil(timeout_s * 1e6), 1_000_000))
+        addresses = [ctypes.c_void_p(each.buffer_info()[0]) for each in sets]
+        if _WINSOCK.select(0, *addresses, timeout) < 0:
+            raise ctypes.WinError(ctypes.get_last_error())
+        readable, writable, failed = (each[1 : 1 + each[0]].tolist() for each in sets)
+        return readable, writable + failed, []
+
+
+class WindowsLoop(asyncio.SelectorEventLoop):
+    """A selector loop with signal handlers, a precise clock and no limit on its sockets."""
+
+    def __init__(self) -> None:
+        super().__init__(_LargeSelector())
+        self._clock_resolution = time.get_clock_info("perf_counter").resolution
+        self._previous_handlers: dict[int, Any] = {}
+        self._wakeup: tuple[socket.socket, ...] = ()
+
+    def time(self) -> float:
+        return time.perf_counter()
+
+    def add_signal_handler(self, sig: int, callback: Callable[[*Ts], object], *args: *Ts) -> None:
+        """Run `callback` on the loop for each signal `sig`. Call this in the main thread."""
+        if not self._wakeup:
+            # Python runs signal handlers only after `select` has returned.
+            self._wakeup = reader, writer = socket.socketpair()
+            writer.setblocking(False)
+            signal.set_wakeup_fd(writer.fileno())
+            self.add_reader(reader, reader.recv, 4096)
+        previous = signal.signal(sig, lambda *_: self.call_soon_threadsafe(callback, *args))
+        self._previous_handlers.setdefault(sig, previous)
+
+    def remove_signal_handler(self, sig: int) -> bool:
+        if sig not in self._previous_handlers:
+            return False
+        previous = self._previous_handlers.pop(sig)
+        with suppress(TypeError):  # The previous handler was not installed from Python.
+            signal.signal(sig, previous)
+        return True
+
+    def close(self) -> None:
+        for sig in list(self._previous_handlers):
+            self.remove_signal_handler(sig)
+        if self._wakeup:
+            signal.set_wakeup_fd(-1)
+        super().close()
+        for each in self._wakeup:
+            each.close()
+        self._wakeup = ()
