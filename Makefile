@@ -39,6 +39,8 @@ check: $(VENV)/.check  ## check formatting, lint, types, import layers, style ru
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
+	$(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32 --exclude minikafka/testing/ --follow-imports silent
 	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -m test_tidy \
 		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison metrics)
 	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples

@@ -23,6 +23,7 @@ PRODUCT: tuple[Rule, ...] = (
     rules.imports,
     rules.circles,
     rules.module_state,
+    rules.portable,
 )
 # The first pattern that matches a file's path decides.
 RULES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
@@ -93,7 +94,6 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/operations/schema_codecs/*", rules.imports, "inside", _OPTIONAL),
     ("minikafka/operations/schema_codecs/protobuf.py", rules.imports, "import_module", _OPTIONAL),
     ("minikafka/registry/formats/parsing.py", rules.imports, "import_module", _OPTIONAL),
-    ("minikafka/registry/formats/*/protoc_process.py", rules.imports, "resource", "only on Linux"),
     ("minikafka/commands.py", rules.imports, "main import main", "Ctrl-C may come during imports"),
     ("minikafka/sim/*", rules.supervised, "", "it is the loop itself"),
     ("minikafka/sim/__main__.py", rules.repeatable, "perf_counter", "how fast seeds really run"),
@@ -122,7 +122,11 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/testing/node/queues.py", rules.imports, "ShareShard", "with the first queue"),
     ("minikafka/testing/node/request_faults.py", rules.imports, "inside", "with the first queue"),
     ("minikafka/testing/node/main.py", rules.exceptions, "Exception", "raised in the test"),
-    ("minikafka/server/node/process.py", rules.imports, "uvloop", _OPTIONAL),
+    ("minikafka/runtime/event_loop.py", rules.imports, "uvloop", _OPTIONAL),
+    ("minikafka/runtime/parent.py", rules.imports, "PipeWatch", _NOT_AT_START),
+    ("minikafka/runtime/*", rules.portable, "", "it is the platform layer"),
+    ("minikafka/experiments/*", rules.portable, "", "they measure the operating system itself"),
+    ("minikafka/testing/*", rules.portable, "", "it forks and suspends processes where it can"),
     (
         "minikafka/server/node/process.py",
         rules.supervised,
@@ -283,6 +287,9 @@ PLANTED = {
     "a hidden load": "'''doc'''\nimport importlib\nx = importlib.import_module('json')\n",
     "a registry": "'''doc'''\nhandlers: dict[str, int] = {}\n",
     "a queue": "'''doc'''\nimport collections\nQUEUE = collections.deque()\n",
+    "a platform check": "'''doc'''\nimport sys\nx = sys.platform == 'win32'\n",
+    "a probe for a system call": "'''doc'''\nimport os\nx = hasattr(os, 'pread')\n",
+    "a module of one platform": "'''doc'''\nfrom fcntl import flock\n",
     "a global": "'''doc'''\ndef f():\n    global x\n    x = 1\n",
 }
 #: what only two files together show; the rules are asked about the second

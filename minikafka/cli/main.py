@@ -8,15 +8,23 @@ been parsed (ADR 16).
 from __future__ import annotations
 
 import os
-import signal
 import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Final, TextIO
 
 from minikafka import __version__
 from minikafka.cli.compatibility import move_connection_options_last, normalize_arguments
-from minikafka.cli.exits import FAILED, INTERRUPTED, OK, USAGE, IncompleteError, ToolError
+from minikafka.cli.exits import (
+    BROKEN_PIPE,
+    FAILED,
+    INTERRUPTED,
+    OK,
+    USAGE,
+    IncompleteError,
+    ToolError,
+)
 from minikafka.runtime.printable import printable
+from minikafka.runtime.system import is_broken_stdout, prepare_standard_streams
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser
@@ -93,6 +101,7 @@ _TOOLS: Final = (
 
 def main(words: Sequence[str] | None = None) -> int:
     """Run the command named in the arguments and return its exit status."""
+    prepare_standard_streams()
     command, *rest = move_connection_options_last(sys.argv[1:] if words is None else words) or [
         "help"
     ]
@@ -145,11 +154,11 @@ def _run_tool(command: str, words: Sequence[str]) -> int:
         return _print_errors(command, error.lines, FAILED)
     except ToolError as error:
         return _print_errors(command, [str(error)], error.exit_code)
-    except BrokenPipeError:
-        return _handle_broken_pipe()
     except KeyboardInterrupt:
         return INTERRUPTED
     except OSError as error:
+        if is_broken_stdout(error):
+            return _handle_broken_pipe()
         where = f"{error.filename}: " if error.filename else ""
         return _print_errors(command, [f"{where}{error.strerror or error}"], FAILED)
 
@@ -157,7 +166,9 @@ def _run_tool(command: str, words: Sequence[str]) -> int:
 def _print_errors(command: str, lines: list[str], code: int) -> int:
     try:
         sys.stdout.flush()
-    except BrokenPipeError:
+    except OSError as error:
+        if not is_broken_stdout(error):
+            raise
         _handle_broken_pipe()
     for line in lines:
         sys.stderr.write(f"minikafka {command}: {printable(' '.join(line.split()))}\n")
@@ -170,7 +181,7 @@ def _handle_broken_pipe() -> int:
     """
     # The interpreter flushes stdout again at exit, so discard the remaining output.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-    return 128 + signal.SIGPIPE
+    return BROKEN_PIPE
 
 
 def _use_utf8(stream: TextIO) -> None:

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from minikafka.runtime.clock import WALL_TIME_NS
+from minikafka.runtime.event_loop import SelectorLoop
 from minikafka.testing.other_tools import (
     has_green_threads,
     real_os,
@@ -29,7 +30,7 @@ _AHEAD_MAX_NS: Final = 3500 * 10**9
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
 
-class _RealTimeLoop(asyncio.SelectorEventLoop):
+class _RealTimeLoop(SelectorLoop):
     """An event loop whose timers use real time, even if the test has patched `time.monotonic`."""
 
     def time(self) -> float:

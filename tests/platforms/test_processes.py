@@ -29,9 +29,10 @@ import ctypes, signal, sys
 signal.signal(signal.SIGINT, signal.SIG_IGN), signal.signal(signal.SIGBREAK, signal.SIG_IGN)
 kernel, pid, event = ctypes.WinDLL("kernel32"), int(sys.argv[1]), int(sys.argv[2])
 if event == signal.CTRL_BREAK_EVENT and hasattr(ctypes.WinDLL("ntdll"), "wine_get_version"):
-    # Wine's console cannot send this event, so start the thread that Windows would start.
+    # Wine does not deliver this event, so raise the signal as Windows' C library would.
     process = kernel.OpenProcess(0x1FFFFF, False, pid)
-    assert kernel.CreateRemoteThread(process, None, 0, kernel.CtrlRoutine, event, 0, None)
+    raise_signal = ctypes.CDLL("ucrtbase")["raise"]
+    assert kernel.CreateRemoteThread(process, None, 0, raise_signal, int(signal.SIGBREAK), 0, None)
 else:
     kernel.FreeConsole()
     assert kernel.AttachConsole(pid)

@@ -6,6 +6,7 @@ from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
 from minikafka.cli.exits import UsageError
+from minikafka.runtime.system import path_of_file_url
 from minikafka.wording import with_setting_names
 from minikafka_client import ConfigError, TokenProvider
 from minikafka_client.options.translation import translate
@@ -39,10 +40,10 @@ def _token_file(url: str) -> TokenProvider:
         raise UsageError(
             f"{_TOKEN_URL} must be a file:///PATH URL; write the token to a file first"
         )
-    path = Path(unquote(urlsplit(url).path))
+    path = Path(path_of_file_url(unquote(urlsplit(url).path)))
 
     async def read() -> str:
         # The file is small and local, and is read once per connection.
-        return path.read_text()  # noqa: ASYNC240
+        return path.read_text(encoding="utf-8")  # noqa: ASYNC240
 
     return read

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import signal
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
 from typing import Any, Protocol, TypeVar
@@ -15,8 +14,10 @@ from typing import Any, Protocol, TypeVar
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.records.compression import CODEC_MODULES
 from minikafka.records.errors import MissingExtraError
+from minikafka.runtime.event_loop import run_in_new_loop
 from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.printable import printable
+from minikafka.runtime.system import INTERRUPT_SIGNALS
 from minikafka.wording import with_setting_names
 from minikafka_client.errors import ClientError, ConfigError, NotConnected, Timeout
 
@@ -87,7 +88,7 @@ def run_async(work: Coroutine[Any, Any, int]) -> int:
     handler.addFilter(_Once())
     logging.basicConfig(handlers=[handler], level=logging.WARNING)
     try:
-        return asyncio.run(_until_signalled(work))
+        return run_in_new_loop(_until_signalled(work))
     except ConfigError as error:
         raise UsageError(with_setting_names(str(error))) from error
     except (ClientError, MissingExtraError) as error:
@@ -104,7 +105,7 @@ async def _until_signalled(work: Coroutine[Any, Any, int]) -> int:
         task.cancel()
 
     loop = asyncio.get_running_loop()
-    for number in (signal.SIGINT, signal.SIGTERM):
+    for number in INTERRUPT_SIGNALS:
         loop.add_signal_handler(number, stop, number)
     loop.call_later(_PRELOAD_AFTER_S, lambda: pin_modules((), others=CODEC_MODULES))
     try:

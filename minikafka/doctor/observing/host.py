@@ -9,14 +9,14 @@ from __future__ import annotations
 
 import json
 import os
-import pwd
-import resource
 import stat
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.doctor.observations import Directory, Host, Process
+from minikafka.runtime.system import descriptor_limits, disk_space, is_mounted_read_only
+from minikafka.runtime.users import current_user_id, describe_user, user_id_of
 from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.log.partition_directories import STRAY_SUFFIX
 from minikafka.server.log.segment_files import LOG_SUFFIX
@@ -48,21 +48,15 @@ class User(NamedTuple):
 
         An unknown id is accepted, because a container's user may have no name.
         """
-        if isinstance(user, str) and not user.isdecimal():
-            user = pwd.getpwnam(user).pw_uid
-        try:
-            entry = pwd.getpwuid(int(user))
-        except KeyError:
-            return cls(int(user), str(user), frozenset())
-        groups = os.getgrouplist(entry.pw_name, entry.pw_gid)
-        return cls(entry.pw_uid, entry.pw_name, frozenset(groups))
+        user_id = user_id_of(user) if isinstance(user, str) and not user.isdecimal() else int(user)
+        return cls(user_id, *describe_user(user_id))
 
     def may(self, path: Path, access: int) -> bool:
         """Return whether this user has the given access to a path.
 
         For a user other than the current one, only the mode bits are checked, not POSIX ACLs.
         """
-        if self.user_id == os.geteuid():
+        if self.user_id == current_user_id():
             return os.access(path, access)
         status = path.stat()
         shift = 6 if status.st_uid == self.user_id else 3 if status.st_gid in self.group_ids else 0
@@ -85,7 +79,7 @@ def observe_host(settings: BrokerSettings, user: User | None) -> Host:
         user.name,
         [_directory(path, user) for path in paths],
         process,
-        resource.getrlimit(resource.RLIMIT_NOFILE)[1],
+        descriptor_limits()[1],
         _known_voters(metadata_log / QUORUM_STATE),
         _text(metadata_log / CONFLICT_FILE),
     )
@@ -94,12 +88,12 @@ def observe_host(settings: BrokerSettings, user: User | None) -> Host:
 def _likely_user_id(process: Process | None, path: Path) -> int:
     if process is not None:
         return process.user_id
-    return path.stat().st_uid if os.geteuid() == 0 and path.exists() else os.geteuid()
+    return path.stat().st_uid if current_user_id() == 0 and path.exists() else current_user_id()
 
 
 def _text(path: Path) -> str | None:
     try:
-        return path.read_text(errors="replace")
+        return path.read_text(encoding="utf-8", errors="replace")
     except OSError:
         return None
 
@@ -120,12 +114,12 @@ def _known_voters(path: Path) -> frozenset[int]:
 
 def _directory(path: Path, user: User) -> Directory:
     there = next(each for each in (path, *path.parents) if os.access(each, os.F_OK))
-    space = os.statvfs(there)
+    usable_bytes, total_bytes = disk_space(str(there))
     found = Directory(
         str(path),
-        is_read_only=bool(space.f_flag & os.ST_RDONLY),
-        total_bytes=space.f_blocks * space.f_frsize,
-        usable_bytes=space.f_bavail * space.f_frsize,
+        is_read_only=is_mounted_read_only(str(there)),
+        total_bytes=total_bytes,
+        usable_bytes=usable_bytes,
     )
     if link := next(filter(_is_dangling_link, (path, *path.parents)), None):
         return found._replace(damage=f"{link} is a link to {link.readlink()}, which does not exist")

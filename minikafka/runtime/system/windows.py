@@ -98,7 +98,9 @@ def lock_file(fd: int) -> None:
     os.lseek(fd, _LOCKED_BYTE, os.SEEK_SET)
     try:
         msvcrt.locking(fd, msvcrt.LK_NBLCK, 1)
-    except PermissionError as error:
+    except OSError as error:
+        if error.errno not in (errno.EACCES, 0):  # Wine sets no error number.
+            raise
         raise BlockingIOError(errno.EAGAIN, "another process has locked the file") from error
 
 

@@ -14,7 +14,8 @@ from contextlib import ExitStack
 from functools import partial
 
 from minikafka import __version__
-from minikafka.runtime.parent import parent_to_follow
+from minikafka.runtime.parent import follow_stdin, is_pipe, parent_to_follow
+from minikafka.runtime.system import prepare_standard_streams
 from minikafka.server.log.checkpoints import META_PROPERTIES
 from minikafka.server.node.banner import banner, ready_line
 from minikafka.server.node.command_line import HELP, CommandLine, UsageError, parse_command_line
@@ -36,6 +37,7 @@ _LOG = logging.getLogger("minikafka.settings")
 
 def run_command(args: Sequence[str]) -> int:
     """Parse the command line, run a node until it stops, and return the exit status."""
+    prepare_standard_streams()
     try:
         line = parse_command_line(args)
     except UsageError as error:
@@ -47,6 +49,8 @@ def run_command(args: Sequence[str]) -> int:
         return _usage_error(
             "cannot run under python -O, because the broker's safety checks are assertions"
         )
+    if line.exit_with_stdin and not is_pipe(0):
+        return _usage_error("--exit-with-stdin requires a pipe as standard input")
     with ExitStack() as cleanup:
         try:
             loaded = _load(line)
@@ -65,7 +69,9 @@ def run_command(args: Sequence[str]) -> int:
             settings,
             cluster_id=line.cluster_id or _cluster_id_of_image(settings),
             announce=_announcement(line, temporary=temporary),
-            parent=parent_to_follow(
+            parent=follow_stdin
+            if line.exit_with_stdin
+            else parent_to_follow(
                 line.exit_with_parent, is_temporary=temporary, has_any_port=line.port == "0"
             ),
         )

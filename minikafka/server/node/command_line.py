@@ -23,6 +23,7 @@ file, the broker runs as a single-node cluster on port 9092 and stores its data 
   --log-format FORMAT    the format of the log on stderr: text, or json (one object per line)
   --exit-with-parent     shut down when the parent process exits; this is the default with
                          temporary data, except in a background job or with --no-exit-with-parent
+  --exit-with-stdin      shut down when stdin, a pipe to which nothing is written, is closed
   --version, --help
 
 Settings can also be environment variables: KAFKA_LOG_RETENTION_MS=1000 sets log.retention.ms=1000.
@@ -45,6 +46,7 @@ class CommandLine:
         "cluster_id",
         "dev",
         "exit_with_parent",
+        "exit_with_stdin",
         "file",
         "help",
         "json",
@@ -62,6 +64,7 @@ class CommandLine:
         self.banner = False
         self.json = False
         self.exit_with_parent: bool | None = None
+        self.exit_with_stdin = False
         self.version = False
         self.help = False
 
@@ -80,6 +83,8 @@ def parse_command_line(args: Sequence[str]) -> CommandLine:
             setattr(line, "help" if option == "-h" else option[2:], True)
         elif arg in ("--exit-with-parent", "--no-exit-with-parent"):
             line.exit_with_parent = arg == "--exit-with-parent"
+        elif arg == "--exit-with-stdin":
+            line.exit_with_stdin = True
         elif option in ("--override", "--cluster-id", "--log-format", "--port", "--metrics-port"):
             if not equals:
                 if not rest:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from minikafka.runtime.system import has_lost_backslashes
 from minikafka.server.node.config_providers import resolve_references
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.node.image_secrets import image_secrets
@@ -35,11 +36,25 @@ class LoadedConfig(NamedTuple):
         message shows the `${...}` reference instead.
         """
         try:
-            return BrokerSettings.parse(self.values, system_properties, self.missing_files)
+            settings = BrokerSettings.parse(self.values, system_properties, self.missing_files)
+            _require_intact_directories(settings)
         except SettingError as error:
             if error.key not in self.references:
                 raise
             raise SettingError(error.key, self.references[error.key], error.allowed) from None
+        return settings
+
+
+def _require_intact_directories(settings: BrokerSettings) -> None:
+    """Reject a Windows path whose single backslashes a properties file has removed as escapes.
+
+    The node would otherwise store its data in a directory that the user does not expect.
+    """
+    paths = [("log.dirs", path) for path in settings.log_dirs]
+    for key, path in (*paths, ("metadata.log.dir", settings.metadata_log_dir or "")):
+        if has_lost_backslashes(path):
+            advice = "write the path with forward slashes, or double each backslash"
+            raise SettingError(key, path, advice)
 
 
 def parse_overrides(overrides: Iterable[str]) -> dict[str, str]:

@@ -20,11 +20,13 @@ from minikafka.extras import install_hint
 from minikafka.protocol.scram import SCRAM_BY_NUMBER
 from minikafka.records.compression import CODEC_MODULES
 from minikafka.runtime.clock import WallClock
-from minikafka.runtime.descriptors import METADATA_FILES, raise_descriptor_limit
+from minikafka.runtime.descriptors import METADATA_FILES
 from minikafka.runtime.entropy import random_source
+from minikafka.runtime.event_loop import run_in_new_loop
 from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.runtime.parent import call_when_orphaned, stop_signals
+from minikafka.runtime.parent import Parent, call_when_orphaned, follow_stdin, stop_signals
+from minikafka.runtime.system import HANGUP, allow_background_output, raise_descriptor_limit
 from minikafka.server.network.listeners import warn_of_unauthenticated
 from minikafka.server.node.banner import Addresses, connectable_host
 from minikafka.server.node.broker import Broker
@@ -65,34 +67,22 @@ def run_broker(
     *,
     cluster_id: str | None,
     announce: Announcement | None,
-    parent: int | None,
+    parent: Parent | None,
 ) -> int:
     """Run a node and return the exit status. The node runs until it receives a stop signal, until
     it fails, or until the process `parent` exits.
     """
     raise_descriptor_limit()
-    # With `stty tostop`, a terminal would suspend a background job when it first writes output.
-    signal.signal(signal.SIGTTOU, signal.SIG_IGN)
-    with asyncio.Runner(loop_factory=_loop_factory(settings)) as runner:
-        return runner.run(_serve(settings, cluster_id, announce, parent))
-
-
-def _loop_factory(settings: BrokerSettings) -> Callable[[], asyncio.AbstractEventLoop] | None:
-    """Return uvloop's loop factory if enabled and installed, or None for asyncio's default."""
-    if not settings.minikafka_uvloop_enable:
-        return None
-    try:
-        import uvloop
-    except ImportError:
-        return None
-    return uvloop.new_event_loop
+    allow_background_output()
+    serving = _serve(settings, cluster_id, announce, parent)
+    return run_in_new_loop(serving, prefers_uvloop=settings.minikafka_uvloop_enable)
 
 
 async def _serve(
     settings: BrokerSettings,
     cluster_id: str | None,
     announce: Announcement | None,
-    parent: int | None,
+    parent: Parent | None,
 ) -> int:
     stop_signal = _first_signal(parent)
     disk = LocalDisk()
@@ -150,7 +140,7 @@ async def _start_and_stop(
         _LOG.info("stopped")
 
 
-def _first_signal(parent: int | None) -> asyncio.Future[int]:
+def _first_signal(parent: Parent | None) -> asyncio.Future[int]:
     """Install the signal handlers, and return a future for the number of the first stop signal.
 
     A later SIGTERM or SIGINT exits the process immediately, unless it arrives within 0.2 seconds of
@@ -166,13 +156,17 @@ def _first_signal(parent: int | None) -> asyncio.Future[int]:
         if not first.done():
             first_at_s = loop.time()
             first.set_result(number)
-        elif number != signal.SIGHUP and loop.time() - first_at_s >= _SAME_SIGNAL_S:
+        elif number != HANGUP and loop.time() - first_at_s >= _SAME_SIGNAL_S:
             os._exit(128 + number)
 
     def on_orphaned() -> None:
         if not first.done():
-            _LOG.info("the parent process has exited (see --no-exit-with-parent)")
-            on_signal(signal.SIGHUP)
+            _LOG.info(
+                "standard input was closed (see --exit-with-stdin)"
+                if parent is follow_stdin
+                else "the parent process has exited (see --no-exit-with-parent)"
+            )
+            on_signal(HANGUP)
 
     call_when_orphaned(parent, on_orphaned)
     for number in stop_signals():

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.records.errors import MissingExtraError
-from minikafka.runtime.descriptors import raise_descriptor_limit
+from minikafka.runtime.system import raise_descriptor_limit
 from minikafka.runtime.tasks import Scope
 from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.ipc.control import READ_BYTES, new_unpacker, pack

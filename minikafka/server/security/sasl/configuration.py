@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.protocol.scram import SCRAM_BY_NAME
+from minikafka.runtime.system import path_of_file_url
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.sasl.jaas import JaasEntry, JaasError, read_entry, read_sections
 from minikafka.server.settings.broker import find_setting
@@ -40,7 +41,8 @@ class JaasFile:
         self._system_properties = system_properties
         # Java also accepts a URL, and a second "=" that makes it ignore all other configurations.
         given = system_properties.get(JAAS_FILE, "")
-        self.path = given.removeprefix("=").removeprefix("file://").removeprefix("file:")
+        path = given.removeprefix("=").removeprefix("file://").removeprefix("file:")
+        self.path = path_of_file_url(path)
         self._sections: dict[str, list[JaasEntry]] | None = None if self.path else {}
 
     def section(self, name: str) -> list[JaasEntry]:
