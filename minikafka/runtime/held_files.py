@@ -13,6 +13,8 @@ code, so the simulation tests it.
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import Generic, Protocol, TypeVar
 
+from minikafka.runtime.system import change_name
+
 
 class HeldFile(Protocol):
     """A file that can close its descriptor at any time and reopen `path` on its next use.
@@ -72,7 +74,7 @@ class HeldFiles(Generic[F]):
             change()
         except PermissionError:
             self._let_go(paths)
-            change()
+            change_name(change)  # Another program, such as a virus scanner, may hold a file too.
 
     def _let_go(self, paths: Sequence[str]) -> None:
         self._finish_flushes()

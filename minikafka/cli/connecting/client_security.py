@@ -8,6 +8,7 @@ from urllib.parse import unquote, urlsplit
 
 from minikafka.cli.connecting.java_stores import JAVA_KEYS, tls_arguments
 from minikafka.cli.exits import UsageError
+from minikafka.runtime.system import path_of_file_url
 from minikafka.wording import SETTING_OF_ARGUMENT, with_setting_names
 from minikafka_client import ConfigError, TokenProvider
 from minikafka_client.options.aliases import CONVERTED, REFUSED, RENAMED
@@ -109,7 +110,7 @@ def _token_file(url: str) -> TokenProvider:
         raise UsageError(
             f"{_TOKEN_URL} must be a file:///PATH URL; write the token to a file first"
         )
-    path = Path(unquote(urlsplit(url).path))
+    path = Path(path_of_file_url(unquote(urlsplit(url).path)))
 
     async def read() -> str:
         # The file is small and local, and is read once per connection.
