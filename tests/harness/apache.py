@@ -1,7 +1,8 @@
 """Downloads Apache Kafka with Maven and builds the commands that run its broker and tools.
 
-The jars are stored in `$KAFKA_HOME/libs`, by default `~/.cache/apache-kafka-4.3.0/libs`. An
-unpacked Kafka distribution has the same layout, so KAFKA_HOME may also point to one.
+The release is `REFERENCE`, unless MINIKAFKA_APACHE_VERSION names another one. Its jars are stored
+in `$KAFKA_HOME/libs`, by default `~/.cache/apache-kafka-VERSION/libs`. An unpacked Kafka
+distribution has the same layout, so KAFKA_HOME may also point to one.
 """
 
 import os
@@ -14,7 +15,9 @@ from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 
-VERSION = "4.3.0"
+REFERENCE = "4.4.0"
+"""The release of Apache Kafka whose behavior minikafka matches."""
+VERSION = os.environ.get("MINIKAFKA_APACHE_VERSION", REFERENCE)
 JAVA_AT_LEAST = 17
 ARTIFACTS = (
     f"org.apache.kafka:kafka_2.13:{VERSION}",
@@ -23,7 +26,7 @@ ARTIFACTS = (
 )
 _BY_HAND = f"or set KAFKA_HOME to an unpacked Kafka {VERSION}"
 LOGGING = Path(__file__).with_name("log4j2.properties")
-CLASS_ARCHIVE = Path(__file__).parents[2] / "build/interop/kafka-classes.jsa"
+CLASS_ARCHIVE = Path(__file__).parents[2] / f"build/interop/kafka-{VERSION}-classes.jsa"
 
 # These are the JVM flags of Kafka's own start script.
 SERVER_FLAGS = (

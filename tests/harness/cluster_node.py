@@ -49,6 +49,9 @@ class Node(RunningBroker):
         """
         arguments = ["format", "--cluster-id", cluster_id, "--config", str(self.properties_file)]
         arguments += options
+        if apache.VERSION != apache.REFERENCE and "--release-version" not in options:
+            # An older Apache Kafka cannot join a cluster that has minikafka's default levels.
+            arguments += ["--release-version", apache.VERSION]
         if voters is not None:
             arguments += ["--initial-controllers", voters]
         if self.software is Software.APACHE:

@@ -14,7 +14,7 @@ from harness import apache
 from harness.broker import PROJECT, RunningBroker
 
 SOURCES = PROJECT / "tests/interop/members/java"
-CLASSES = PROJECT / "build/interop/java"
+CLASSES = PROJECT / f"build/interop/java-{apache.VERSION}"
 _END = "\f"
 
 

@@ -104,7 +104,7 @@ def test_unsupported_feature_levels_are_rejected(at: tuple[str, str]) -> None:
             re.MULTILINE,
         )
     )
-    assert shown["metadata.version"] == "4.3-IV0"
+    assert shown["metadata.version"] == "4.4-IV2"
     assert shown["eligible.leader.replicas.version"] == "1"
     too_high = refused("kafka-features", *at, "upgrade", "--feature", "group.version=9")
     assert "Could not upgrade group.version to 9." in too_high

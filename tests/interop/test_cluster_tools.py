@@ -109,7 +109,7 @@ def test_brokers_features_and_directories(tools: Tools) -> None:
     printed = tools.run("kafka-broker-api-versions", *tools.where)
     assert set(map(int, re.findall(r"\(id: (\d+) rack", printed))) == set(cluster.node_ids)
     printed = tools.run("kafka-features", *tools.where, "describe")
-    assert "FinalizedVersionLevel: 4.3-IV0" in printed
+    assert "FinalizedVersionLevel: 4.4-IV2" in printed
     printed = tools.run("kafka-log-dirs", *tools.where, "--describe", "--topic-list", LED)
     document = json.loads(printed.splitlines()[-1])
     held = {

@@ -18,7 +18,7 @@ from minikafka.server.metadata.features import SUPPORTED
 from minikafka.server.raft_runtime.storage import read_bootstrap
 
 RELEASES = "3.3-IV3 3.4-IV0 3.5 3.6-IV1 3.7 3.8-IV0 3.9 4.0-IV0 4.0-IV1 4.0-IV2 4.0.1 4.1-IV0 4.1"
-LATER_RELEASES = "4.2-IV0 4.2-IV1 4.3-IV0 4.3 4.3.0"
+LATER_RELEASES = "4.2-IV0 4.2-IV1 4.3-IV0 4.3 4.3.0 4.4-IV0 4.4-IV1 4.4-IV2 4.4 4.4.0"
 
 
 @pytest.fixture(scope="module")

@@ -128,10 +128,10 @@ kafka-features upgrade --feature what=1
 kafka-features upgrade --feature kraft.version=0
 kafka-features upgrade --feature kraft.version=1 --dry-run
 kafka-features downgrade --feature metadata.version=7
-kafka-features downgrade --metadata 4.2-IV1 --dry-run
+kafka-features downgrade --metadata 4.4-IV1 --dry-run
 kafka-features downgrade --metadata 4.0-IV3
 kafka-features upgrade --metadata 4.0-IV0
-kafka-features upgrade --metadata 4.3-IV0
+kafka-features upgrade --metadata 4.4-IV2
 kafka-features downgrade --feature eligible.leader.replicas.version=0
 kafka-features upgrade --feature eligible.leader.replicas.version=1
 kafka-features describe

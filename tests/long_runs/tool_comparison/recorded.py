@@ -1,4 +1,4 @@
-"""Stores the tools' output for Apache Kafka 4.3.0 in a file, and compares other output with it."""
+"""Stores the tools' output for Apache Kafka 4.4.0 in a file, and compares other output with it."""
 
 import gzip
 import json
