@@ -6,9 +6,9 @@ import java.io.OutputStream;
 import java.io.PrintStream;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
-import org.apache.kafka.common.utils.Exit;
 
 /**
  * Runs Kafka's tools repeatedly in one JVM. Each line of standard input holds a class and its
@@ -27,8 +27,7 @@ final class ToolHost {
 
     public static void main(String[] directory) throws Exception {
         PrintStream answers = System.out;
-        Exit.setExitProcedure(ToolHost::end);
-        Exit.setHaltProcedure(ToolHost::end);
+        interceptExits();
         BufferedReader lines = new BufferedReader(
                 new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = lines.readLine(); line != null; line = lines.readLine()) {
@@ -49,6 +48,24 @@ final class ToolHost {
             answers.print("\f" + status + "\n");
             answers.flush();
         }
+    }
+
+    /** Keeps the tools from exiting. Reflection is needed because Kafka 4.4 moved the class. */
+    private static void interceptExits() throws Exception {
+        Class<?> exit;
+        try {
+            exit = Class.forName("org.apache.kafka.common.utils.internals.Exit");
+        } catch (ClassNotFoundException beforeKafka44) {
+            exit = Class.forName("org.apache.kafka.common.utils.Exit");
+        }
+        Class<?> type = Class.forName(exit.getName() + "$Procedure");
+        Object procedure = Proxy.newProxyInstance(
+                type.getClassLoader(), new Class<?>[] {type}, (self, method, arguments) -> {
+                    end((Integer) arguments[0]);
+                    return null;
+                });
+        exit.getMethod("setExitProcedure", type).invoke(null, procedure);
+        exit.getMethod("setHaltProcedure", type).invoke(null, procedure);
     }
 
     private static void runWithFiles(String name, String[] arguments, String directory)
@@ -79,7 +96,7 @@ final class ToolHost {
     }
 
     /** Discards further output, because a real process would have exited by now. */
-    private static void end(int code, String message) {
+    private static void end(int code) {
         if (!ended) {
             ended = true;
             status = code;
