@@ -14,12 +14,15 @@ from minikafka.server.metadata.features import (
     BOOTSTRAP_LEVELS,
     ELIGIBLE_LEADER_REPLICAS,
     METADATA_VERSION,
+    PROVISIONAL_BOOTSTRAP,
+    PROVISIONAL_LEVELS,
+    available_upgrades,
 )
 from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.metadata.record_versions import FEATURE_3_6_IV1
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
     from minikafka.server.controller_core.state import ControllerState
     from minikafka.server.metadata.record_types import MetadataRecord
@@ -27,7 +30,11 @@ if TYPE_CHECKING:
 
 def bootstrap_feature_records() -> list[FeatureLevelRecord]:
     """Return the feature records that formatting a new cluster writes to `bootstrap.checkpoint`."""
-    return [FeatureLevelRecord(name=name, feature_level=level) for name, level in BOOTSTRAP_LEVELS]
+    return _feature_records(dict(BOOTSTRAP_LEVELS))
+
+
+def _feature_records(levels: Mapping[str, int]) -> list[FeatureLevelRecord]:
+    return [FeatureLevelRecord(name=name, feature_level=level) for name, level in levels.items()]
 
 
 def activation_records(
@@ -37,7 +44,8 @@ def activation_records(
 
     The records abort any transaction that the previous controller left open. A log without a
     metadata.version belongs to a new cluster, so it also gets the bootstrap records. These are
-    wrapped in a transaction if their metadata.version supports transactions.
+    wrapped in a transaction if their metadata.version supports transactions. Without bootstrap
+    records, the cluster starts with `PROVISIONAL_LEVELS`.
     """
     records: list[MetadataRecord] = []
     if in_transaction:
@@ -47,11 +55,23 @@ def activation_records(
     return records
 
 
+def final_level_records(state: ControllerState, voters: Iterable[int]) -> list[FeatureLevelRecord]:
+    """Return the records that raise provisional feature levels, once all voters have registered.
+
+    The levels are no longer provisional if a node that lacks the higher ones has registered.
+    """
+    image = state.image
+    if image.has_provisional_levels and all(voter in image.controllers for voter in voters):
+        return _feature_records(available_upgrades(image.features))
+    return []
+
+
 def _bootstrap_transaction(
     state: ControllerState, bootstrap: Sequence[MetadataRecord]
 ) -> list[MetadataRecord]:
-    records = [*bootstrap]
-    levels = {r.name: r.feature_level for r in bootstrap if isinstance(r, FeatureLevelRecord)}
+    name = "Bootstrap records" if bootstrap else PROVISIONAL_BOOTSTRAP
+    records: list[MetadataRecord] = [*(bootstrap or _feature_records(PROVISIONAL_LEVELS))]
+    levels = {r.name: r.feature_level for r in records if isinstance(r, FeatureLevelRecord)}
     if levels.get(ELIGIBLE_LEADER_REPLICAS):
         # Eligible leader replicas depend on min.insync.replicas, so all brokers must agree on its
         # value. It becomes a cluster-wide config and can no longer be set per broker.
@@ -65,4 +85,4 @@ def _bootstrap_transaction(
         )
     if levels.get(METADATA_VERSION, 0) < FEATURE_3_6_IV1:
         return records
-    return [BeginTransactionRecord(name="Bootstrap records"), *records, EndTransactionRecord()]
+    return [BeginTransactionRecord(name=name), *records, EndTransactionRecord()]

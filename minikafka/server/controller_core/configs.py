@@ -37,6 +37,8 @@ from minikafka.server.settings.alter import (
 )
 from minikafka.server.settings.broker import find_setting
 from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.resources import client_metrics_settings, group_settings
+from minikafka.server.settings.topic import TopicSettings
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -48,6 +50,11 @@ if TYPE_CHECKING:
     from minikafka.server.security.authorizer.caller import Caller
 
 _VALUE_MAX_BYTES = 32767
+_DECLARATIONS: dict[int, Callable[[], Mapping[str, object]]] = {
+    TOPIC_RESOURCE: lambda: TopicSettings.declarations,
+    GROUP_RESOURCE: group_settings,
+    CLIENT_METRICS_RESOURCE: client_metrics_settings,
+}
 
 
 class _Resource(Protocol):
@@ -76,14 +83,20 @@ def alter_configs(
     request: replacing.AlterConfigsRequest,
     context: ControllerRequestContext,
 ) -> Decision[replacing.AlterConfigsResponse]:
-    """Replace all dynamic configs of each resource. Keys that the request omits are removed."""
+    """Replace all dynamic configs of each resource. Keys that the request omits are removed.
+
+    The keys of newer versions stay, because DescribeConfigs has not shown them to the client.
+    """
 
     def operations(resource: replacing.AlterConfigsResource) -> list[Alteration]:
         given = {config.name: config.value for config in resource.configs}
         present = state.image.config(resource.resource_type, resource.resource_name)
+        omitted = [name for name in present if name not in given]
+        if declarations := _DECLARATIONS.get(resource.resource_type):
+            omitted = [name for name in omitted if name in declarations()]
         return [
             *((config.name, int(Operation.SET), config.value) for config in resource.configs),
-            *((name, int(Operation.DELETE), None) for name in present if name not in given),
+            *((name, int(Operation.DELETE), None) for name in omitted),
         ]
 
     response = replacing.AlterConfigsResponse()

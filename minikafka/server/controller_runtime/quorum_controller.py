@@ -16,14 +16,19 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.tasks import fail_with
+from minikafka.server.controller_core.activation import (
+    bootstrap_feature_records,
+    final_level_records,
+)
 from minikafka.server.controller_core.commands import COMMANDS, require_permissions, timeout_ms
-from minikafka.server.controller_core.decision import ControllerRequestContext
+from minikafka.server.controller_core.decision import ControllerRequestContext, Decision
 from minikafka.server.controller_runtime.change_log import (
     cause_of,
     describe_changes,
     log_changes,
     periodic_cause,
 )
+from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.quotas.lookup import CONTROLLER_MUTATION_RATE
 from minikafka.server.quotas.meters import Meters
 from minikafka.server.quotas.mutations import STRICT_SINCE, MutationQuota
@@ -32,13 +37,13 @@ from minikafka.server.raft_runtime.storage import StorageError, read_bootstrap
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from minikafka.protocol.types import Message
     from minikafka.runtime.disk import Disk
     from minikafka.runtime.tasks import Scope
     from minikafka.server.controller_core.controller import ClusterController
-    from minikafka.server.controller_core.decision import Decision
+    from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.raft_runtime.manager import RaftManager
     from minikafka.server.raft_runtime.storage import Storage
 
@@ -100,9 +105,8 @@ class QuorumController:
         In a new cluster, this also writes the bootstrap records.
         """
         try:
-            bootstrap = read_bootstrap(self._disk, self._storage.metadata_directory)
             self._append(
-                self._controller.activate(bootstrap, self._now_ms()),
+                self._controller.activate(self._bootstrap_records(), self._now_ms()),
                 "written during cluster bootstrap",
             )
         except (KafkaError, OSError, StorageError) as error:
@@ -114,6 +118,19 @@ class QuorumController:
         for broker_id, broker_epoch in self.dead_brokers.items():
             self.fence_dead_broker(broker_id, broker_epoch)
         self._periodic_tasks = self._scope.spawn(self._run_periodic_tasks(), "periodic tasks")
+
+    def _bootstrap_records(self) -> Sequence[MetadataRecord]:
+        """Return the first records of a new cluster, or none if its levels must be provisional."""
+        if METADATA_VERSION in self._controller.image.features:
+            return []
+        stored = read_bootstrap(self._disk, self._storage.metadata_directory)
+        if stored or len(self._quorum.node.voters) > 1:
+            return stored
+        return bootstrap_feature_records()
+
+    def _raise_provisional_levels(self) -> None:
+        if records := final_level_records(self._controller.state, self._quorum.node.voters.ids):
+            self._try_append(Decision(records, None), "all voters support this level")
 
     def _deactivate(self, epoch: int) -> None:
         _LOG.info("this node is no longer the active controller of epoch %d", epoch)
@@ -131,6 +148,7 @@ class QuorumController:
     async def _run_periodic_tasks(self) -> None:
         controller = self._controller
         while True:
+            self._raise_provisional_levels()
             has_other_nodes = self._has_other_nodes()
             due_ms = controller.next_due_ms(has_other_nodes=has_other_nodes) - self._now_ms()
             await asyncio.sleep(min(max(due_ms / 1000, _MIN_WAIT_S), MAX_WAIT_S))
@@ -203,6 +221,7 @@ class QuorumController:
         decision = self._controller.decide(request, context)
         try:
             offset = self._append(decision, cause_of(request, client_id, caller))
+            self._raise_provisional_levels()
         except OSError as error:  # The node exits when its metadata log fails.
             raise KafkaError(ErrorCode.NOT_CONTROLLER, self._active_controller()) from error
         await self._committed(offset, limit_ms)

@@ -49,6 +49,9 @@ async def stay_registered(
 
     Without a registration, the feature levels could be raised beyond what this node supports.
     """
+    if not quorum.is_leader:
+        # A node that must refuse the cluster's feature levels leaves no registration behind.
+        await quorum.has_joined.wait()
     has_changed = asyncio.Event()
     quorum.on_publish(lambda image, delta: has_changed.set())
     while True:

@@ -66,6 +66,7 @@ class LogDirectory:
         self.future_paths: dict[TopicPartition, str] = {}
         self._may_have_deleted_files = False
         self.was_clean = False
+        self._has_marker = False
         self.previous_broker_epoch = NO_BROKER_EPOCH
         # These are (removal time, path) pairs for the partition directories renamed to `-delete`.
         self._deleted: list[tuple[int, str]] = []
@@ -101,8 +102,9 @@ class LogDirectory:
     def open(
         cls, disk: Disk, path: str, *, node_id: int, cluster_id: str | None = None
     ) -> "LogDirectory":
-        """Lock a formatted log directory, read its checkpoints, and read and remove its clean
-        shutdown marker.
+        """Lock a formatted log directory, and read its checkpoints and its clean shutdown marker.
+
+        The marker stays until the logs are used, so a start that fails earlier forces no recovery.
 
         Raises `LogDirectoryError` if the directory is in use, is unreadable, or belongs to another
         node or cluster.
@@ -137,11 +139,16 @@ class LogDirectory:
         if disk.exists(marker):
             directory.was_clean = True
             directory.previous_broker_epoch = decode_clean_shutdown(disk.read_bytes(marker))
-            # The removal must be durable before the first append. Otherwise a crash could leave a
-            # torn log that is marked as clean.
-            disk.unlink(marker)
-            disk.fsync_dir_now(path)
+            directory._has_marker = True
         return directory
+
+    def _remove_marker(self) -> None:
+        # The removal must be durable before the first append. Otherwise a crash could leave a torn
+        # log that is marked as clean.
+        if self._has_marker:
+            self.disk.unlink(f"{self.path}/{CLEAN_SHUTDOWN}")
+            self.disk.fsync_dir_now(self.path)
+            self._has_marker = False
 
     def scan(self, wall_ms: int) -> list[FoundPartition]:
         """Return the partition directories, sorted by name and excluding the metadata log.
@@ -150,6 +157,7 @@ class LogDirectory:
         directories are kept. Like Kafka, this method rejects any other subdirectory, by raising
         `LogDirectoryError`.
         """
+        self._remove_marker()
         disk, path = self.disk, self.path
         found, deleted, future = scan_partitions(disk, path, was_clean=self.was_clean)
         self._deleted += [(wall_ms, path) for path in deleted]
@@ -187,6 +195,7 @@ class LogDirectory:
         """
         key = (topic, partition)
         assert key not in self.logs, f"the log of {topic}-{partition} is already open"
+        self._remove_marker()
         log = PartitionLog.open(
             self.disk,
             self.log_path(topic, partition),

@@ -49,6 +49,21 @@ Kafka's format tool.
 kraft.version is not included, because it is stored in a control record.
 """
 
+PROVISIONAL_LEVELS: Final[Mapping[str, int]] = dict(BOOTSTRAP_LEVELS) | {
+    METADATA_VERSION: 30,
+    SHARE_VERSION: 1,
+}
+"""The levels of Kafka's previous release. A cluster whose voters have formatted themselves uses
+them until all voters are known to support `BOOTSTRAP_LEVELS` (ADR 63).
+"""
+PROVISIONAL_BOOTSTRAP: Final = "Bootstrap records with provisional feature levels"
+"""The name of the metadata transaction that starts such a cluster."""
+
+
+def supports_bootstrap_levels(ranges: Mapping[str, tuple[int, int]]) -> bool:
+    """Return whether a node that has registered these level ranges supports a new cluster."""
+    return all(ranges.get(name, (0, 0))[1] >= level for name, level in BOOTSTRAP_LEVELS)
+
 
 def available_upgrades(finalized: Mapping[str, int]) -> dict[str, int]:
     """Return the features whose level in `finalized` is lower than it would be in a new cluster.

@@ -52,7 +52,8 @@ class MetadataImage:
     and `wall_ms` are the leader epoch and the timestamp of the last replayed batch.
 
     Only `MetadataLoader` modifies the image. `features` holds the finalized levels, including
-    kraft.version, and omits features at level 0.
+    kraft.version, and omits features at level 0. `has_provisional_levels` means that the controller
+    will raise them by itself (ADR 63). Snapshots do not store it.
     """
 
     __slots__ = (
@@ -64,6 +65,7 @@ class MetadataImage:
         "delegation_tokens",
         "epoch",
         "features",
+        "has_provisional_levels",
         "next_producer_id",
         "offset",
         "scram_credentials",
@@ -79,6 +81,7 @@ class MetadataImage:
         self.controllers: dict[int, ControllerImage] = {}
         self.configs: dict[ConfigResource, dict[str, str]] = {}
         self.features: dict[str, int] = {}
+        self.has_provisional_levels = False
         self.client_quotas: dict[QuotaEntity, dict[str, float]] = {}
         self.next_producer_id = 0
         self.acls = AclImage()

@@ -7,15 +7,16 @@ large for one batch.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from minikafka.server.metadata import record_types as types
-from minikafka.server.metadata.features import KRAFT_VERSION
+from minikafka.server.metadata.features import KRAFT_VERSION, PROVISIONAL_BOOTSTRAP
 from minikafka.server.metadata.replay import replay_record
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from minikafka.protocol.records.metadata.begin_transaction_record import BeginTransactionRecord
     from minikafka.server.metadata.delta import MetadataDelta
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.metadata.record_types import MetadataRecord
@@ -32,6 +33,7 @@ class MetadataLoader:
     def __init__(self, image: MetadataImage) -> None:
         self.image = image
         self.transaction_offset = -1
+        self._transaction_name: str | None = None
         self._transaction: list[MetadataRecord] = []
 
     def copy(self) -> MetadataLoader:
@@ -40,6 +42,7 @@ class MetadataLoader:
         """
         clone = MetadataLoader(self.image.copy())
         clone.transaction_offset = self.transaction_offset
+        clone._transaction_name = self._transaction_name
         clone._transaction = self._transaction.copy()
         return clone
 
@@ -66,11 +69,14 @@ class MetadataLoader:
             if kind == types.BEGIN_TRANSACTION:
                 assert self.transaction_offset < 0, "metadata transactions do not nest"
                 self.transaction_offset = offset
+                self._transaction_name = cast("BeginTransactionRecord", record).name
             elif kind == types.END_TRANSACTION:
                 records_of_transaction, self._transaction = self._transaction, []
                 self.transaction_offset = -1
                 for earlier in records_of_transaction:
                     self._replay(earlier, delta)
+                if self._transaction_name == PROVISIONAL_BOOTSTRAP:
+                    self.image.has_provisional_levels = True
             elif kind == types.ABORT_TRANSACTION:
                 self._transaction.clear()
                 self.transaction_offset = -1

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 from minikafka.server.metadata import record_types as types
 from minikafka.server.metadata.broker_image import BrokerImage, ControllerImage, Endpoint
+from minikafka.server.metadata.features import supports_bootstrap_levels
 from minikafka.server.metadata.image import TOPIC_RESOURCE
 from minikafka.server.metadata.topic_image import PartitionImage, TopicImage
 
@@ -44,7 +45,8 @@ if TYPE_CHECKING:
         unregister_controller_record,
         user_scram_credential_record,
     )
-    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.metadata.features import supports_bootstrap_levels
+from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.metadata.record_types import MetadataRecord
 
     Replay: TypeAlias = Callable[[MetadataImage, Any], None]
@@ -74,6 +76,7 @@ def _features(listed: Iterable[_FeatureFields]) -> dict[str, tuple[int, int]]:
 def _register_broker(
     image: MetadataImage, record: register_broker_record.RegisterBrokerRecord
 ) -> None:
+    image.has_provisional_levels &= supports_bootstrap_levels(_features(record.features))
     image.brokers[record.broker_id] = BrokerImage(
         broker_id=record.broker_id,
         epoch=record.broker_epoch,
@@ -223,6 +226,7 @@ def _user_scram_credential(
 
 
 def _feature_level(image: MetadataImage, record: feature_level_record.FeatureLevelRecord) -> None:
+    image.has_provisional_levels = False
     if record.feature_level == 0:
         image.features.pop(record.name, None)
     else:
@@ -303,6 +307,7 @@ def _unregister_controller(
 def _register_controller(
     image: MetadataImage, record: register_controller_record.RegisterControllerRecord
 ) -> None:
+    image.has_provisional_levels &= supports_bootstrap_levels(_features(record.features))
     image.controllers[record.controller_id] = ControllerImage(
         controller_id=record.controller_id,
         incarnation_id=record.incarnation_id,

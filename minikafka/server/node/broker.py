@@ -42,14 +42,16 @@ from minikafka.server.network.listeners import Address, ListenError, Listeners
 from minikafka.server.node.dynamic_config import DynamicBrokerConfig
 from minikafka.server.node.log_directories import LogDirectories
 from minikafka.server.node.server import DRAIN_TIMEOUT_S, BrokerServer, StartError, unless_failed
-from minikafka.server.raft_runtime.cluster_id import find_cluster_id
+from minikafka.server.raft_runtime.cluster_id import find_cluster_id, require_supported_cluster
 from minikafka.server.raft_runtime.driver import QUORUM_TASK
 from minikafka.server.raft_runtime.manager import RaftManager
 from minikafka.server.raft_runtime.storage import (
     Storage,
     StorageError,
+    is_sole_voter,
     lacks_cluster_id,
     prepare_storage,
+    stored_cluster_id,
 )
 from minikafka.server.replication.purgatory import Purgatory
 from minikafka.server.security.errors import SecurityConfigError
@@ -356,6 +358,9 @@ class Broker:
             self.status.enter(Phase.FINDING_CLUSTER)
             cluster_id = await find_cluster_id(settings, self._security.to_controllers)
         self.status.enter(Phase.OPENING)
+        own_id = stored_cluster_id(settings, self._disk) or cluster_id
+        if own_id is not None and not is_sole_voter(settings):
+            await require_supported_cluster(settings, self._security.to_controllers, own_id)
         storage = prepare_storage(
             settings,
             self._disk,

@@ -7,6 +7,7 @@ import logging
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.tasks import Scope
 from minikafka.server.api.served_apis import SERVED
@@ -130,7 +131,7 @@ class BrokerServer:
         quorum.on_publish(lifecycle.publish)
         quorum.on_leader_change(lambda leader_id, epoch: lifecycle.send_heartbeat_now())
         self._status.enter(Phase.REGISTERING)
-        await unless_failed(failed, lifecycle.register(self.listeners.advertised()))
+        await unless_failed(failed, self._register())
         self._status.enter(Phase.RECOVERING)
         replicas = self._logs.load(quorum.image)
         quorum.on_publish(self._log_changes)
@@ -173,6 +174,16 @@ class BrokerServer:
         services.producer_ids.start()
         _log_available_upgrades(quorum.image)
         self._logs.start_background_tasks(self._dynamic_config)
+
+    async def _register(self) -> None:
+        try:
+            await self._lifecycle.register(self.listeners.advertised())
+        except KafkaError as error:
+            if error.code is ErrorCode.UNSUPPORTED_VERSION:
+                # The response has no message. The quorum names the feature level, and stops the
+                # node, as soon as it has fetched the metadata.
+                await self._quorum.has_joined.wait()
+            raise
 
     def _start_assignments(self, services: BrokerServices) -> None:
         assignments = AssignmentsManager(
@@ -293,7 +304,7 @@ def _log_available_upgrades(image: MetadataImage) -> None:
     supports higher levels than the cluster uses.
     """
     levels = available_upgrades(image.features)
-    if levels:
+    if levels and not image.has_provisional_levels:
         wanted = " ".join(f"{name}={level}" for name, level in levels.items())
         logger.info(
             "this version supports higher feature levels than the cluster uses; after upgrading "

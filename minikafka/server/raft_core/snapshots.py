@@ -9,7 +9,7 @@ batch with the footer. A file without a footer is incomplete.
 
 Formatting a directory writes `bootstrap.checkpoint` in this format, with the cluster's first
 metadata records. With dynamic voters, it also writes a snapshot with end offset 0 and epoch 0 that
-contains only the voter set.
+contains only the voter set. Kafka 4.4 puts the first metadata records into that snapshot instead.
 """
 
 from __future__ import annotations

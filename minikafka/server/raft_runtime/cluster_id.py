@@ -1,5 +1,7 @@
-"""Determines the cluster id of a node whose directories are empty, if the user did not specify an
-id. Apache Kafka requires the user to specify it.
+"""Asks the controllers for the cluster's id and feature levels before a node opens its directories.
+
+If the directories are empty and the user did not specify a cluster id, as Kafka requires, the node
+determines the id:
 
 - A sole voter generates an id and creates a new cluster.
 - Any other node asks the controllers with DescribeCluster.
@@ -12,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 from uuid import UUID, uuid5
 
@@ -20,12 +23,17 @@ from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterRequest,
     DescribeClusterResponse,
 )
+from minikafka.runtime.tasks import Scope
 from minikafka.server.log.checkpoints import uuid_text
+from minikafka.server.metadata.compatibility import CompatibilityCheck
+from minikafka.server.metadata.features import METADATA_VERSION
+from minikafka.server.raft_runtime.storage import StorageError
 from minikafka.server.settings.keys.listeners import parse_host_and_port
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from minikafka.channel.channel import Channel
     from minikafka.server.security.channel_builder import ChannelBuilder
     from minikafka.server.settings.broker import BrokerSettings
     from minikafka.server.settings.keys.quorum import Voter
@@ -54,6 +62,49 @@ async def find_cluster_id(settings: BrokerSettings, builder: ChannelBuilder) -> 
             requested = ", ".join(f"{host}:{port}" for host, port in addresses)
             _LOG.warning("waiting for a controller to provide the cluster id: %s", requested)
         await asyncio.sleep(_RETRY_S)
+
+
+async def require_supported_cluster(
+    settings: BrokerSettings, builder: ChannelBuilder, cluster_id: str
+) -> None:
+    """Raise `StorageError` if the first controller that knows the cluster's feature levels reports
+    one that this version does not support.
+
+    If no controller responds in time, the node checks the levels when it fetches the metadata.
+    """
+    scope = Scope("feature levels", lambda name, error: None)  # `result` below raises the errors.
+    tasks = [
+        scope.spawn(_check_levels(builder, host, port, str(settings.node_id), cluster_id), "ask")
+        for host, port in _controllers(settings)
+    ]
+    try:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_RESPONSE_TIMEOUT_S):
+                while tasks and not any(task.result() for task in tasks if task.done()):
+                    if tasks := [task for task in tasks if not task.done()]:
+                        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        await scope.close()
+
+
+async def _check_levels(
+    builder: ChannelBuilder, host: str, port: int, client_id: str, cluster_id: str
+) -> bool:
+    """Return whether a controller has confirmed that this version supports the cluster's levels.
+
+    Raises `StorageError` if it reports other levels, unless it belongs to another cluster.
+    """
+    try:
+        channel = await builder.open(host, port, client_id=client_id, timeout_s=_RESPONSE_TIMEOUT_S)
+        with closing(channel):
+            refusal = CompatibilityCheck(channel.finalized_features).refusal()
+            if refusal is None:
+                return METADATA_VERSION in channel.finalized_features
+            if await _cluster_id_of(channel) in (cluster_id, None):
+                raise StorageError(f"the controller at {host}:{port} reports that {refusal}")
+    except ChannelError as error:
+        _LOG.debug("%s", error)
+    return False
 
 
 def derived_cluster_id(voters: Sequence[Voter]) -> str:
@@ -85,9 +136,11 @@ async def _first_answer(
 
 async def _ask(builder: ChannelBuilder, host: str, port: int, client_id: str) -> str | None:
     channel = await builder.open(host, port, client_id=client_id, timeout_s=_RESPONSE_TIMEOUT_S)
-    try:
-        request = DescribeClusterRequest(endpoint_type=_CONTROLLERS)
-        answer = await channel.call(request, DescribeClusterResponse, _RESPONSE_TIMEOUT_S)
-    finally:
-        channel.close()
+    with closing(channel):
+        return await _cluster_id_of(channel)
+
+
+async def _cluster_id_of(channel: Channel) -> str | None:
+    request = DescribeClusterRequest(endpoint_type=_CONTROLLERS)
+    answer = await channel.call(request, DescribeClusterResponse, _RESPONSE_TIMEOUT_S)
     return None if answer.error_code else answer.cluster_id

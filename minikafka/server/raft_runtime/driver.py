@@ -19,7 +19,8 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.tasks import fail_with
-from minikafka.server.raft_core.effects import Request, SendApiVersions
+from minikafka.server.metadata.compatibility import CompatibilityCheck
+from minikafka.server.raft_core.effects import ReplicatedBatches, Request, SendApiVersions
 from minikafka.server.raft_core.events import (
     Flushed,
     RequestFailed,
@@ -34,6 +35,7 @@ from minikafka.server.raft_runtime.history_check import (
     HistoryConflictError,
     explain_conflict,
 )
+from minikafka.server.raft_runtime.inspection import inspect_batches, inspect_snapshot
 from minikafka.server.raft_runtime.peers import QuorumPeers
 from minikafka.server.raft_runtime.replay import image_of_snapshot
 from minikafka.server.raft_runtime.request_handler import RaftRequestHandler
@@ -106,6 +108,7 @@ class RaftDriver:
         # This maps each node that reports another cluster id to the committed offset at its last
         # report.
         self._foreign_nodes: dict[int, int] = {}
+        self._fetched = CompatibilityCheck({})
         self._has_events = asyncio.Event()
         self._to_apply: deque[Apply] = deque()
         self._is_applying = False
@@ -324,12 +327,31 @@ class RaftDriver:
             log.truncate(persist.truncate_to)
             self._replay.truncate(persist.truncate_to)
         for batch in persist.batches:
+            if isinstance(batch, ReplicatedBatches):
+                self._check_fetched(batch)
             for written in log.write(batch):
                 self._replay.append(written)
         if persist.snapshot is not None:
             log.write_snapshot_chunk(persist.snapshot)
             if persist.snapshot.is_last:
                 self._spawn(self._install(persist.snapshot), "install")
+
+    def _check_fetched(self, batches: ReplicatedBatches) -> None:
+        """Raise `StorageError` instead of storing metadata that needs a newer version.
+
+        While this node is catching up, an unsupported level may still be lowered by a later record.
+        """
+        check = self._fetched
+        check.levels = self._replay.image.features | check.levels
+        inspect_batches(check, batches.data, batches.base_offset)
+        end_offset = batches.base_offset + batches.record_count
+        if check.unreadable or end_offset >= self._node.initial_high_watermark:
+            self._require_supported(check)
+
+    def _require_supported(self, check: CompatibilityCheck) -> None:
+        if refusal := check.refusal():
+            self.end()
+            raise StorageError(f"{self._log.directory}: {refusal}")
 
     def _schedule_timer(self, at_ms: int | None) -> None:
         """Set a timer that wakes the Raft state machine at `at_ms`, or cancel the timer if `at_ms`
@@ -370,6 +392,7 @@ class RaftDriver:
         end_offset, epoch = chunk.end_offset, chunk.epoch
 
         def is_needed(fetched: Snapshot) -> bool:
+            self._require_supported(inspect_snapshot(end_offset, fetched))
             image = image_of_snapshot(end_offset, epoch, fetched)
             return self._history.check_snapshot(image, self._replay.image_at)
 
@@ -382,6 +405,7 @@ class RaftDriver:
         if snapshot is None:
             self.step(SnapshotRejected())
             return
+        self._fetched = CompatibilityCheck({})
         delta = self._replay.load(end_offset, epoch, snapshot)
         self.step(SnapshotInstalled(end_offset, epoch, snapshot.kraft_version, snapshot.voters))
         self._on_load(delta)

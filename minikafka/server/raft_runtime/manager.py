@@ -18,7 +18,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_quorum import DescribeQuorumRequest
 from minikafka.protocol.metadata_records import encode_record
 from minikafka.records.builder import build_batch
-from minikafka.server.metadata.features import METADATA_VERSION, unsupported_features
+from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.metadata.record_versions import record_version
 from minikafka.server.raft_core.effects import Committed, Deposed, Elected
 from minikafka.server.raft_core.events import (
@@ -34,7 +34,6 @@ from minikafka.server.raft_runtime.loading import bootstrap_addresses, bootstrap
 from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.replay import MetadataReplay
 from minikafka.server.raft_runtime.snapshots import MetadataSnapshots
-from minikafka.server.raft_runtime.storage import StorageError
 from minikafka.server.raft_runtime.traffic import QuorumTraffic
 from minikafka.server.raft_runtime.waiting import LeaderWaitLogger
 from minikafka.server.state_machine.commit_queue import CommitQueue
@@ -77,6 +76,7 @@ class RaftManager:
 
     `controller` is None on a broker-only node. `image` holds the committed metadata,
     `channel_builder` connects to controllers, and `disk` is dedicated to the metadata log.
+    `has_joined` is set once the node has caught up, and so supports the cluster's feature levels.
 
     An `OSError` from the log is fatal to the node. `append` raises it directly, and elsewhere it
     fails a task in `scope`. Callers that are waiting for a commit get `NOT_CONTROLLER`.
@@ -122,6 +122,7 @@ class RaftManager:
         self.traffic = QuorumTraffic()
         self._leader = (-1, -1)
         self._has_seen_commit = False
+        self.has_joined = asyncio.Event()
         self._waiting: CommitQueue[asyncio.Future[None]] = CommitQueue()
         self._driver: RaftDriver | None = None
         self._snapshots: MetadataSnapshots | None = None
@@ -196,8 +197,8 @@ class RaftManager:
 
         The existing records are committed with the first record of the new epoch. This method does
         not wait for that fsync, so the controller's first records can share it. `endpoints` are
-        this controller's listeners. Raises `StorageError` if this version cannot use the log, and
-        `OSError` or `CorruptLogError` if the log cannot be read.
+        this controller's listeners. Raises `StorageError`, `OSError` or `CorruptLogError` if the
+        log cannot be loaded.
         """
         self._log = RaftLog(self._settings, self._disk, self._storage.metadata_log, self.wall_clock)
         try:
@@ -360,10 +361,6 @@ class RaftManager:
         elif isinstance(item, Elected):
             _LOG.info("became the quorum leader in epoch %d", item.epoch)
             self._replay.elected()
-            assert self._controller is not None, (
-                "a node that is elected leader must have a controller"
-            )
-            self._require_supported(self._controller.image)
             for elected in self._elected:
                 elected(item.epoch)
         else:
@@ -378,8 +375,8 @@ class RaftManager:
         """Pass a committed metadata change to the callbacks that were registered with `on_publish`,
         and wake the tasks that are waiting for those records to be committed.
         """
-        if delta.features_changed and not self.is_leader:
-            self._require_supported(self.image)
+        if METADATA_VERSION in self.image.features and self.has_caught_up():
+            self.has_joined.set()
         for callback in self._published:
             callback(self.image, delta)
         for waiter in self._waiting.take_committed(self.image.offset + 1):
@@ -398,15 +395,6 @@ class RaftManager:
             self._leader = leader
             for changed in list(self._leader_changed):
                 changed(*leader)
-
-    def _require_supported(self, image: MetadataImage) -> None:
-        unsupported = unsupported_features(image.features)
-        if unsupported:
-            levels = ", ".join(f"{name} {level}" for name, level in unsupported)
-            raise StorageError(
-                f"{self._storage.metadata_directory}: this cluster has finalized {levels}, which "
-                "this version does not support."
-            )
 
     def _fail_waiting(self) -> None:
         for waiter in self._waiting.take_all():

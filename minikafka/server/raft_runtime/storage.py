@@ -7,13 +7,15 @@ cluster id is given, a sole voter generates one and other nodes discover it (`cl
 An empty directory next to formatted ones may be the mount point of a missing disk. A broker formats
 it only once the metadata shows that no directory is missing (`Storage.unformatted`).
 
-Formatting writes the same files as Kafka's tool:
+Formatting writes the files of Kafka 4.3's tool, which Kafka 4.4 also reads:
 
     bootstrap.checkpoint                       the first metadata records of the cluster (features)
     __cluster_metadata-0/000…-000….checkpoint  the voter set, for dynamic voters only (KIP-853)
     meta.properties                            the node, cluster and directory ids, written last
 
-Directories that Apache Kafka has formatted or used are accepted unchanged.
+Directories that Apache Kafka has formatted or used are accepted unchanged. Since Kafka 4.4, its tool
+puts the first metadata records into the snapshot instead (KIP-1170). Metadata from a newer version
+is refused before any file is changed.
 """
 
 from __future__ import annotations
@@ -29,10 +31,12 @@ from minikafka.server.controller_core.activation import bootstrap_feature_record
 from minikafka.server.log.checkpoints import MetaProperties, uuid_text
 from minikafka.server.log.directory import LOCK_FILE, LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.metadata.topic_names import METADATA_TOPIC
 from minikafka.server.network.listeners import reachable_host
 from minikafka.server.raft_core.snapshots import BOOTSTRAP_FILE, Snapshot, snapshot_name
 from minikafka.server.raft_core.voters import Voter, VoterSet
+from minikafka.server.raft_runtime.inspection import inspect_stored
 from minikafka.server.settings.keys.listeners import parse_host_and_port
 
 if TYPE_CHECKING:
@@ -40,6 +44,7 @@ if TYPE_CHECKING:
     from random import Random
     from uuid import UUID
 
+    from minikafka.protocol.types import Buffer
     from minikafka.runtime.disk import Disk
     from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.settings.broker import BrokerSettings
@@ -103,8 +108,8 @@ def prepare_storage(
 
     `cluster_id` is the id that the user specified, if any. An unreadable log directory is treated
     as offline, but an unreadable metadata directory raises `OSError`. Raises `StorageError` if the
-    directories belong to another node or cluster, or are inconsistent. This function blocks on disk
-    I/O, so use it only at startup.
+    directories belong to another node or cluster, are inconsistent, or are from a newer version.
+    This function blocks on disk I/O, so use it only at startup.
     """
     metadata_directory = settings.metadata_log_dir or settings.log_dirs[0]
     found: dict[str, MetaProperties | None] = {}
@@ -119,6 +124,7 @@ def prepare_storage(
     if not found.keys() & set(settings.log_dirs):
         raise StorageError("none of the log directories can be read")
     cluster_id = _agreed_cluster_id(settings.node_id, found, cluster_id)
+    _require_supported(settings, disk, metadata_directory)
     fresh = [path for path, meta in found.items() if meta is None]
     if fresh:
         if metadata_directory in fresh and len(fresh) < len(paths):
@@ -157,18 +163,36 @@ def prepare_storage(
 
 
 def read_bootstrap(disk: Disk, metadata_directory: str) -> list[MetadataRecord]:
-    """Return the cluster's first metadata records from `bootstrap.checkpoint`.
-
-    If the file is missing, return this version's default records.
-    """
-    path = f"{metadata_directory}/{BOOTSTRAP_FILE}"
+    """Return the cluster's first metadata records that formatting has stored, if there are any."""
     try:
-        snapshot = Snapshot.decode(disk.read_bytes(path))
-        return [decode_record(value)[0] for value in snapshot.values]
-    except FileNotFoundError:
-        return list(bootstrap_feature_records())
-    except (ValueError, ProtocolError) as error:
-        raise StorageError(f"{path}: {error}") from error
+        return [decode_record(value)[0] for value in _bootstrap_values(disk, metadata_directory)]
+    except ProtocolError as error:
+        raise StorageError(f"{metadata_directory}: invalid bootstrap record: {error}") from error
+
+
+def _bootstrap_values(disk: Disk, metadata_directory: str) -> Sequence[Buffer]:
+    for name in (f"{METADATA_LOG}/{snapshot_name(0, 0)}", BOOTSTRAP_FILE):
+        path = f"{metadata_directory}/{name}"
+        try:
+            if values := Snapshot.decode(disk.read_bytes(path)).values:
+                return values
+        except FileNotFoundError:
+            continue
+        except ValueError as error:
+            raise StorageError(f"{path}: {error}") from error
+    return []
+
+
+def _require_supported(settings: BrokerSettings, disk: Disk, metadata_directory: str) -> None:
+    """Raise `StorageError` if this version cannot use the stored metadata.
+
+    The bootstrap records count only as long as this node might write them to the metadata log.
+    """
+    check = inspect_stored(disk, f"{metadata_directory}/{METADATA_LOG}")
+    if settings.is_controller and METADATA_VERSION not in check.levels:
+        check.add(_bootstrap_values(disk, metadata_directory))
+    if refusal := check.refusal():
+        raise StorageError(f"{metadata_directory}: {refusal}")
 
 
 def _read_meta(disk: Disk, path: str) -> MetaProperties | None:
@@ -208,15 +232,18 @@ def lacks_cluster_id(settings: BrokerSettings, disk: Disk) -> bool:
     """Return whether this node must ask the controllers for the cluster id. That is the case if
     none of its directories is formatted and it is not the only voter.
     """
-    if is_sole_voter(settings):
-        return False
+    return not is_sole_voter(settings) and stored_cluster_id(settings, disk) is None
+
+
+def stored_cluster_id(settings: BrokerSettings, disk: Disk) -> str | None:
+    """Return the cluster id of the first formatted directory, or None if none is formatted."""
     for path in dict.fromkeys((*settings.log_dirs, settings.metadata_log_dir or "")):
         try:
-            if path and _read_meta(disk, path) is not None:
-                return False
+            if path and (meta := _read_meta(disk, path)) is not None:
+                return meta.cluster_id
         except OSError:
             continue  # `prepare_storage` reports the error.
-    return True
+    return None
 
 
 def is_sole_voter(settings: BrokerSettings) -> bool:
@@ -254,13 +281,14 @@ class OwnControllerAddresses:
 def _first_metadata(
     settings: BrokerSettings, directory_id: UUID, wall_ms: int
 ) -> FirstMetadata | None:
-    """Return the initial records and voters with which to format a controller's metadata directory,
-    or None for a broker-only node.
+    """Return the initial records and voters with which a sole voter formats its metadata directory.
+
+    Any other node stores none, because it does not know which feature levels its peers support.
     """
-    if not settings.is_controller:
+    if not is_sole_voter(settings):
         return None
     voters = None
-    if not settings.controller_quorum_voters and is_sole_voter(settings):
+    if not settings.controller_quorum_voters:
         voters = VoterSet([own_voter(settings, directory_id)])
     return FirstMetadata(bootstrap_feature_records(), voters, wall_ms)
 
@@ -270,7 +298,7 @@ def format_directory(
 ) -> None:
     """Format an empty directory.
 
-    For a controller's metadata directory, `first` must hold the initial metadata of the cluster.
+    For a controller's metadata directory, `first` may hold the initial metadata of the cluster.
 
     Raises `StorageError` if another process has locked the directory, and `OSError` on I/O errors.
     """

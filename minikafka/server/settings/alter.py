@@ -4,8 +4,9 @@
 of the resource type. Each exception has the protocol's error code in its `error_code` attribute.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
+from functools import partial
 from typing import Any, ClassVar
 
 from minikafka.server.settings.broker import BrokerSettings, find_setting, unprefixed
@@ -107,6 +108,28 @@ def _with_elements(
     return ",".join(elements)
 
 
+def _validate_change(
+    current: Mapping[str, str],
+    altered: Mapping[str, str],
+    validate: Callable[[Mapping[str, str]], None],
+) -> None:
+    """Validate `altered`, except for the configs that were already invalid and have not changed.
+
+    Another version has stored those, and they must not block changes to other configs.
+    """
+    valid, checked = dict(current), dict(altered)
+    while valid:
+        try:
+            validate(valid)
+            break
+        except SettingError as error:
+            if error.key not in valid:
+                break
+            if valid.pop(error.key) == checked.get(error.key):
+                del checked[error.key]
+    validate(checked)
+
+
 def alter_topic(
     current: Mapping[str, str], operations: Iterable[Alteration], broker: BrokerSettings
 ) -> dict[str, str]:
@@ -114,7 +137,7 @@ def alter_topic(
     Raises SettingError if they are invalid.
     """
     altered = apply_operations(current, operations, TopicSettings.declarations)
-    validate_topic_configs(altered, broker)
+    _validate_change(current, altered, partial(validate_topic_configs, broker=broker))
     return altered
 
 
@@ -125,7 +148,7 @@ def alter_group(
     Raises SettingError if they are invalid.
     """
     altered = apply_operations(current, operations, group_settings())
-    validate_group_configs(altered, broker)
+    _validate_change(current, altered, partial(validate_group_configs, broker=broker))
     return altered
 
 
@@ -138,7 +161,7 @@ def alter_client_metrics(
     APPEND and SUBTRACT are not supported for subscriptions.
     """
     altered = apply_operations(current, operations, {})
-    validate_client_metrics_configs(altered)
+    _validate_change(current, altered, validate_client_metrics_configs)
     return altered
 
 

@@ -120,6 +120,14 @@ class Setting(Generic[T]):
         parsed: T = value
         return parsed
 
+    def accepts(self, text: str) -> bool:
+        """Return whether `text` is a valid value. A newer version may have stored other values."""
+        try:
+            self.parse(text)
+        except SettingError:
+            return False
+        return True
+
     def _require_whole_list(self, text: str) -> None:
         words = parse_list(text)
         if not words and not self.allow_empty:
@@ -153,7 +161,10 @@ class Setting(Generic[T]):
         """
         if self.kind.config_type == LIST_TYPE:
             return ",".join(parse_list(text))
-        return self.kind.text(self.kind.parse(text))
+        try:
+            return self.kind.text(self.kind.parse(text))
+        except ValueError:
+            return text  # A newer version has stored this value.
 
     @property
     def default_text(self) -> str | None:

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple, Protocol
 
 from minikafka.server.settings.broker import BrokerSettings, DynamicConfigs
-from minikafka.server.settings.resources import group_value, limits
+from minikafka.server.settings.resources import group_settings, group_value, limits
 
 _MAX_REMEMBERED = 1000
 
@@ -58,7 +58,7 @@ class GroupConfigs:
         """
         broker = self._broker
         text = self._source.group_configs(group_id).get(key)
-        if text is None:
+        if text is None or not group_settings()[key].accepts(text):
             return int(broker.value(f"group.{key}", self._source))
         value = int(text)
         lowest, highest = limits(key)

@@ -172,9 +172,12 @@ def limits(key: str) -> tuple[str | None, str | None]:
 
 
 def group_value(key: str, overrides: Mapping[str, str], broker: BrokerSettings) -> Any:
-    """Return the effective value of a group config: the group's override, or else the default."""
+    """Return the effective value of a group config: the group's override, or else the default.
+
+    An override that only a newer version understands is ignored.
+    """
     declared = group_settings()[key]
-    if key in overrides:
+    if key in overrides and declared.accepts(overrides[key]):
         return declared.parse(overrides[key])
     (default_key,) = declared.synonyms
     return declared.default if default_key == key else broker.value(default_key)

@@ -12,6 +12,14 @@ _NOTHING: Final[Mapping[str, str]] = {}
 #: The size of the largest record batch that the leader of the metadata quorum writes.
 METADATA_BATCH_BYTES: Final = 8 * 1024 * 1024
 
+_CLEANUP_KEYS: Final = (
+    "cleanup.policy",
+    "delete.retention.ms",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+)
+
 
 class TopicSettings(TopicKeys):
     """The effective settings of one topic. Each key is an attribute, with underscores in place of
@@ -31,18 +39,26 @@ class TopicSettings(TopicKeys):
         """Compute a topic's effective settings.
 
         The order of precedence is the topic's overrides, the per-broker dynamic configs, the
-        cluster-wide dynamic configs (KIP-226), and the broker's static settings. Raises
-        SettingError for an invalid value, which can happen only if the overrides were not
-        validated.
+        cluster-wide dynamic configs (KIP-226), and the broker's static settings.
+
+        A stored value that only a newer version understands is skipped. If it decides which records
+        are kept, the topic gets no cleanup policy, so that it keeps them all.
         """
         held: dict[str, Any] = {}
+        keeps_all = False
         for key, declared in cls.declarations.items():
-            own = topic_overrides.get(key)
-            held[declared.attribute] = (
-                declared.parse(own)
-                if own is not None
-                else _server_default(declared, broker, broker_dynamic, cluster_dynamic)
-            )
+            stored = [topic_overrides.get(key)]
+            for synonym in declared.synonyms:
+                stored += broker_dynamic.get(synonym), cluster_dynamic.get(synonym)
+            held[declared.attribute] = _static_default(declared, broker)
+            for text in (text for text in stored if text is not None):
+                try:
+                    held[declared.attribute] = declared.parse(text)
+                    break
+                except SettingError:
+                    keeps_all |= key in _CLEANUP_KEYS
+        if keeps_all:
+            held["cleanup_policy"] = frozenset()
         settings = cls()
         settings._assign(held)
         return settings
@@ -68,18 +84,10 @@ class TopicSettings(TopicKeys):
         return settings
 
 
-def _server_default(
-    declared: Setting[Any],
-    broker: BrokerSettings,
-    broker_dynamic: Mapping[str, str],
-    cluster_dynamic: Mapping[str, str],
-) -> Any:
+def _static_default(declared: Setting[Any], broker: BrokerSettings) -> Any:
     if not declared.synonyms:
         return declared.default
     (broker_key,) = declared.synonyms
-    for dynamic in (broker_dynamic, cluster_dynamic):
-        if broker_key in dynamic:
-            return declared.parse(dynamic[broker_key])
     attribute = broker_key.replace(".", "_")
     if broker_key not in BrokerSettings.declarations:
         return declared.default

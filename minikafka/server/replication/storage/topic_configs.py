@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import logging
+
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE, MetadataImage
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.topic import TopicSettings
+
+_LOG = logging.getLogger("minikafka.settings")
 
 
 class TopicConfigs:
@@ -31,6 +35,10 @@ class TopicConfigs:
                 image.broker_configs(self._node_id),
                 image.cluster_configs,
             )
+            for key, text in image.topic_configs(topic).items():
+                declared = TopicSettings.declarations.get(key)
+                if declared is None or not declared.accepts(text):
+                    _LOG.warning("this version ignores the config %s of topic %s", key, topic)
         return found
 
     def compacted(self) -> list[tuple[str, int]]:

@@ -1,0 +1,75 @@
+"""Decides whether this version can use metadata that another version has written (ADR 63).
+
+Metadata is unusable if it has a feature level outside `SUPPORTED`, or a record that this version
+cannot decode. Only the last level of each feature counts, so a level that was raised and lowered
+again does no harm.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ProtocolError
+from minikafka.protocol.metadata_records import decode_record
+from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
+from minikafka.server.metadata.features import METADATA_VERSION, SUPPORTED, unsupported_features
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from minikafka.protocol.types import Buffer
+
+_FRAME_BYTES = 3
+"""The size of the frame version, the type and the version with which every known record begins."""
+
+
+class CompatibilityCheck:
+    """Collects the feature levels in encoded metadata records, without applying the records.
+
+    `unreadable` is the decoding error of the first record that this version cannot read.
+    """
+
+    def __init__(self, levels: Mapping[str, int]) -> None:
+        self.levels = dict(levels)
+        self.unreadable: str | None = None
+        # One record of each type and version is enough to show that this version knows the schema.
+        self._known_frames: set[bytes] = set()
+
+    def add(self, values: Iterable[Buffer]) -> None:
+        """Inspect the values of the next metadata records."""
+        for value in values:
+            frame = bytes(value[:_FRAME_BYTES])
+            if frame in self._known_frames:
+                continue
+            try:
+                record, _ = decode_record(value)
+            except ProtocolError as error:
+                self.unreadable = self.unreadable or str(error)
+                continue
+            if isinstance(record, FeatureLevelRecord):
+                self.levels[record.name] = record.feature_level
+            else:
+                self._known_frames.add(frame)
+
+    def refusal(self) -> str | None:
+        """Return the sentences that explain why this version cannot use the metadata, or None."""
+        if levels := unsupported_features(self.levels):
+            return (
+                f"this cluster has finalized {', '.join(_described(*each) for each in levels)}, "
+                "which this version of minikafka does not support. Run a version that does."
+            )
+        if self.unreadable is None:
+            return None
+        level = self.levels.get(METADATA_VERSION)
+        at_level = "" if level is None else f", at {METADATA_VERSION} {level},"
+        return (
+            f"this cluster's metadata{at_level} has a record that this version of minikafka "
+            f"cannot read ({self.unreadable}). Run the newer version that wrote it."
+        )
+
+
+def _described(name: str, level: int) -> str:
+    if name not in SUPPORTED:
+        return f"{name} {level} (an unknown feature)"
+    lowest, highest = SUPPORTED[name]
+    return f"{name} {level} (the supported levels are {lowest} to {highest})"

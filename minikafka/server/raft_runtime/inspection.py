@@ -1,0 +1,99 @@
+"""Passes stored or fetched metadata to a `CompatibilityCheck`, without changing any file.
+
+Opening the metadata log recovers it, which rewrites files. A node must know before then whether a
+newer version has written the log (ADR 63), so this module reads the segment files directly.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing, suppress
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
+from minikafka.records.batch import has_valid_crc, walk
+from minikafka.records.errors import CorruptRecordError
+from minikafka.records.record import decode_records
+from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.metadata.compatibility import CompatibilityCheck
+from minikafka.server.metadata.features import KRAFT_VERSION
+from minikafka.server.raft_core.control_records import decode_control_record
+from minikafka.server.raft_runtime.batches import newest_snapshot
+from minikafka.server.settings.topic import METADATA_BATCH_BYTES
+
+if TYPE_CHECKING:
+    from minikafka.protocol.types import Buffer
+    from minikafka.runtime.disk import Disk
+    from minikafka.server.raft_core.snapshots import Snapshot
+
+_PIECE_BYTES = 2 * METADATA_BATCH_BYTES
+
+
+def inspect_stored(disk: Disk, directory: str) -> CompatibilityCheck:
+    """Inspect the newest snapshot of the metadata log in `directory`, and the batches after it.
+
+    The inspection ends at a corrupt batch, because recovery truncates the log there.
+    """
+    check, offset = CompatibilityCheck({}), 0
+    if not disk.exists(directory):
+        return check
+    if (found := newest_snapshot(disk, directory)) is not None:
+        offset, _, snapshot = found
+        check = inspect_snapshot(offset, snapshot)
+    with suppress(CorruptRecordError):
+        for name in sorted(disk.listdir(directory)):
+            if name.endswith(LOG_SUFFIX):
+                _inspect_segment(check, disk, f"{directory}/{name}", offset)
+    return check
+
+
+def inspect_snapshot(end_offset: int, snapshot: Snapshot) -> CompatibilityCheck:
+    """Inspect a snapshot. One that ends at offset 0 has only bootstrap records, which are not part
+    of the metadata until a leader has written them to the log.
+    """
+    check = CompatibilityCheck({KRAFT_VERSION: snapshot.kraft_version})
+    if end_offset > 0:
+        check.add(snapshot.values)
+    return check
+
+
+def _inspect_segment(check: CompatibilityCheck, disk: Disk, path: str, offset: int) -> None:
+    with closing(disk.open(path, create=False)) as file:
+        position = 0
+        while position < file.size:
+            piece = file.pread(min(_PIECE_BYTES, file.size - position), position)
+            size = inspect_batches(check, piece, offset)
+            if size == 0:
+                return  # The segment ends with an incomplete batch.
+            position += size
+
+
+def inspect_batches(check: CompatibilityCheck, data: Buffer, offset: int) -> int:
+    """Inspect the batches in `data` from `offset` on, and return the size of all complete batches.
+
+    Raises `CorruptRecordError` at a corrupt batch.
+    """
+    view, end = memoryview(data), 0
+    for position, header in walk(data):
+        end = position + header.size_bytes
+        if header.last_offset < offset:
+            continue
+        batch = view[position:end]
+        if not has_valid_crc(batch):
+            raise CorruptRecordError(f"the batch at offset {header.base_offset} has a wrong CRC")
+        records = decode_records(batch)
+        if header.is_control:
+            for record in records:
+                _inspect_control_record(check, record.key or b"", record.value or b"")
+        else:
+            check.add(record.value or b"" for record in records)
+    return end
+
+
+def _inspect_control_record(check: CompatibilityCheck, key: Buffer, value: Buffer) -> None:
+    try:
+        control = decode_control_record(key, value)
+    except ValueError as error:
+        check.unreadable = check.unreadable or str(error)
+        return
+    if control is not None and isinstance(control[1], KRaftVersionRecord):
+        check.levels[KRAFT_VERSION] = control[1].kraft_version
