@@ -45,8 +45,7 @@ if TYPE_CHECKING:
         unregister_controller_record,
         user_scram_credential_record,
     )
-    from minikafka.server.metadata.features import supports_bootstrap_levels
-from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.metadata.record_types import MetadataRecord
 
     Replay: TypeAlias = Callable[[MetadataImage, Any], None]

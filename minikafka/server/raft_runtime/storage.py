@@ -13,9 +13,9 @@ Formatting writes the files of Kafka 4.3's tool, which Kafka 4.4 also reads:
     __cluster_metadata-0/000…-000….checkpoint  the voter set, for dynamic voters only (KIP-853)
     meta.properties                            the node, cluster and directory ids, written last
 
-Directories that Apache Kafka has formatted or used are accepted unchanged. Since Kafka 4.4, its tool
-puts the first metadata records into the snapshot instead (KIP-1170). Metadata from a newer version
-is refused before any file is changed.
+Directories that Apache Kafka has formatted or used are accepted unchanged. Since Kafka 4.4, its
+tool puts the first metadata records into the snapshot instead (KIP-1170). Metadata from a newer
+version is refused before any file is changed.
 """
 
 from __future__ import annotations

@@ -11,13 +11,16 @@ from minikafka.protocol.messages import alter_configs as replacing
 from minikafka.protocol.messages import incremental_alter_configs as incremental
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from minikafka.protocol.records.metadata.begin_transaction_record import BeginTransactionRecord
+from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.server.controller_core.activation import bootstrap_feature_records
+from minikafka.server.controller_core.decision import Decision
 from minikafka.server.metadata.image import (
     BROKER_RESOURCE,
     CLIENT_METRICS_RESOURCE,
     GROUP_RESOURCE,
     TOPIC_RESOURCE,
 )
+from minikafka.server.settings.topic import TopicSettings
 
 SET, DELETE, APPEND, SUBTRACT = range(4)
 Operation = tuple[str, int, str | None]
@@ -311,6 +314,35 @@ def test_validate_only(orders: Any) -> None:
         None,
     )
     assert len(orders.log) == before
+
+
+@pytest.mark.parametrize(
+    ("kind", "key", "value"),
+    [
+        (TOPIC_RESOURCE, "retention.ms", "5"),
+        (GROUP_RESOURCE, "share.auto.offset.reset", "earliest"),
+        (CLIENT_METRICS_RESOURCE, "interval.ms", "500"),
+    ],
+)
+def test_config_of_a_newer_version_stays_until_it_is_deleted(
+    orders: Any, kind: int, key: str, value: str
+) -> None:
+    stored = ConfigRecord(resource_type=kind, resource_name="orders", name="brand.new", value="1")
+    orders.take(Decision([stored], None))
+    assert replace(orders, kind, "orders", **{key: value}) == (0, None)
+    assert orders.controller.image.config(kind, "orders") == {"brand.new": "1", key: value}
+    assert alter(orders, kind, "orders", ("brand.new", SET, "1")) == (0, None)
+    assert alter(orders, kind, "orders", ("brand.new", SET, "2"))[0] != 0
+    assert alter(orders, kind, "orders", (key, SET, "nonsense"))[0] != 0
+    assert alter(orders, kind, "orders", ("brand.new", DELETE, None)) == (0, None)
+    assert orders.controller.image.config(kind, "orders") == {key: value}
+
+
+def test_topic_with_a_cleanup_config_of_a_newer_version_keeps_all_records(bench: Any) -> None:
+    broker = bench.controller.state.settings
+    assert TopicSettings.resolve({"compression.type": "brotli"}, broker).cleanup_policy
+    assert not TopicSettings.resolve({"cleanup.policy": "archive"}, broker).cleanup_policy
+    assert not TopicSettings.resolve({}, broker, {"log.retention.ms": "never"}).cleanup_policy
 
 
 def test_bootstrap_records_of_a_new_cluster(make_bench: Any) -> None:

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from pathlib import Path
 from random import Random
+from typing import Any
 from uuid import UUID
 
 import pytest
 
+from minikafka.protocol.metadata_records import encode_record
+from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.checkpoints import MetaProperties
-from minikafka.server.raft_core.snapshots import Snapshot
+from minikafka.server.raft_core.snapshots import Snapshot, snapshot_name
+from minikafka.server.raft_core.voters import VoterSet
 from minikafka.server.raft_runtime.storage import (
     Storage,
     StorageError,
@@ -158,7 +162,8 @@ def test_one_of_several_voters_needs_a_cluster_id(tmp_path: Path) -> None:
     assert not (tmp_path / "a/meta.properties").exists()
     storage = prepare(tmp_path / "a", cluster_id="told", controller_quorum_voters=voters)
     assert storage.cluster_id == "told"
-    assert (tmp_path / "a/bootstrap.checkpoint").exists()
+    # Kafka 4.3 would not start on the directory if it held the feature levels of Kafka 4.4.
+    assert not (tmp_path / "a/bootstrap.checkpoint").exists()
 
 
 @pytest.mark.parametrize(
@@ -219,10 +224,48 @@ def test_bootstrap_records(tmp_path: Path) -> None:
         ("transaction.version", 2),
     ]
     (tmp_path / "bootstrap.checkpoint").unlink()
-    assert read_bootstrap(LocalDisk(), str(tmp_path)) == records
+    assert read_bootstrap(LocalDisk(), str(tmp_path)) == []
     (tmp_path / "bootstrap.checkpoint").write_bytes(b"half")
     with pytest.raises(StorageError, match=r"bootstrap\.checkpoint"):
         read_bootstrap(LocalDisk(), str(tmp_path))
+
+
+def write_snapshot(directory: Path, end_offset: int, *values: bytes, **fields: Any) -> None:
+    path = directory / "__cluster_metadata-0" / snapshot_name(end_offset, 0)
+    path.parent.mkdir(exist_ok=True)
+    path.write_bytes(Snapshot(values, **fields).encode(epoch=0, wall_ms=1))
+
+
+def metadata_version(level: int) -> bytes:
+    return encode_record(FeatureLevelRecord(name="metadata.version", feature_level=level), 0)
+
+
+def test_bootstrap_records_of_kafka_4_4_take_precedence(tmp_path: Path) -> None:
+    prepare(tmp_path)
+    write_snapshot(tmp_path, 0, metadata_version(31))
+    (record,) = read_bootstrap(LocalDisk(), str(tmp_path))
+    assert encode_record(record, 0) == metadata_version(31)
+
+
+@pytest.mark.parametrize("end_offset", [0, 5], ids=["bootstrap", "later"])
+def test_snapshot_of_a_newer_version_is_refused(tmp_path: Path, end_offset: int) -> None:
+    prepare(tmp_path)
+    write_snapshot(tmp_path, end_offset, b"\x01\x63\x00\x00", metadata_version(40))
+    with pytest.raises(StorageError, match=r"has finalized metadata\.version 40"):
+        prepare(tmp_path)
+    write_snapshot(tmp_path, end_offset, metadata_version(33), b"\x01\x02\x09\x00")
+    with pytest.raises(StorageError, match="TopicRecord has versions 0 to 0, not 9"):
+        prepare(tmp_path)
+    write_snapshot(tmp_path, end_offset, kraft_version=2, voters=VoterSet([]))
+    with pytest.raises(StorageError, match=r"has finalized kraft\.version 2"):
+        prepare(tmp_path)
+
+
+def test_newer_bootstrap_records_do_not_matter_in_an_existing_cluster(tmp_path: Path) -> None:
+    prepare(tmp_path)
+    write_snapshot(tmp_path, 0, metadata_version(40))
+    write_snapshot(tmp_path, 5, metadata_version(30))
+    prepare(tmp_path)
 
 
 def test_dynamic_voters_are_written_to_a_snapshot(tmp_path: Path) -> None:
