@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from harness import apache
-from harness.broker import PROJECT, BrokerDied, RunningBroker, Software, new_id
+from harness.broker import BrokerDied, RunningBroker, Software, new_id
 from harness.peer import Peer
 
 RESPONSE_TIMEOUT_S = 3.0
@@ -58,7 +58,7 @@ class Node(RunningBroker):
             done = apache.run_tool("kafka-storage", *arguments)
         else:
             command = [sys.executable, "-m", "minikafka.cli.main", "storage", *arguments]
-            done = subprocess.run(command, capture_output=True, check=False, cwd=PROJECT)
+            done = subprocess.run(command, capture_output=True, check=False, cwd=self.packages)
         if done.returncode:
             raise BrokerDied(f"format: {done.stdout.decode()}{done.stderr.decode()}")
 

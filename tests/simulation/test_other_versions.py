@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 import pytest
+from harness.waiting import eventually
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_configs import (
@@ -55,7 +56,7 @@ def play(topology: str, scenario: Scenario) -> None:
 async def start(*nodes: BrokerNode) -> None:
     for node in nodes:
         node.start()
-    await asyncio.sleep(10)
+    await asyncio.sleep(5)
 
 
 async def stop(node: BrokerNode) -> None:
@@ -72,11 +73,7 @@ def quorum(node: BrokerNode) -> RaftManager:
 async def append(nodes: list[BrokerNode], *records: object) -> None:
     """Make the active controller write records without checking them, as another version would."""
     (leader,) = (node for node in nodes if node.broker and quorum(node).is_leader)
-
-    async def write() -> None:
-        quorum(leader).append(records)
-
-    leader.machine.spawn(write())
+    leader.loop.post(leader.machine.process, quorum(leader).append, records)
     await asyncio.sleep(1)
 
 
@@ -203,9 +200,12 @@ def test_voters_that_format_themselves_raise_the_levels_when_all_have_registered
             for node in nodes[:2]:
                 node.crash(power=False)
             await start(*nodes[:2])
+
+        async def is_serving() -> bool:
+            return nodes[2].is_serving
+
         nodes[2].start()
-        while not nodes[2].is_serving:
-            await asyncio.sleep(0.001)
+        await eventually(is_serving, interval_s=0.001)
         assert quorum(nodes[2]).image.features == dict(BOOTSTRAP_LEVELS)
 
     play("3", scenario)

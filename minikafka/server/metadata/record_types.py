@@ -1,4 +1,4 @@
-"""The numeric record types of the metadata log, which are the `apiKey`s of Kafka 4.3's schemas."""
+"""The numeric record types of the metadata log, which are the `apiKey`s of Kafka 4.4's schemas."""
 
 from __future__ import annotations
 

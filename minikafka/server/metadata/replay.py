@@ -365,6 +365,6 @@ _REPLAY_BY_TYPE: dict[int, Replay] = {
 
 def replay_record(image: MetadataImage, record: MetadataRecord) -> None:
     """Apply one metadata log record to a metadata image. Raises `KeyError` for a record type that
-    Kafka 4.3 does not write.
+    Kafka 4.4 does not write.
     """
     _REPLAY_BY_TYPE[record.api_key](image, record)

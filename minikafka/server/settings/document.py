@@ -40,7 +40,7 @@ _HEAD: Final = """\
 
 This page lists every setting of brokers, topics, groups and client metrics. minikafka uses the \
 same keys as Apache
-Kafka 4.3, so most `server.properties` files that were written for Kafka need no changes. The main \
+Kafka 4.4, so most `server.properties` files that were written for Kafka need no changes. The main \
 exception is Java
 plugins, which minikafka cannot load. For example, a node fails at startup if its settings name a \
 custom authorizer,

@@ -1,0 +1,65 @@
+"""Clusters of earlier releases are upgraded in place. The releases come from the git history."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+from harness.broker import PROJECT, RunningBroker, Software
+from harness.cluster import RunningCluster
+from harness.cluster_client import CLUSTER_TIMEOUT_S
+from harness.contents import Written, commit, committed, produce, read
+from harness.peer import Peer
+from long_runs.cluster_kills.loaded_cluster import loaded
+from long_runs.cluster_kills.run import TOPIC
+
+from minikafka.server.metadata.features import BOOTSTRAP_LEVELS
+from minikafka_client import Admin
+
+RELEASES = ("8d163eb", "be63304", "cba1dfb")
+"""The commits of the releases, oldest first."""
+
+
+def check_out(release: str, directory: Path) -> Path:
+    directory.mkdir()
+    archive = subprocess.check_output(["git", "archive", release, "minikafka"], cwd=PROJECT)
+    subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
+    return directory
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_directory_of_an_earlier_release_opens(release: str, tmp_path: Path) -> None:
+    packages = check_out(release, tmp_path / "release")
+    records = [Written(b"%d" % number, b"order") for number in range(100)]
+    with RunningBroker(tmp_path, software=Software.MINIKAFKA, packages=packages) as broker:
+        with Peer(broker.host, broker.port, timeout_s=60) as peer:
+            peer.create_topic("orders", 1)
+        produce(broker.bootstrap, "orders", records)
+        commit(broker.bootstrap, "billing", "orders", 42, "before")
+        written = read(broker.bootstrap, "orders")
+        assert broker.stop() == 0
+        broker.packages = PROJECT
+        broker.start()
+        assert read(broker.bootstrap, "orders") == written
+        assert committed(broker.bootstrap, "billing", "orders") == (42, "before")
+        produce(broker.bootstrap, "orders", records)
+        assert len(read(broker.bootstrap, "orders")) == 2 * len(records)
+
+
+async def test_rolling_upgrade_under_load_loses_nothing(tmp_path: Path) -> None:
+    cluster = RunningCluster(tmp_path, software=Software.MINIKAFKA)
+    packages = check_out(RELEASES[-1], tmp_path / "release")
+    for node in cluster.nodes:
+        node.packages = packages
+    with cluster, loaded(cluster) as load:
+        for node in cluster.nodes:
+            assert node.stop(CLUSTER_TIMEOUT_S) == 0
+            load.wait_for_progress()
+            node.packages = PROJECT
+            cluster.start()
+            cluster.wait_in_sync(TOPIC)
+        async with Admin(cluster.bootstrap) as admin:
+            features = await admin.describe_features()
+            assert features["metadata.version"].finalized == 30
+            await admin.update_features(dict(BOOTSTRAP_LEVELS))
+        load.wait_for_progress()
+        load.verify()
