@@ -2,7 +2,7 @@
 
 meta.properties         the node id, the cluster id and the permanent directory id
 .lock                   locked while a broker is running
-.kafka_cleanshutdown    written last in a clean shutdown, and removed first at startup
+.kafka_cleanshutdown    written last in a clean shutdown, and removed before a log is opened
 *-offset-checkpoint     see `directory_checkpoints` and `compaction.cleaner_offsets`
 <topic>-<partition>/    the log of one partition, see `partition_directories`
 """

@@ -51,7 +51,9 @@ class TopicSettings(TopicKeys):
             for synonym in declared.synonyms:
                 stored += broker_dynamic.get(synonym), cluster_dynamic.get(synonym)
             held[declared.attribute] = _static_default(declared, broker)
-            for text in (text for text in stored if text is not None):
+            for text in stored:
+                if text is None:
+                    continue
                 try:
                     held[declared.attribute] = declared.parse(text)
                     break

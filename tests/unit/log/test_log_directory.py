@@ -100,6 +100,8 @@ async def test_clean_shutdown_writes_checkpoints_and_the_marker(tmp_path: Path) 
 
     again = opened(tmp_path)
     assert (again.was_clean, again.previous_broker_epoch) == (True, 117)
+    assert (tmp_path / ".kafka_cleanshutdown").exists()
+    again.scan(0)
     assert not (tmp_path / ".kafka_cleanshutdown").exists()
     assert again.checkpoints.high_watermarks == {("seg", 0): 30}
     found = again.scan(NOW_MS)
