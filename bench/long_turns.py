@@ -42,6 +42,7 @@ from minikafka.protocol.messages import (
     share_group_describe,
 )
 from minikafka.protocol.types import Message
+from minikafka.runtime.parent import parent_to_follow
 from minikafka.server.node.banner import Addresses
 from minikafka.server.node.process import run_broker
 from minikafka.server.settings.broker import BrokerSettings
@@ -93,7 +94,8 @@ def serve(directory: str, given: dict[str, str]) -> int:
     own = {"listeners": "PLAINTEXT://127.0.0.1:0", "log.dirs": directory, "log.retention.ms": "-1"}
     values = {**ALONE, **DEV, **own, **dict.fromkeys(periodic, str(PERIOD_S * 1000))}
     settings = BrokerSettings.parse(values | given)
-    return run_broker(settings, cluster_id=_CLUSTER_ID, announce=announce, parent=os.getppid())
+    parent = parent_to_follow(True, is_temporary=True, has_any_port=False)
+    return run_broker(settings, cluster_id=_CLUSTER_ID, announce=announce, parent=parent)
 
 
 class MonitoredBroker:

@@ -74,6 +74,8 @@ NON_DEFAULT_VALUES = {
 TESTED_ELSEWHERE = {
     "config.providers",
     "cordoned.log.dirs",
+    "errors.deadletterqueue.auto.create.topics.enable",
+    "errors.deadletterqueue.topic.name.prefix",
     *(f"group.{kind}.assignment.interval.ms" for kind in ("consumer", "share", "streams")),
     "listener.security.protocol.map",
     "listeners",

@@ -103,12 +103,14 @@ class Broker:
         metadata_disk: Disk | None = None,
         age_clock: AgeClock | None = None,
         intercept: Callable[[BrokerDispatcher], Interceptor] | None = None,
+        check_volumes: Callable[[BrokerSettings], None] = lambda settings: None,
     ) -> None:
         """Create a node without starting it.
 
         `metadata_disk` gives the metadata log a separate fsync executor. The test kit passes an
         `age_clock` that it can advance, and `intercept`, which is called once with the broker's
-        dispatcher and returns the request interceptor (ADR 17).
+        dispatcher and returns the request interceptor (ADR 17). `check_volumes` runs before the
+        directories are opened, and raises `StorageError` if they must not be used.
         """
         self._settings = settings
         self._given_cluster_id = cluster_id
@@ -118,6 +120,7 @@ class Broker:
         self._random = random
         self._given_age_clock = age_clock
         self._intercept = intercept
+        self._check_volumes = check_volumes
         self.status = NodeStatus()
         self._metrics: MetricsEndpoint | None = None
         self.controller: ClusterController | None = None
@@ -352,10 +355,12 @@ class Broker:
 
     async def _open_storage(self) -> Storage:
         settings, cluster_id = self._settings, self._given_cluster_id
+        self.status.enter(Phase.OPENING)
+        self._check_volumes(settings)
         if cluster_id is None and lacks_cluster_id(settings, self._disk):
             self.status.enter(Phase.FINDING_CLUSTER)
             cluster_id = await find_cluster_id(settings, self._security.to_controllers)
-        self.status.enter(Phase.OPENING)
+            self.status.enter(Phase.OPENING)
         storage = prepare_storage(
             settings,
             self._disk,

@@ -21,9 +21,8 @@ from minikafka.server.node.command_line import HELP, CommandLine, UsageError, pa
 from minikafka.server.node.configuration import LoadedConfig, load
 from minikafka.server.node.configuration_files import read_properties, write_properties
 from minikafka.server.node.log_output import set_up_logging
-from minikafka.server.node.process import FAILED, Announcement, run_broker
-from minikafka.server.node.volumes import is_formatted, require_usable
-from minikafka.server.raft_runtime.storage import StorageError
+from minikafka.server.node.process import Announcement, run_broker
+from minikafka.server.node.volumes import is_formatted
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.accepted import is_removed
@@ -63,12 +62,8 @@ def run_command(args: Sequence[str]) -> int:
             if line.write_config is not None:
                 write_properties(line.write_config, loaded.values | loaded.references)
                 return 0
-            require_usable(settings)
         except (SettingError, TextFileError, OSError) as error:
             return _usage_error(str(error))
-        except StorageError as error:
-            sys.stderr.write(f"minikafka-broker: {error}\n")
-            return FAILED
         set_up_logging(settings.minikafka_log_level, settings.minikafka_log_format)
         announce = _announcement(line, temporary=temporary)
         if loaded.translation is not None:

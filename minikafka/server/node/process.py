@@ -32,6 +32,7 @@ from minikafka.server.node.banner import Addresses, connectable_host
 from minikafka.server.node.broker import Broker
 from minikafka.server.node.log_output import print_line
 from minikafka.server.node.server import StartError
+from minikafka.server.node.volumes import require_usable
 from minikafka.server.settings.broker import BrokerSettings
 
 STOPPED, FAILED = 0, 1
@@ -93,6 +94,7 @@ async def _serve(
         metadata_disk=LocalDisk("metadata", METADATA_FILES, lender=disk),
         wall_clock=WallClock(),
         random=random_source(),
+        check_volumes=require_usable,
     )
     with _service_manager(broker):
         return await _start_and_stop(broker, settings, announce, stop_signal)

@@ -4,7 +4,6 @@ The arguments are the properties file and the port on which the readings are ser
 """
 
 import asyncio
-import os
 import resource
 import socket
 import struct
@@ -12,6 +11,7 @@ import sys
 import time
 from pathlib import Path
 
+from minikafka.runtime.parent import parent_to_follow
 from minikafka.server.node.log_output import set_up_logging
 from minikafka.server.node.process import run_broker
 from minikafka.server.settings.broker import BrokerSettings
@@ -57,4 +57,5 @@ if __name__ == "__main__":
     settings = BrokerSettings.parse(parse_properties(Path(sys.argv[1]).read_text()))
     announce = Meter(int(sys.argv[2])).start
     cluster_id = "d2lkZS1yZXF1ZXN0cy1ydQ"
-    sys.exit(run_broker(settings, cluster_id=cluster_id, announce=announce, parent=os.getppid()))
+    parent = parent_to_follow(True, is_temporary=True, has_any_port=False)
+    sys.exit(run_broker(settings, cluster_id=cluster_id, announce=announce, parent=parent))

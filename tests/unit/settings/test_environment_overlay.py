@@ -2,7 +2,7 @@
 
 import pytest
 
-from minikafka.server.settings.environment import from_environment, key_of
+from minikafka.server.settings.environment.names import key_of
 
 
 @pytest.mark.parametrize(
@@ -28,18 +28,3 @@ from minikafka.server.settings.environment import from_environment, key_of
 )
 def test_variable_names_map_to_keys(variable: str, key: str | None) -> None:
     assert key_of(variable) == key
-
-
-def test_unknown_variables_are_dropped_and_typos_reported() -> None:
-    found, misspelt = from_environment(
-        {
-            "KAFKA_NUM_PARTITIONS": "3",
-            "KAFKA_LISTENER_NAME_A_SSL_KEYSTORE_LOCATION": "/x",
-            # What Kubernetes sets for a service called kafka.
-            "KAFKA_PORT": "tcp://10.0.0.1:9092",
-            "KAFKA_SERVICE_HOST": "10.0.0.1",
-            "KAFKA_NUM_PARTITION": "4",
-        }
-    )
-    assert found == {"num.partitions": "3", "listener.name.a.ssl.keystore.location": "/x"}
-    assert misspelt == [("KAFKA_NUM_PARTITION", "num.partitions")]

@@ -57,6 +57,7 @@ STARTED_WITH = {
         "server/raft_runtime/batches.py",
         "producer_id_expiration_ms",
     ),  # the metadata log has no producers
+    ("server/node/provisioning.py", "listeners"),  # users are created only at startup
     ("testing/node/security.py", "listeners"),  # those that the test kit has configured
 }
 
