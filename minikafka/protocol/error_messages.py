@@ -1,6 +1,6 @@
 """Kafka's default message for each error code.
 
-Clients log these messages and some responses contain them, so they match Kafka 4.3 word for word.
+Clients log these messages and some responses contain them, so they match Kafka 4.4 word for word.
 """
 
 from __future__ import annotations

@@ -47,7 +47,7 @@ class UnsupportedVersion(ProtocolError):
 
 
 class ErrorCode(IntEnum):
-    """All error codes of Kafka 4.3."""
+    """All error codes of Kafka 4.4."""
 
     UNKNOWN_SERVER_ERROR = -1
     NONE = 0

@@ -176,7 +176,7 @@ class Message(Struct):
 
     Attributes:
         api_key: The API key or the record type, or -1 if the message has neither.
-        versions: The first and last version that Kafka 4.3 can read.
+        versions: The first and last version that Kafka 4.4 can read.
         flexible: The first version with compact lengths and tagged fields.
         unknown_tags: The (tag, bytes) pairs of unknown top-level tagged fields. The encoder writes
             them back, so forwarding a message preserves them. Unknown tags in nested structs are

@@ -15,8 +15,8 @@ ANY_RECORD_SIZE: Final = 2_147_483_639
 
 
 def require_record_sizes(data: Buffer, count: int, limit_bytes: int) -> None:
-    """Raise `OversizedRecordError` if one of the `count` records in the decompressed batch body
-    `data` is larger than `limit_bytes`.
+    """Raise `OversizedRecordError` if one of the first `count` records in the decompressed batch
+    body `data` is larger than `limit_bytes`.
 
     The check ends at a malformed length, which the caller finds when it parses the records.
     """

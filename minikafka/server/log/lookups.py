@@ -2,7 +2,8 @@
 
 These lookups have to decode batches. A batch header only has the largest timestamp in the batch,
 but ListOffsets needs the offset of the exact record. A lookup raises `OversizedRecordError` if it
-reaches a compressed batch with a record of more than `max_record_bytes`.
+has to read a compressed record of more than `max_record_bytes`. As in Kafka, it does not read the
+records after the one that it finds.
 """
 
 from collections.abc import Sequence
@@ -92,9 +93,6 @@ def _search_batch(
         reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
         raise CorruptLogError(segment.files.path(LOG_SUFFIX), position, reason)
     try:
-        if header.codec and max_record_bytes < ANY_RECORD_SIZE:
-            data = decompress(header.codec, batch[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES)
-            require_record_sizes(data, header.record_count, max_record_bytes)
         records = decode_records(batch)
     except CorruptRecordError:
         if not header.codec:
@@ -103,7 +101,13 @@ def _search_batch(
         # batch header instead, so that timestamp lookups in this log keep working.
         offset = max(header.base_offset, start_offset)
         return RecordPosition(offset, header.max_timestamp, header.partition_leader_epoch)
+    found, read_count = None, 0
     for record in records:
+        read_count += 1
         if record.timestamp >= timestamp and record.offset >= start_offset:
-            return RecordPosition(record.offset, record.timestamp, header.partition_leader_epoch)
-    return None
+            found = RecordPosition(record.offset, record.timestamp, header.partition_leader_epoch)
+            break
+    if header.codec and max_record_bytes < ANY_RECORD_SIZE:
+        data = decompress(header.codec, batch[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES)
+        require_record_sizes(data, read_count, max_record_bytes)
+    return found

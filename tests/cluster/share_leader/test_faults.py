@@ -21,7 +21,7 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
     Subtopology,
     Topology,
 )
-from minikafka_client import NewTopic, Producer, TopicPartition
+from minikafka_client import NewTopic, Producer, ResourceType, TopicPartition
 
 REPLICATED = {
     "share.coordinator.state.topic.replication.factor": "3",
@@ -63,6 +63,19 @@ async def test_reset_by_duration_without_matching_records_starts_at_the_end(queu
     assert (await worker.fetch(), worker.partitions[0].error_code) == ([], ErrorCode.NONE)
     await queue.put(1)
     assert await worker.take() == [(3, 3, 1)]
+
+
+@queue_scenario(simulated="1")
+async def test_reset_by_duration_reports_a_record_that_the_lookup_cannot_read(queue, world):
+    await queue.create(start_offset=-1, auto_offset_reset="by_duration:PT1H")
+    async with Producer(queue.bootstrap, compression="gzip") as producer:
+        await producer.send(queue.name, bytes(2000))
+    limit = "max.decompressed.message.bytes"
+    await world.admin.alter_configs(ResourceType.TOPIC, queue.name, {limit: 1000})
+    worker = await queue.worker()
+    assert (await worker.fetch(), worker.partitions[0].error_code) == ([], ErrorCode.INVALID_RECORD)
+    await world.admin.alter_configs(ResourceType.TOPIC, queue.name, {limit: 3000})
+    assert await worker.take() == [(0, 0, 1)]
 
 
 @queue_scenario(simulated="1")

@@ -220,7 +220,7 @@ def test_denials_cannot_flood_the_log(caplog):
         ("::0/126", "::1", True),
         ("::/0", "8000::1", True),
         ("fe80::/10", "fe80::1%eth0", True),
-        ("::ffff:10.0.0.0/64", "192.0.2.1", False),
+        ("[2001:db8::]/32", "2001:db8::1", True),
     ],
 )
 def test_cidr_blocks_allow_and_deny(block, address, matches):
@@ -234,6 +234,7 @@ def test_cidr_blocks_allow_and_deny(block, address, matches):
 def test_cidr_blocks_must_be_valid_and_need_a_recent_metadata_version():
     world = World()
     hosts = ["", "/", "10.0.0.0/33", "10.0.0/8", "10.0.0.0/255.0.0.0", "::/129", "host/8"]
+    hosts += ["::ffff:10.0.0.0/104", "10.0.0.0/008", "[::1/128", "[10.0.0.0]/8"]
     codes = world.create(*(acl("ALLOW a READ b", host=host) for host in hosts))
     assert codes == [ErrorCode.INVALID_REQUEST] * len(hosts)
     world.controller.image.features["metadata.version"] = 31

@@ -1,7 +1,7 @@
 """Handler of InitProducerId (key 22, v0-5) for idempotent and transactional producers.
 
 v3 adds the producer's current id and epoch (KIP-360), v4 PRODUCER_FENCED and v5
-TRANSACTION_ABORTABLE (KIP-890). v6 (two-phase commit) is unstable in Kafka 4.3 and is not
+TRANSACTION_ABORTABLE (KIP-890). v6 (two-phase commit) is unstable in Kafka 4.4 and is not
 advertised. If the request has no transactional id, any broker returns a new producer id with epoch
 0. Otherwise the transaction coordinator handles the request.
 """

@@ -48,6 +48,9 @@ _ARCHIVED: Final = (
 _SKIPS: Final = (
     "share group %s: %s starts at offset %d, skipping %d record(s) (share.auto.offset.reset)"
 )
+_NO_START: Final = (
+    "share group %s: %s: cannot find the start offset for share.auto.offset.reset: %s"
+)
 _RETRY_S: Final = 0.5
 _VERIFY_AFTER_S: Final = 5.0
 _FENCED: Final = (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.FENCED_STATE_EPOCH)
@@ -332,6 +335,10 @@ class LedSharePartition:
             except OSError as error:
                 self.close(KafkaError(ErrorCode.KAFKA_STORAGE_ERROR))
                 self._parts.replicas.storage_failed(self.replica, error)
+                return
+            except KafkaError as error:  # A lookup by time has met a batch that it cannot read.
+                logger.error(_NO_START, *self._names, error)
+                self.close(error)
                 return
             if (skipped := start_offset - self.replica.log.log_start_offset) > 0:
                 logger.info(_SKIPS, *self._names, start_offset, skipped)

@@ -1,4 +1,4 @@
-"""Builds the records of classic groups and offsets, in the versions that Kafka 4.3 writes."""
+"""Builds the records of classic groups and offsets, in the versions that Kafka 4.4 writes."""
 
 from __future__ import annotations
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 from functools import lru_cache
-from ipaddress import IPv4Network, IPv6Address, IPv6Network, ip_address
+from ipaddress import IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_address
 from typing import Final
 
 from minikafka.protocol.acls import WILDCARD
 
 _IPV4_BLOCK: Final = re.compile(r"[0-9]{1,3}(\.[0-9]{1,3}){3}/[0-9]{1,2}")
-_IPV6_BLOCK: Final = re.compile(r"[0-9a-fA-F:.]{2,45}/[0-9]{1,3}")
+_IPV6_BLOCK: Final = re.compile(r"(\[)?(?=.*:)[0-9a-fA-F:.]{2,45}(?(1)\])/[0-9]{1,3}")
 
 
 class ClientAddress:
@@ -41,7 +41,9 @@ class ClientAddress:
 def cidr_block(host: str) -> IPv4Network | IPv6Network | None:
     """Parse a host such as `10.0.0.0/8`. Return None if it is not a valid CIDR block.
 
-    As in Kafka, the bits after the prefix are ignored, and a number with leading zeros is decimal.
+    As in Kafka, the bits after the prefix are ignored, a number with leading zeros is decimal, and
+    an IPv6 address may be in brackets. A block of IPv4-mapped addresses is not valid, because it
+    would match no client.
     """
     return _parse(host) if _IPV4_BLOCK.fullmatch(host) or _IPV6_BLOCK.fullmatch(host) else None
 
@@ -49,8 +51,9 @@ def cidr_block(host: str) -> IPv4Network | IPv6Network | None:
 @lru_cache(maxsize=4096)
 def _parse(block: str) -> IPv4Network | IPv6Network | None:
     try:
-        if ":" in block:
-            return IPv6Network(block, strict=False)
-        return IPv4Network(re.sub(r"\b0+\B", "", block), strict=False)
+        if ":" not in block:
+            return IPv4Network(re.sub(r"\b0+\B", "", block), strict=False)
+        given = IPv6Interface(re.sub(r"[][]", "", block))
     except ValueError:
         return None
+    return given.network if given.ipv4_mapped is None else None

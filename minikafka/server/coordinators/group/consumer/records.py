@@ -1,4 +1,4 @@
-"""The record types and config names of consumer groups, which match those of Kafka 4.3."""
+"""The record types and config names of consumer groups, which match those of Kafka."""
 
 from __future__ import annotations
 
