@@ -4,6 +4,7 @@ from dataclasses import replace as changed
 from functools import partial
 from typing import Any
 
+import pytest
 from simulation.mutant import Mutant, Plant
 from simulation.transaction_mutants import assign_what_others_own, replace, wrap
 
@@ -21,8 +22,9 @@ from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinat
 from minikafka.server.replication.share.log_batches import LogBatches
 from minikafka.server.replication.share.share_partition import SharePartition
 from minikafka.sim.cluster.cluster import AVAILABLE
+from minikafka.sim.queues import scenario
 from minikafka.sim.queues.dead_letter_checker import NONE_LOST, TRUTHFUL
-from minikafka.sim.queues.parameters import FAULTS
+from minikafka.sim.queues.parameters import FAULTS, NOT_ENABLED, READY
 from minikafka.sim.queues.queue_checker import GENUINE, LIMITED, NONE_SKIPPED, NOT_AGAIN, ONE_HOLDER
 from minikafka.sim.queues.scenario import run_queues
 from minikafka.sim.queues.task_checker import ONCE_IN_A_PROCESS, ONE_ACTIVE
@@ -139,8 +141,10 @@ def claim_active_tasks_only(original: Any, group: Any, *what: Any) -> Any:
 
 
 @wrap(sticky, "_assign_standbys")
-def assign_one_standby_less(original: Any, before: Any, after: Any, tasks: Any, count: int) -> None:
-    original(before, after, tasks, max(0, count - 1))
+def assign_one_standby_less(
+    original: Any, before: Any, after: Any, tasks: Any, count: int, restored: Any
+) -> None:
+    original(before, after, tasks, max(0, count - 1), restored)
 
 
 async def _return_immediately(*_: object) -> None:
@@ -149,6 +153,20 @@ async def _return_immediately(*_: object) -> None:
 
 def mutant(plant: Plant, *symptoms: str, nodes: str = "1", faults: Any = FAULTS) -> Mutant:
     return Mutant(plant, partial(run_queues, topology=nodes, faults=faults), symptoms)
+
+
+def with_topic(kind: str, plant: Plant) -> Plant:
+    """Give every seed the kind of dead-letter topic with which a bug can show."""
+
+    @wrap(scenario, "random_workload")
+    def choose(original: Any, random: Any) -> Any:
+        return original(random)._replace(dead_letter_topic=kind)
+
+    def plant_both(patch: pytest.MonkeyPatch) -> None:
+        choose(patch)
+        plant(patch)
+
+    return plant_both
 
 
 MUTANTS = {
@@ -183,15 +201,19 @@ MUTANTS = {
         archive_exhausted_records_directly, NONE_LOST, faults=()
     ),
     "dead letters not resumed by the next leader": mutant(
-        load_archiving_as_archived, NONE_LOST, faults=("kill", "dead-letter outage")
+        with_topic(READY, load_archiving_as_archived),
+        NONE_LOST,
+        faults=("kill", "dead-letter outage"),
     ),
     "dead letters not retried": mutant(
         drop_dead_letters_after_a_failure, NONE_LOST, faults=("dead-letter outage",)
     ),
     "only the first batch of dead letters written": mutant(
-        archive_more_than_one_batch, NONE_LOST, faults=()
+        with_topic(READY, archive_more_than_one_batch), NONE_LOST, faults=("dead-letter outage",)
     ),
-    "refused dead letters not logged": mutant(give_up_silently, NONE_LOST, faults=()),
+    "refused dead letters not logged": mutant(
+        with_topic(NOT_ENABLED, give_up_silently), NONE_LOST, faults=()
+    ),
     "dead letter copies another record": mutant(copy_the_next_record, TRUTHFUL, faults=()),
     "the SDK's commit does not wait": mutant(
         lambda patch: patch.setattr(ShareRuntime, "commit", _return_immediately),

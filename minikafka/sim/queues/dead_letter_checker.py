@@ -4,9 +4,10 @@ The checker compares the batches that are committed to the dead-letter topic wit
 `__share_group_state`, and reads the brokers' logs for the dead letters that they have given up on.
 """
 
+import asyncio
 import logging
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 from minikafka.protocol.coordinator_records import SHARE
@@ -16,6 +17,7 @@ from minikafka.server.metadata.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.server.replication.share.in_flight import RecordState
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.log_files import Batch
+from minikafka.sim.cluster.parameters import Random
 from minikafka.sim.queues.parameters import DEAD_LETTERS, GROUP, JOBS, USABLE, WorkloadParameters
 from minikafka.sim.queues.queue_checker import QueueChecker
 from minikafka.sim.transactions.log_records import coordinator_records
@@ -25,6 +27,7 @@ TRUTHFUL: Final = "dead letters describe failed records, and go only to a usable
 
 _REJECTED: Final = "Offset rejected by client."
 _EXHAUSTED: Final = "Offset delivery count exceeded the threshold."
+_AIM_S: Final = 1.0
 
 Job = tuple[int, int]
 """A record of the share group's topic, as (partition index, offset)."""
@@ -47,6 +50,15 @@ class DeadLetterChecker(logging.Handler):
         """Each record that has been stored as archiving, with its delivery count."""
         self._written: set[Job] = set()
         self._refused: set[Job] = set()
+        self._became_due = asyncio.Event()
+
+    async def aim(self, random: Random) -> None:
+        """Delay half of the faults until a dead letter is due but has not been written yet."""
+        if self._workload.dead_letter_topic is not None and random() < 0.5:
+            self._became_due.clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_AIM_S):
+                    await self._became_due.wait()
 
     @contextmanager
     def reading_logs(self) -> Iterator[None]:
@@ -113,6 +125,7 @@ class DeadLetterChecker(logging.Handler):
             for offset in range(each.first_offset, each.last_offset + 1):
                 job = index, offset
                 if each.delivery_state == RecordState.ARCHIVING:
+                    self._became_due.set()
                     self._archiving.add(job)
                     self._ever_archiving.add((job, each.delivery_count))
                 elif each.delivery_state == RecordState.ARCHIVED:

@@ -32,8 +32,8 @@ from minikafka.sim.transactions.operator import Operator
 
 _ALTER_ATTEMPTS: Final = 15
 _DEAD_LETTER_PARTITIONS: Final = 2
-_DEAD_LETTER_BATCH_BYTES: Final = 1000
-"""A size limit that splits a range of more than four dead letters into several batches."""
+_DEAD_LETTER_BATCH_BYTES: Final = 600
+"""A size limit that splits a range of more than two dead letters into several batches."""
 
 
 class QueueOperator:

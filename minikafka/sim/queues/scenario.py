@@ -101,6 +101,7 @@ def run_queues(
         queue, tasks = QueueChecker(cluster, workload), TaskChecker(cluster, workload)
         dead_letters = DeadLetterChecker(cluster, workload, queue)
         cluster.partitions.on_commit += [queue.on_commit, tasks.on_commit, dead_letters.on_commit]
+        cluster.fault_injector.aim = dead_letters.aim
         context = QueueContext(cluster, workload, queue, tasks)
         with (
             probe_leaders(queue, cluster.findings),
