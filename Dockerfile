@@ -20,6 +20,7 @@ FROM ${BASE}
 # user other than root cannot write it, so every start would compile it again.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends curl netcat-openbsd \
+    && apt-get clean \
     && rm -rf /var/lib/apt/lists/* \
     && python3 -m compileall -q -x '/(ensurepip|idlelib|lib2to3|site-packages|test|tkinter|turtledemo)/' \
         "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"

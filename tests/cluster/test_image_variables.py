@@ -14,6 +14,7 @@ from minikafka.server.node import volumes
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.raft_runtime.storage import StorageError
 from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.environment import is_image_variable
 from minikafka.testing import connect
 from minikafka_client import Admin, AuthenticationError, Producer
 
@@ -21,7 +22,7 @@ COMMAND = [sys.executable, "-m", "minikafka.broker"]
 
 
 def environment(variables):
-    kept = {name: text for name, text in os.environ.items() if not name.startswith("KAFKA_")}
+    kept = {name: text for name, text in os.environ.items() if not is_image_variable(name)}
     return kept | {name: str(value) for name, value in variables.items()}
 
 
@@ -121,6 +122,24 @@ def test_topics_are_created_as_soon_as_there_are_enough_brokers(tmp_path):
         wait_until(lambda: "double" in admin.list_topics())
 
 
+def test_cluster_id_that_differs_from_the_stored_one_is_named(tmp_path):
+    variables = {"KAFKA_LOG_DIRS": tmp_path / "data", "KAFKA_LISTENERS": "PLAINTEXT://127.0.0.1:0"}
+    with node(tmp_path / "log", variables | {"CLUSTER_ID": "first"}) as wait_for:
+        wait_for("Kafka Server started")
+    with node(tmp_path / "log", variables | {"KAFKA_KRAFT_CLUSTER_ID": "second"}) as wait_for:
+        wait_for("ignoring KAFKA_KRAFT_CLUSTER_ID, because")
+        wait_for("of cluster first")
+
+
+def test_node_without_variables_does_not_import_their_translation(tmp_path):
+    def imports(variables):
+        words = ("--write-config", str(tmp_path / "file"))
+        return run(variables | {"PYTHONPROFILEIMPORTTIME": 1}, *words).stderr
+
+    assert "settings.environment." not in imports({})
+    assert "settings.environment.translation" in imports({"KAFKA_NODE_ID": 1})
+
+
 def test_three_voters_get_kafkas_replication_defaults(tmp_path):
     variables = {
         "KAFKA_NODE_ID": 1,
@@ -140,7 +159,7 @@ def test_three_voters_get_kafkas_replication_defaults(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "content", ["version=0\nbroker.id=1\ncluster.id=a\n", "version=0\nbroker.id=1001\n"]
+    "content", ["version=0\nbroker.id=1\ncluster.id=a\n", "broker.id = 1001\n"]
 )
 def test_data_of_a_zookeeper_broker_is_left_untouched(tmp_path, content):
     (tmp_path / "meta.properties").write_text(content)

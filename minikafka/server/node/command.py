@@ -74,7 +74,7 @@ def run_command(args: Sequence[str]) -> int:
         if loaded.translation is not None:
             from minikafka.server.node.container import prepare
 
-            announce = prepare(loaded.translation, settings.node_id, announce)
+            announce = prepare(loaded.translation, settings, announce)
         _warn_of_unknown(loaded)
         _warn_of_unresolved_references(loaded)
         _warn_of_ineffective_settings(settings)

@@ -14,6 +14,8 @@ from minikafka.server.node.configuration_files import (
 )
 from minikafka.server.node.image_secrets import image_secrets
 from minikafka.server.node.process import Announcement
+from minikafka.server.node.volumes import stored_properties
+from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.environment.bitnami import CONFIG
 from minikafka.server.settings.environment.translation import Sources, Translation, translate
 from minikafka.server.settings.text_file import TextFileError
@@ -48,7 +50,9 @@ def translate_environment(
     return translate(environ, sources, _LocalFiles())
 
 
-def prepare(translation: Translation, node_id: int, announce: Announcement | None) -> Announcement:
+def prepare(
+    translation: Translation, settings: BrokerSettings, announce: Announcement | None
+) -> Announcement:
     """Report on the variables, and write the clients' settings. Return an announcement that
     extends `announce` by telling the tools around a container that the node is ready.
     """
@@ -56,10 +60,11 @@ def prepare(translation: Translation, node_id: int, announce: Announcement | Non
     def announce_ready(
         clients: Addresses, controllers: Addresses, log_dirs: Sequence[str], metrics: str | None
     ) -> str:
-        _report_ready(translation, node_id, metrics)
+        _report_ready(translation, settings.node_id, metrics)
         return "" if announce is None else announce(clients, controllers, log_dirs, metrics)
 
     _report_variables(translation)
+    _report_other_cluster_id(translation, settings.log_dirs[0])
     if translation.in_image and translation.client_settings:
         _write_client_settings(translation.client_settings)
     return announce_ready
@@ -75,6 +80,17 @@ def _report_variables(translation: Translation) -> None:
     for first in range(0, len(translation.ignored), _NAMES_PER_LINE):
         names = ", ".join(translation.ignored[first : first + _NAMES_PER_LINE])
         _LOG.warning("ignoring these environment variables, which have no effect: %s", names)
+
+
+def _report_other_cluster_id(translation: Translation, path: str) -> None:
+    stored = stored_properties(path).get("cluster.id")
+    if stored and translation.cluster_id not in (None, stored):
+        _LOG.warning(
+            "ignoring %s, because %s belongs to the cluster %s",
+            translation.cluster_id_variable,
+            path,
+            stored,
+        )
 
 
 def _write_client_settings(settings: Mapping[str, str]) -> None:

@@ -5,12 +5,22 @@ from collections.abc import Iterator
 
 from minikafka.server.log.checkpoints import META_PROPERTIES
 from minikafka.server.log.directory import LOCK_FILE
+from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.raft_runtime.storage import METADATA_LOG, StorageError
 from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.text_file import TextFileError
 
 
 def is_formatted(path: str) -> bool:
     return os.access(f"{path}/{META_PROPERTIES}", os.F_OK)
+
+
+def stored_properties(path: str) -> dict[str, str]:
+    """Return the content of a directory's meta.properties, or nothing if that is unreadable."""
+    try:
+        return read_properties(f"{path}/{META_PROPERTIES}")
+    except (OSError, TextFileError):
+        return {}  # The directory is new, or `prepare_storage` reports the error.
 
 
 def require_usable(settings: BrokerSettings) -> None:
@@ -40,12 +50,8 @@ def require_usable(settings: BrokerSettings) -> None:
 
 
 def _is_from_zookeeper(path: str) -> bool:
-    try:
-        with open(f"{path}/{META_PROPERTIES}", "rb") as file:  # noqa: PTH123  # As above.
-            words = file.read(1 << 16).split()
-    except OSError:
-        return False  # The directory is new, or `prepare_storage` reports the error.
-    return b"version=0" in words
+    stored = stored_properties(path)
+    return bool(stored.keys() & {"version", "broker.id"}) and stored.get("version", "0") == "0"
 
 
 def _unwritable(path: str) -> Iterator[str]:

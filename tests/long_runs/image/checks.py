@@ -193,6 +193,21 @@ def test_bitnamis_user_certificates_commands_and_scripts(network):
         assert node.stop() == 0
 
 
+def test_init_container_waits_for_a_broker_that_confluents_script_starts(network):
+    variables = {
+        "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:29092",
+        "KAFKA_CREATE_TOPICS": "first:1:1",
+        "KAFKA_LOG4J_ROOT_LOGLEVEL": "WARN",
+    }
+    node, init = network.create("kafka", variables), network.create("init", {})
+    topics = "kafka-topics --bootstrap-server kafka:29092"
+    init.start(["sh", "-c", f"{topics} --create --if-not-exists --topic second && {topics} --list"])
+    node.start(["/etc/confluent/docker/run"]).wait_for_line("Kafka Server started")
+    assert (init.wait(), init.log()) == (0, "Created topic second.\nfirst\nsecond\n")
+    assert "ignoring" not in node.log()
+    assert node.stop() == 0
+
+
 def test_volume_of_another_user_is_left_untouched(network):
     node = network.create("kafka", {"KAFKA_CFG_NODE_ID": "1"})
     node.user = "1001"

@@ -34,8 +34,8 @@ class Files(dict):
         return self[path]
 
 
-def translated(variables, files=(), file=None, **overrides):
-    return translate(variables, Sources(file, overrides, {}, {}, {}), Files(files))
+def translated(variables, files=(), file=None, defaults=(), **overrides):
+    return translate(variables, Sources(file, overrides, dict(defaults), {}, {}), Files(files))
 
 
 def ports(variables):
@@ -73,6 +73,32 @@ def test_sources_take_precedence_in_order_and_the_losers_are_named():
     assert found.ignored == ["KAFKA_CFG_LOG_DIRS", "KAFKA_CFG_NUM_PARTITIONS", "KAFKA_LISTENERS"]
 
 
+def test_stray_variables_change_neither_the_port_option_nor_the_directory_of_a_file():
+    stray = {
+        "KAFKA_CFG_LISTENERS": "PLAINTEXT://:1",
+        "KAFKA_CFG_LOG_DIRS": "/stray",
+        "KAFKA_BROKER_USER": "app",
+    }
+    found = translated(stray, file={"log.dir": "/own"}, defaults={"listeners": "PLAINTEXT://:2"})
+    settings = BrokerSettings.parse(found.values)
+    assert (settings.log_dirs, settings.listeners[0].port) == (("/own",), 2)
+    assert found.ignored == sorted(stray)
+    translated({"KAFKA_BROKER_USER": "app"}, defaults={"listeners": "PLAINTEXT://:2"})
+
+
+def test_variables_keep_their_effect_beside_the_file_that_was_written_from_them():
+    variables = IMAGE | {"KAFKA_CREATE_TOPICS": "a:1:1", "KAFKA_LOG4J_ROOT_LOGLEVEL": "WARN"}
+    again = translated(variables, file=translated(variables).values)
+    assert (again.ignored, again.keeps_startup_lines) == ([], True)
+    other = translated(variables, file={"minikafka.create.topics": "b"})
+    assert other.ignored == ["KAFKA_CREATE_TOPICS"]
+
+
+def test_empty_variables_count_as_unset():
+    found = translated({"KAFKA_ADVERTISED_LISTENERS": "", "KAFKA_ZOOKEEPER_CONNECT": ""})
+    assert (found.values, found.replaces_zookeeper) == ({}, False)
+
+
 def test_every_variable_without_effect_is_named():
     ignored = [
         "CONFLUENT_METRICS_ENABLE",
@@ -96,6 +122,15 @@ def test_only_the_image_moves_the_default_listener_to_the_advertised_port():
     assert ports(variables) == {"PLAINTEXT": 9092}
     assert ports(variables | IMAGE) == {"PLAINTEXT": 29092}
     assert ports(variables | IMAGE | {"ALLOW_PLAINTEXT_LISTENER": "yes"}) == {"PLAINTEXT": 9092}
+
+
+def test_controller_on_the_default_listener_keeps_its_port():
+    variables = {
+        "KAFKA_PROCESS_ROLES": "controller",
+        "KAFKA_CONTROLLER_LISTENER_NAMES": "PLAINTEXT",
+        "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://a:19093",
+    }
+    assert "listeners" not in translated(variables).values
 
 
 def test_derived_listeners_include_the_controller_and_keep_their_security():
@@ -222,6 +257,29 @@ def test_own_jaas_configuration_gets_no_default_user(more, files):
     assert "bitnami" not in "".join(translated(SASL | more, files).values.values())
 
 
+def test_controller_with_its_own_login_gets_no_default_user():
+    variables = {
+        "KAFKA_CFG_LISTENERS": "PLAINTEXT://:9092,CONTROLLER://:9093",
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+        "KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL": "SCRAM-SHA-256",
+    }
+    own = {"KAFKA_CFG_LISTENER_NAME_CONTROLLER_SCRAM-SHA-256_SASL_JAAS_CONFIG": "own"}
+    assert "bitnami" in "".join(translated(variables).values.values())
+    assert "bitnami" not in "".join(translated(variables | own).values.values())
+
+
+def test_stray_variable_of_bitnamis_leaves_the_tls_of_other_images_alone():
+    variables = {
+        "KAFKA_LISTENERS": "SSL://:9092",
+        "KAFKA_SSL_KEYSTORE_LOCATION": "/store",
+        "ALLOW_PLAINTEXT_LISTENER": "yes",
+    }
+    found = translated(variables)
+    assert ("ssl.client.auth" in found.values, found.missing_files) == (False, {})
+    assert translated(variables, {CERTS: ""}).values["ssl.client.auth"] == "required"
+    assert translated(variables | {"KAFKA_TLS_TYPE": "JKS"}).values["ssl.client.auth"] == "required"
+
+
 def test_tls_requires_client_certificates_and_both_stores():
     files = {f"{CERTS}/kafka.keystore.key": "key", f"{CERTS}/kafka.keystore.pem": "chain"}
     found = translated(TLS | {"KAFKA_TLS_TYPE": "PEM"}, files)
@@ -245,6 +303,10 @@ def test_tls_requires_client_certificates_and_both_stores():
         ({"KAFKA_CFG_LISTENER": "SASL_SSL://:9092"}, "misspelled or overridden"),
         ({"KAFKA_LISTENERS_SECURITY_PROTOCOL_MAP": "PLAINTEXT:SSL"}, "misspelled or overridden"),
         (SASL | {"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CLIENT:PLAINTEXT"}, "overridden"),
+        (
+            TLS | {"KAFKA_TLS_CLIENT_AUTH": "required", "KAFKA_CFG_SSL_CLIENT_AUTH": "none"},
+            "KAFKA_TLS_CLIENT_AUTH: .* overridden",
+        ),
         ({"KAFKA_AUTHORISER_CLASS_NAME": "StandardAuthorizer"}, "misspelled"),
     ],
 )

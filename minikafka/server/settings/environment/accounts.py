@@ -109,7 +109,7 @@ class Accounts:
         mechanism = values.setdefault("sasl.mechanism.controller.protocol", "PLAIN").strip()
         values.setdefault(f"listener.name.{name.lower()}.{_ENABLED}", mechanism)
         login = self._node_account("KAFKA_CONTROLLER", "controller_user")
-        if login is None and not self._has_file:
+        if login is None and not (self._has_file or _jaas_key(name, mechanism) in values):
             login = Account("controller_user", _DEFAULT_PASSWORD)
         if login is not None and mechanism in _MECHANISMS:
             self._offer(name, mechanism, [login], login)
@@ -123,7 +123,7 @@ class Accounts:
         self, listener: str, mechanism: str, accounts: list[Account], login: Account | None
     ) -> None:
         """Let `accounts` authenticate on a listener, to which this node connects as `login`."""
-        key = f"listener.name.{listener}.{mechanism}.sasl.jaas.config".lower()
+        key = _jaas_key(listener, mechanism)
         is_given = (
             key in self._draft.values or self._is_mounted or (self._has_file and not accounts)
         )
@@ -164,6 +164,10 @@ class Accounts:
             "sasl.mechanism": mechanism,
             "sasl.jaas.config": jaas_entry(mechanism, options),
         }
+
+
+def _jaas_key(listener: str, mechanism: str) -> str:
+    return f"listener.name.{listener}.{mechanism}.sasl.jaas.config".lower()
 
 
 def _account(variable: str, name: str, password: str) -> Account:

@@ -75,6 +75,11 @@ def mounted_directory(draft: Draft) -> str:
     return draft.take("KAFKA_MOUNTED_CONF_DIR") or _MOUNTED_CONFIG
 
 
+def mounted_settings(draft: Draft) -> str:
+    """Return the path of the file that replaces the variables in Bitnami's image."""
+    return f"{mounted_directory(draft)}/server.properties"
+
+
 def derive_quorum(draft: Draft) -> None:
     """Add the KRaft settings that Bitnami's image has by default or takes from its variables."""
     values = draft.values
@@ -103,7 +108,7 @@ def derive_tls(draft: Draft) -> None:
     calls_tls = any(
         f"{draft.controller_names[0]}:{each}" in protocols for each in ("SSL", "SASL_SSL")
     )
-    if not (listeners or calls_tls):
+    if not (listeners or calls_tls) or _has_other_tls(draft):
         return
     kind = draft.take("KAFKA_TLS_TYPE").upper() or "JKS"
     if kind not in ("JKS", "PEM"):
@@ -128,6 +133,21 @@ def derive_tls(draft: Draft) -> None:
         for store in ("ssl.keystore", "ssl.truststore") if kind == "JKS" else ():
             if f"{store}.location" in draft.values:
                 draft.values.setdefault(f"{store}.password", password)
+
+
+def _has_other_tls(draft: Draft) -> bool:
+    """Return whether TLS is configured without any of Bitnami's conventions.
+
+    Files for other images often have a stray variable of Bitnami's. It must not make their
+    listeners require client certificates.
+    """
+    prefixes = ("KAFKA_CERTIFICATE_", "KAFKA_CFG_SSL_", "KAFKA_CFG_LISTENER", "KAFKA_TLS_")
+    suffixes = ("ssl.keystore.location", "ssl.keystore.key")
+    return (
+        any(key.endswith(suffixes) for key in (*draft.values, *draft.missing_files))
+        and not any(name.startswith(prefixes) for name in draft.variables)
+        and not draft.first_file(f"{mounted_directory(draft)}/certs", f"{CONFIG}/certs")
+    )
 
 
 def _has_store(draft: Draft, *keys: str) -> bool:

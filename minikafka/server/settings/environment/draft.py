@@ -56,6 +56,17 @@ class Draft:
                 return text
         return ""
 
+    def derive(self, key: str, value: str, *names: str) -> bool:
+        """Set a setting from the variables `names`, and return whether it then has that value.
+
+        The variables also count as used if a file has the same value, because Confluent's start
+        script writes the derived settings into a file and then starts the node with that file.
+        """
+        has_effect = self.values.setdefault(key, value) == value
+        if has_effect:
+            self.unused.difference_update(names)
+        return has_effect
+
     def first_file(self, *paths: str) -> str | None:
         """Return the first of the paths that exists."""
         return next(filter(self.files.exists, paths), None)

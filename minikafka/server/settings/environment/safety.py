@@ -41,10 +41,11 @@ def require_no_lost_security(draft: Draft, lost: Mapping[str, str]) -> None:
             )
 
 
-def require_intended_plaintext(draft: Draft) -> None:
+def require_intended_plaintext(draft: Draft, *, has_listeners: bool) -> None:
     """Raise `VariableError` if Bitnami's variables ask for security, but no listener has any.
 
-    A listener that the operator has declared as PLAINTEXT is intended, unless it is forbidden.
+    `has_listeners` says whether the operator has declared the listeners. Such a listener may use
+    PLAINTEXT, unless `ALLOW_PLAINTEXT_LISTENER` forbids that.
     """
     if any(each.security_protocol != "PLAINTEXT" for each in draft.client_listeners):
         return
@@ -52,7 +53,8 @@ def require_intended_plaintext(draft: Draft) -> None:
         return
     allowed = draft.variables.get("ALLOW_PLAINTEXT_LISTENER", "").strip("\"' ").lower()
     asking = [name for name in SECURITY_VARIABLES if draft.variables.get(name)]
-    if allowed in _TRUE or not (allowed or (asking and "listeners" not in draft.given)):
+    is_intended = allowed in _TRUE if allowed else has_listeners or not asking
+    if is_intended:
         return
     raise VariableError(
         "ALLOW_PLAINTEXT_LISTENER" if allowed else asking[0],

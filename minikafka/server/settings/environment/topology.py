@@ -30,11 +30,13 @@ def derive_listeners(draft: Draft, *, is_bitnami: bool) -> None:
         return
     found = [each._replace(host="") for each in draft.listeners("advertised.listeners")]
     controller = draft.controller_names[0]
-    has_role = "controller" in draft.words("process.roles")
-    fits_default = not has_role and {each.name for each in found} <= {"PLAINTEXT", controller}
+    names, has_role = {each.name for each in found}, "controller" in draft.words("process.roles")
+    fits_default = names <= {"PLAINTEXT", controller} and (
+        not has_role or controller == "PLAINTEXT"
+    )
     if fits_default and (is_bitnami or not draft.in_image):
         return  # Kafka's default listener serves these addresses, usually through a mapped port.
-    if has_role and controller not in {each.name for each in found}:
+    if has_role and controller not in names:
         found += _own_voter(draft, controller)
     draft.values["listeners"] = listeners_text(tuple(found))
 
@@ -71,9 +73,10 @@ def _advertise_host_name(draft: Draft, *, is_bitnami: bool) -> None:
 
 def derive_topics(draft: Draft) -> None:
     """Translate `KAFKA_CREATE_TOPICS`, which comes from the image wurstmeister/kafka."""
-    if _TOPICS in draft.values or not (text := draft.take("KAFKA_CREATE_TOPICS")):
+    names = ("KAFKA_CREATE_TOPICS", "KAFKA_CREATE_TOPICS_SEPARATOR")
+    if not (text := draft.variables.get(names[0])):
         return
-    separator = draft.take("KAFKA_CREATE_TOPICS_SEPARATOR") or ","
+    separator = draft.variables.get(names[1]) or ","
     # The image's README writes a line break as the shell does.
     separators = "\n" if separator.lstrip("$") in ("'\n'", r"'\n'", r"\n") else separator
     # The list form of a compose file keeps quotation marks as a part of the value.
@@ -81,8 +84,8 @@ def derive_topics(draft: Draft) -> None:
     try:
         parse_topics(text)
     except ValueError as error:
-        raise VariableError("KAFKA_CREATE_TOPICS", str(error)) from None
-    draft.values[_TOPICS] = " ".join(text.split())
+        raise VariableError(names[0], str(error)) from None
+    draft.derive(_TOPICS, " ".join(text.split()), *names)
 
 
 def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> None:
@@ -106,7 +109,7 @@ def replace_zookeeper(draft: Draft) -> bool:
 
     Raises `VariableError` if the broker expects other brokers, which it cannot find.
     """
-    names = [name for name in sorted(draft.variables) if "_ZOOKEEPER_" in name]
+    names = sorted(name for name, text in draft.variables.items() if "_ZOOKEEPER_" in name and text)
     names += [key for key in draft.values if key.startswith("zookeeper.")]
     if not names or "process.roles" in draft.values or draft.controllers:
         return False
@@ -128,7 +131,11 @@ def _reason_to_expect_peers(draft: Draft) -> str | None:
     for key in _REPLICATION:
         if _number(draft, key) > 1:
             return f"{key}={_number(draft, key)}"
-    for topic in parse_topics(draft.values.get(_TOPICS, "")):
+    try:
+        topics = parse_topics(draft.values.get(_TOPICS, ""))
+    except ValueError:
+        return None  # The setting is validated later.
+    for topic in topics:
         if topic.replicas > 1:
             return f"the replication factor {topic.replicas} of the topic {topic.name}"
     return None

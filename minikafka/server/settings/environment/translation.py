@@ -1,7 +1,8 @@
 """Merges a node's environment variables with its other settings, and derives what the images do.
 
-From the lowest to the highest precedence, the sources are `KAFKA_CFG_*`, the properties file,
-`KAFKA_*` and `--override`. Whatever is derived only fills settings that none of them has set.
+From the lowest to the highest precedence, the sources are `KAFKA_CFG_*`, options such as `--port`,
+the properties file, `KAFKA_*` and `--override`. Whatever is derived only fills settings that none
+of them has set.
 """
 
 import re
@@ -27,6 +28,9 @@ _MOUNTED_FILES: Final = (
     "/opt/kafka/config/server.properties",
     f"{bitnami.CONFIG}/server.properties",
 )
+_CLUSTER_ID_VARIABLES: Final = ("CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID")
+#: The settings whose variables the images take as unset if they are empty.
+_UNSET_IF_EMPTY: Final = ("advertised.listeners", "listeners", "process.roles")
 _LOG_LEVELS: Final = {
     **{level: level for level in ("DEBUG", "INFO", "WARN", "ERROR")},
     "ALL": "DEBUG",
@@ -75,6 +79,7 @@ class Translation(NamedTuple):
     missing_files: dict[str, str]
     system_properties: dict[str, str]
     cluster_id: str | None
+    cluster_id_variable: str
     misspelt: list[tuple[str, str]]
     ignored: list[str]
     warnings: list[str]
@@ -95,28 +100,34 @@ def translate(environ: Mapping[str, str], sources: Sources, files: Files) -> Tra
     bitnami.read_secret_files(draft)
     is_bitnami = bitnami.has_bitnami_variables(draft.variables)
     lost, misspelt = _merge(draft, sources)
+    has_listeners = "listeners" in draft.values
     topology.derive_listeners(draft, is_bitnami=is_bitnami)
     topology.derive_topics(draft)
-    topology.choose_data_directory(draft, is_bitnami=is_bitnami)
+    has_bitnami_file = files.exists(bitnami.mounted_settings(draft))
+    topology.choose_data_directory(draft, is_bitnami=is_bitnami or has_bitnami_file)
     properties = system_properties({**environ, **draft.variables})
     client_settings = {}
     if is_bitnami:
         bitnami.derive_quorum(draft)
         bitnami.derive_tls(draft)
         client_settings = _with_stores(Accounts(draft, properties).derive(), draft.values)
-        safety.require_intended_plaintext(draft)
+        safety.require_intended_plaintext(draft, has_listeners=has_listeners)
+        if "KAFKA_TLS_CLIENT_AUTH" in draft.unused and "ssl.client.auth" in draft.values:
+            lost["KAFKA_TLS_CLIENT_AUTH"] = "ssl.client.auth"
     safety.require_no_lost_security(draft, lost | misspelt)
     replaces_zookeeper = topology.replace_zookeeper(draft)
     broker_count = topology.expected_brokers(draft, is_bitnami=is_bitnami)
     keeps_startup_lines = _derive_log_level(draft)
     _serve_health_check(draft)
-    cluster_id = draft.take("CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID")
+    id_variable = next(filter(draft.variables.get, _CLUSTER_ID_VARIABLES), "")
+    cluster_id = draft.take(id_variable)
     return Translation(
         given=draft.given,
         values=draft.values,
         missing_files=draft.missing_files,
         system_properties=properties,
         cluster_id=cluster_id or None,
+        cluster_id_variable=id_variable,
         misspelt=[(name, key) for name, key in misspelt.items() if name in draft.unused],
         ignored=_ignored(draft, draft.unused - misspelt.keys()),
         warnings=draft.warnings,
@@ -141,12 +152,16 @@ def _merge(draft: Draft, sources: Sources) -> tuple[dict[str, str], dict[str, st
         names = {*(each.name for each in own), *draft.controller_names}
         keys = {name: key for name in sorted(draft.variables) if (key := _key(draft, name, names))}
         known = {name: key for name, key in keys.items() if is_known(key)}
-        long, short = {}, {}
+        long: dict[str, str] = {}
+        short: dict[str, str] = {}
         for name, key in () if is_exclusive else known.items():
             is_long = name.startswith(BITNAMI_PREFIX) or name in BITNAMI_ALIASES
             (long if is_long else short)[key] = draft.variables[name]
-        draft.given = {**long, **file, **short, **sources.stores, **sources.overrides}
-        draft.values = {**sources.defaults, **draft.given}
+        stronger = {**file, **short, **sources.stores, **sources.overrides}
+        if "log.dir" in stronger:
+            long.pop("log.dirs", None)  # It would take precedence over `log.dir`.
+        draft.given = long | stronger
+        draft.values = {**long, **sources.defaults, **stronger}
     draft.missing_files = {
         key: text for key, text in sources.missing_stores.items() if key not in sources.overrides
     }
@@ -164,9 +179,7 @@ def _key(draft: Draft, variable: str, listeners: set[str]) -> str | None:
     if variable in bitnami.SECURITY_VARIABLES or "_ADVERTISED_HOST" in variable:
         return None  # These variables resemble settings, but are not misspelled.
     key = key_of(variable, listeners)
-    # The images take these variables as unset if they are empty.
-    is_unset = key in ("listeners", "process.roles") and not draft.variables[variable]
-    return None if is_unset else key
+    return None if key in _UNSET_IF_EMPTY and not draft.variables[variable] else key
 
 
 def _mounted_file(draft: Draft) -> tuple[Mapping[str, str], bool]:
@@ -175,7 +188,7 @@ def _mounted_file(draft: Draft) -> tuple[Mapping[str, str], bool]:
     """
     if not draft.in_image:
         return {}, False
-    exclusive = f"{bitnami.mounted_directory(draft)}/server.properties"
+    exclusive = bitnami.mounted_settings(draft)
     path = draft.first_file(exclusive, *_MOUNTED_FILES)
     if path is None:
         return {}, False
@@ -203,10 +216,8 @@ def _derive_log_level(draft: Draft) -> bool:
     """Translate the level of Kafka's root logger, and return whether that has hidden INFO lines."""
     variable = "KAFKA_LOG4J_ROOT_LOGLEVEL"
     level = _LOG_LEVELS.get(draft.variables.get(variable, "").strip().upper())
-    if level is None or "minikafka.log.level" in draft.values:
+    if level is None or not draft.derive("minikafka.log.level", level, variable):
         return False
-    draft.take(variable)
-    draft.values["minikafka.log.level"] = level
     return level in ("WARN", "ERROR")
 
 
