@@ -122,7 +122,8 @@ def test_topics_are_created_as_soon_as_there_are_enough_brokers(tmp_path):
         wait_until(lambda: "double" in admin.list_topics())
 
 
-def test_cluster_id_that_differs_from_the_stored_one_is_named(tmp_path):
+def test_new_volume_is_formatted_once_and_a_later_cluster_id_is_named(tmp_path):
+    (tmp_path / "data/lost+found").mkdir(parents=True)
     variables = {"KAFKA_LOG_DIRS": tmp_path / "data", "KAFKA_LISTENERS": "PLAINTEXT://127.0.0.1:0"}
     with node(tmp_path / "log", variables | {"CLUSTER_ID": "first"}) as wait_for:
         wait_for("Kafka Server started")
@@ -170,10 +171,17 @@ def test_data_of_a_zookeeper_broker_is_left_untouched(tmp_path, content):
     }
 
 
+def test_partitions_without_any_metadata_are_left_untouched(tmp_path):
+    """Many guides advise deleting the meta.properties of a ZooKeeper broker."""
+    (tmp_path / "orders-0").mkdir()
+    done = run({"KAFKA_LOG_DIRS": tmp_path, "KAFKA_LISTENERS": "PLAINTEXT://127.0.0.1:0"})
+    assert (done.returncode, "the metadata log is missing" in done.stderr) == (1, True)
+    assert [path.name for path in tmp_path.iterdir()] == ["orders-0"]
+
+
 def test_unwritable_directory_is_refused_before_any_is_formatted(tmp_path, monkeypatch):
     locked, access = tmp_path / "locked", os.access
     locked.mkdir()
-    (tmp_path / "lost+found").mkdir()
     settings = BrokerSettings.parse({"log.dirs": f"{tmp_path},{locked}/data"})
     volumes.require_usable(settings)
     # Root, as which tests often run, can write to a directory whatever its permissions are.

@@ -115,7 +115,8 @@ def scan_partitions(
     """
     found, deleted, future = [], [], []
     for status in disk.scan(log_directory):
-        if not status.is_directory:
+        # An ext4 volume has lost+found at its top, where Kafka would fail.
+        if not status.is_directory or status.name == "lost+found":
             continue
         name, path = status.name, f"{log_directory}/{status.name}"
         if name.endswith(DELETE_SUFFIX) and "." in name:
