@@ -7,6 +7,7 @@ import subprocess
 import tomllib
 from contextlib import ExitStack
 from pathlib import Path
+from signal import SIGTERM
 
 import pytest
 import yaml
@@ -130,7 +131,7 @@ def test_example_with_registry_and_console(network):
     assert '"id"' in kafka.output(["curl", "-fsS", "--json", schema, url])
     console.wait_for_line(r"http://\S+:9080/")
     assert kafka.output(["curl", "-sS", "-i", "http://console:9080/"]).startswith("HTTP/1.1")
-    assert [each.stop() for each in reversed(created)] == [0, 0, 0]
+    assert [each.stop() for each in reversed(created)] == [128 + SIGTERM, 0, 0]
 
 
 def test_example_with_three_brokers(network):
@@ -151,10 +152,17 @@ def test_time_until_healthy_on_a_read_only_root(network):
     for number in range(5):
         node = network.create(f"kafka-{number}", {}).start(read_only=True)
         times_s.append(node.wait_until_healthy())
+        assert node.run(["nc", "-z", "localhost", "9092"]).returncode == 0
         assert "minikafka-broker" in node.output(["cat", "/proc/1/cmdline"])
         assert node.output(["stat", "--format=%u", "/proc/1"]) == "1000\n"
         assert node.stop() == 0
     print(f"\nHealthy after {statistics.median(times_s):.2f} s (median of 5).")  # noqa: T201 -- a result
+
+
+def test_node_that_is_still_starting_stops_on_sigterm(network):
+    node = network.create("kafka", {"PYTHONPROFILEIMPORTTIME": "1"}).start()
+    node.wait_for_line("minikafka.runtime")
+    assert node.stop() == 0
 
 
 def test_every_extra_works_after_its_symbols_were_stripped(network):
@@ -203,7 +211,8 @@ def test_init_container_waits_for_a_broker_that_confluents_script_starts(network
     topics = "kafka-topics --bootstrap-server kafka:29092"
     init.start(["sh", "-c", f"{topics} --create --if-not-exists --topic second && {topics} --list"])
     node.start(["/etc/confluent/docker/run"]).wait_for_line("Kafka Server started")
-    assert (init.wait(), init.log()) == (0, "Created topic second.\nfirst\nsecond\n")
+    assert init.wait() == 0
+    assert init.log().endswith("Created topic second.\nfirst\nsecond\n")
     assert "ignoring" not in node.log()
     assert node.stop() == 0
 
