@@ -132,6 +132,8 @@ def prepare_storage(
                 f"{settings.log_dirs[0]}: the directory is empty and this node is not the only "
                 "voter, so the cluster id must be specified with --cluster-id."
             )
+    if disk.exists(metadata_directory):
+        _require_metadata_log(disk, metadata_directory)
     cluster_id = cluster_id or uuid_text(random_uuid(random))
     metas, unformatted = {}, {}
     for path in paths:
@@ -145,7 +147,6 @@ def prepare_storage(
                 first = _first_metadata(settings, _id_of(meta), wall_ms) if is_metadata else None
                 format_directory(disk, path, meta, first)
         metas[path] = meta
-    _require_metadata_log(disk, metadata_directory)
     ids = {path: _id_of(metas[path]) for path in paths}
     return Storage(
         cluster_id,
