@@ -1,22 +1,22 @@
-"""Fixtures that the browser tests share: Chromium, a cluster with sample data, and its console."""
+"""Fixtures that the browser tests share: Chromium, one broker, and its console.
+
+A module that needs more brokers or a workload overrides `cluster`. Both cost CPU time for as long
+as the module runs.
+"""
 
 from collections.abc import Iterator
 
 import pytest
-from long_runs.console.chromium import chromium, window
-from long_runs.console.shop import shop
+from long_runs.console.chromium import PATIENT, chromium, window
 from playwright.sync_api import Browser, Page
 
 from minikafka.console import open_console
 from minikafka.testing import Cluster
 
-PATIENT = {"broker.session.timeout.ms": 60_000, "replica.lag.time.max.ms": 60_000}
-"""Long timeouts, so that a slow machine does not look like a broker failure."""
-
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    with Cluster(3, config=PATIENT) as started, shop(started):
+    with Cluster(1, config=PATIENT) as started:
         yield started
 
 
@@ -34,5 +34,5 @@ def browser(url: str) -> Iterator[Browser]:
 
 @pytest.fixture
 def page(browser: Browser) -> Iterator[Page]:
-    with window(browser, timezone_id="Asia/Kolkata") as opened:
+    with window(browser, timezone_id="Asia/Kolkata", reduced_motion="reduce") as opened:
         yield opened

@@ -15,6 +15,10 @@ PAGES = (
     "topics",
     "records?name=t",
     "configs?name=t",
+    "record?name=t&partition=0&offset=0",
+    "dead-letters?name=t",
+    "broker?id=1",
+    "schemas",
     "groups",
     "group?id=g",
     "transactions",
@@ -36,6 +40,7 @@ def test_every_page_is_red_and_unknown_is_not_zero_until_the_cluster_recovers(pa
         second, survivor = (node for node in cluster.addresses if node != first)
         with connect(Admin, cluster.bootstrap) as admin:
             admin.create_topic(NewTopic("t", assignments={0: [second, first, survivor]}))
+            admin.create_topic(NewTopic("unread", assignments={0: [survivor]}))
             admin.alter_group_offsets("g", {TopicPartition("t", 0): 1})
         with connect(Producer, cluster.bootstrap) as producer:
             producer.send_many("t", [b"v"] * 3)
@@ -59,6 +64,8 @@ def test_every_page_is_red_and_unknown_is_not_zero_until_the_cluster_recovers(pa
         expect(page.locator(".track .written")).to_have_count(0)
         expect(page.locator(".chart strong")).to_have_text("unknown")
         for address, unknown, wrong in (
+            ("groups?filter=x", "number of groups unknown", "No group"),
+            ("topic?name=unread", "number of groups unknown", "No group"),
             ("topics", "1 without a leader", "under-replicated"),
             ("records?name=t", "Number of records unknown", "0 records"),
             ("transactions", "number of transactions unknown", "No partition is blocked"),

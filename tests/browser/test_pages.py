@@ -5,19 +5,28 @@ The `window` helper fails a test on any JavaScript exception or Content Security
 
 import json
 import re
+from collections.abc import Iterator
 from functools import partial
 from urllib.parse import urlencode
 
+import pytest
 from harness.console import ConsoleClient
-from long_runs.console.chromium import PHONE, in_other_thread, window
-from long_runs.console.pictures import PAGES, visit
+from long_runs.console.chromium import PATIENT, PHONE, click, in_other_thread, window
+from long_runs.console.pictures import SHOP_PAGES, visit
+from long_runs.console.shop import shop
 from playwright.sync_api import Page, Route, expect
 
 from minikafka.console import ConsoleOptions, ConsoleThread
-from minikafka.testing import connect
+from minikafka.testing import Cluster, connect
 from minikafka_client import Admin, Consumer, Producer, TopicPartition
 
 MARKUP = '<img src=x onerror="document.title=1">/#&'
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[Cluster]:
+    with Cluster(1, config=PATIENT) as started, shop(started):
+        yield started
 
 
 def submit(page: Page, action: str) -> None:
@@ -28,7 +37,7 @@ def submit(page: Page, action: str) -> None:
 
 def test_every_page_loads_and_fits_a_phone_screen(browser, url):
     with window(browser, **PHONE) as page:
-        for name in PAGES:
+        for name in SHOP_PAGES:
             visit(page, url, name)
             assert page.evaluate("document.documentElement.scrollWidth") <= 390, name
             expect(page.get_by_role("alert")).to_have_count(0)
@@ -199,20 +208,19 @@ def test_fault_9_page_works_behind_a_proxy_path_with_a_token_and_read_only(page,
         page.unroute_all(behavior="wait")
 
 
-def test_commit_scene_runs_to_the_end(page, url, cluster):
-    page.goto(f"{url}#/what-if")
-    page.get_by_role("link", name="How a record is committed").click()
-    for action in ("Start", "Create a topic", "Send the record"):
-        page.get_by_role("button", name=action).click()
-    expect(page.locator(".story")).to_contain_text("The leader stores the record")
-    expect(page.locator(".lane .number")).to_have_text(["1", "0"])
-    expect(page.locator(".lane .track")).to_have_text(["hello", ""])
-    expect(page.locator(".mark.high")).to_have_text("high watermark0")
-    expect(page.locator("tbody")).to_contain_text("waitingnot read")
-    page.locator(".story button").press("Enter")
-    expect(page.locator(".mark.high")).to_have_text("high watermark1")
-    expect(page.locator("tbody")).to_contain_text("acknowledgedread")
-    expect(page.get_by_role("button", name="Finish")).to_be_focused()
-    page.keyboard.press("Enter")
-    expect(page.get_by_role("link", name="Free play")).to_be_visible()
-    assert "what-if" not in cluster.topics()
+def test_export_says_which_records_it_leaves_out(page, url):
+    page.goto(f"{url}#/records?name=payments")
+    expect(page.get_by_text("not yet stable")).to_have_count(2)
+    click(page, "Export this page")
+    expect(page.get_by_role("dialog")).to_contain_text("leaves out 4 records")
+    with page.expect_download() as download:
+        click(page, "Export")
+    assert len(download.value.path().read_text().splitlines()) == 2
+    page.goto(f"{url}#/records?name=__consumer_offsets&search=billing")
+    expect(page.locator("td.of-key").first).to_contain_text("billing")
+    expect(page.get_by_role("button", name="Delete")).to_have_count(0)
+
+
+def test_quota_is_readable(page, url):
+    page.goto(f"{url}#/access?kind=quotas")
+    expect(page.locator("tbody")).to_contain_text("consumer_byte_rate5.0 MB/s5,000,000")

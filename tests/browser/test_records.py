@@ -9,7 +9,7 @@ import pytest
 from harness.console import ConsoleClient
 from harness.protobuf_schemas import add_shop_schema
 from harness.registry_stand_in import framed, standing_in_thread
-from long_runs.console.chromium import PHONE, in_other_thread, window
+from long_runs.console.chromium import PHONE, click, in_other_thread, window
 from playwright.sync_api import Locator, Page, Route, expect
 
 from minikafka.console import ConsoleOptions, ConsoleThread
@@ -44,10 +44,6 @@ def offsets(page: Page) -> Locator:
 def enter(page: Page, label: str, text: str) -> None:
     page.get_by_label(label, exact=True).fill(text)
     page.keyboard.press("Enter")
-
-
-def click(scope: Page | Locator, name: str) -> None:
-    scope.get_by_role("button", name=name, exact=True).click()
 
 
 def copied(page: Page, what: str) -> str:
@@ -129,6 +125,31 @@ def test_fields_become_columns_and_filters_and_columns_sort(page, sales):
     expect(offsets(page)).to_have_text(["67", "7"])
 
 
+def test_options_choose_partitions_order_and_formats_and_a_copy_goes_elsewhere(page, url, cluster):
+    for name in ("left", "right"):
+        cluster.create_topic(name, 2)
+    with connect(Producer, cluster.bootstrap) as producer:
+        for value, partition in ((b"a", 0), (b"b", 1), (b"c", 1)):
+            in_other_thread(partial(producer.send, "left", value, key=b"k", partition=partition))
+    page.goto(f"{url}#/records?name=left")
+    values = page.locator("td.of-value")
+    enter(page, "Partitions", "1")
+    expect(values).to_have_text(["c", "b"])
+    page.get_by_label("Order").select_option("Oldest first")
+    expect(values).to_have_text(["b", "c"])
+    for label in ("Key as", "Value as"):
+        page.get_by_label(label).select_option("Hex")
+    expect(values).to_have_text(["hex62", "hex63"])
+    expect(page.locator("td.of-key").first).to_have_text("hex6b")
+    values.first.click()
+    click(page, "Edit and resend")
+    dialog = page.get_by_role("dialog")
+    dialog.get_by_label("Target topic").fill("right")
+    dialog.get_by_role("spinbutton").fill("1")
+    click(dialog, "Send")
+    expect(page).to_have_url(re.compile("name=right&partition=1&offset=0$"))
+
+
 def test_reload_and_back_keep_the_position_while_records_arrive(page, url, cluster):
     cluster.create_topic("moving", 1)
     send(cluster, "moving", *map(order, range(120)))
@@ -197,6 +218,14 @@ def test_form_writes_with_the_topics_schema_and_warns_without_it(page, cluster, 
     cluster.create_topic("lines", 1)
     page.goto(f"{url}#/records?name=lines")
     click(page, "Write a record")
+    subject = page.get_by_label("Value subject or schema id")
+    for name, hint in (
+        ("nothing", "The registry has no schema nothing"),
+        ("lines-value", "Protobuf"),
+    ):
+        subject.fill(name)
+        subject.blur()
+        expect(page.get_by_role("dialog")).to_contain_text(hint)
     page.get_by_label("Value message type").select_option("shop.Order.Line")
     editor = page.locator("[name=value]")
     expect(editor).to_have_value('{\n  "state": "NEW"\n}')
@@ -213,19 +242,6 @@ def test_form_writes_with_the_topics_schema_and_warns_without_it(page, cluster, 
     page.get_by_label("Allow data without a schema").check()
     click(page, "Send")
     expect(page).to_have_url(re.compile("offset=1$"))
-
-
-def test_export_says_which_records_it_leaves_out(page, url):
-    page.goto(f"{url}#/records?name=payments")
-    expect(page.get_by_text("not yet stable")).to_have_count(2)
-    click(page, "Export this page")
-    expect(page.get_by_role("dialog")).to_contain_text("leaves out 4 records")
-    with page.expect_download() as download:
-        click(page, "Export")
-    assert len(download.value.path().read_text().splitlines()) == 2
-    page.goto(f"{url}#/records?name=__consumer_offsets&search=billing")
-    expect(page.locator("td.of-key").first).to_contain_text("billing")
-    expect(page.get_by_role("button", name="Delete")).to_have_count(0)
 
 
 def test_phone_shows_keys_and_awkward_values_within_its_width(browser, url, cluster):

@@ -1,10 +1,21 @@
 """Plays the console's scenes for beginners in Chromium."""
 
 import re
+from collections.abc import Iterator
 
+import pytest
+from long_runs.console.chromium import PATIENT
 from playwright.sync_api import Page, expect
 
+from minikafka.testing import Cluster
+
 REMOVED = ".cell.removed"
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[Cluster]:
+    with Cluster(3, config=PATIENT) as started:
+        yield started
 
 
 def start(page: Page, url: str, title: str) -> None:
@@ -82,3 +93,22 @@ def test_retention_scene_shows_what_the_broker_removed(page, url):
         expect(page.locator(REMOVED)).to_have_text(removed)
     expect(page.locator(f".cell:not({REMOVED})")).to_have_text(["ann:3", "bob:2", "eva:∅"])
     finish(page, "Use compaction")
+
+
+def test_commit_scene_runs_to_the_end(page, url, cluster):
+    page.goto(f"{url}#/what-if")
+    page.get_by_role("link", name="How a record is committed").click()
+    for action in ("Start", "Create a topic", "Send the record"):
+        page.get_by_role("button", name=action).click()
+    expect(page.locator(".story")).to_contain_text("The leader stores the record")
+    expect(page.locator(".lane .number")).to_have_text(["1", "0"])
+    expect(page.locator(".lane .track")).to_have_text(["hello", ""])
+    expect(page.locator(".mark.high")).to_have_text("high watermark0")
+    expect(page.locator("tbody")).to_contain_text("waitingnot read")
+    page.locator(".story button").press("Enter")
+    expect(page.locator(".mark.high")).to_have_text("high watermark1")
+    expect(page.locator("tbody")).to_contain_text("acknowledgedread")
+    expect(page.get_by_role("button", name="Finish")).to_be_focused()
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("link", name="Free play")).to_be_visible()
+    assert "what-if" not in cluster.topics()

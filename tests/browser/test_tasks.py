@@ -4,9 +4,17 @@ from collections.abc import Iterator
 from functools import partial
 
 import pytest
-from long_runs.console.chromium import PHONE, in_other_thread, window
-from long_runs.console.samples import CURRENCY, ID, dead_letter_headers, fill, invoice_schema
-from long_runs.console.tasks import PAGES
+from harness.console import ConsoleClient
+from long_runs.console.chromium import PATIENT, PHONE, click, in_other_thread, window
+from long_runs.console.pictures import SAMPLE_PAGES
+from long_runs.console.samples import (
+    CURRENCY,
+    ID,
+    dead_letter_headers,
+    fill,
+    invoice_schema,
+    reject_videos,
+)
 from playwright.sync_api import Locator, Page, expect
 
 from minikafka.console import open_console
@@ -18,13 +26,9 @@ MARKUP = '<img src=x onerror="document.title=1">'
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    with Cluster(1, config={"broker.session.timeout.ms": 60_000}) as started:
+    with Cluster(1, config=PATIENT) as started:
         fill(started)
         yield started
-
-
-def click(scope: Page | Locator, name: str) -> None:
-    scope.get_by_role("button", name=name, exact=True).click()
 
 
 def column(scope: Page | Locator, number: int = 1) -> Locator:
@@ -33,7 +37,7 @@ def column(scope: Page | Locator, number: int = 1) -> Locator:
 
 def test_pages_fit_a_phone_and_offer_no_changes_if_read_only(browser, cluster):
     with open_console(cluster, read_only=True) as console, window(browser, **PHONE) as page:
-        for name, (address, text) in PAGES.items():
+        for name, (address, text) in SAMPLE_PAGES.items():
             page.goto(f"{console.url}#/{address}")
             expect(page.locator("main")).to_contain_text(text)
             expect(page.get_by_text("read-only")).to_be_visible()
@@ -43,7 +47,7 @@ def test_pages_fit_a_phone_and_offer_no_changes_if_read_only(browser, cluster):
 
 
 def test_group_that_is_furthest_behind_is_found_and_one_partition_is_reset(page, url, cluster):
-    page.goto(f"{url}#/groups")
+    page.goto(f"{url}#/groups?filter=a")
     expect(column(page)).to_have_text(["accounting", "archive"])
     click(page, "Lag")
     expect(page.locator("tbody tr").first).to_have_text(
@@ -57,6 +61,9 @@ def test_group_that_is_furthest_behind_is_found_and_one_partition_is_reset(page,
     expect(reasons).to_contain_text("deleted 300 offsets")
     click(page, "Lag")
     expect(column(page)).to_have_text(["invoices-1", "invoices-0"])
+
+    page.goto(f"{url}#/topic?name=invoices")
+    expect(page.locator(".mark.reader", has_text="archive").first).to_contain_text("100lag 800")
 
     page.goto(f"{url}#/group?id=accounting")
     click(page, "Reset invoices-1")
@@ -146,6 +153,52 @@ def test_dead_letters_are_filtered_selected_and_resent(page, url, cluster):
     expect(page.locator("td.of-value")).to_have_text(["job 1", "job 2"])
 
 
+def test_brokers_dead_letters_are_resent_from_their_originals(page, url, cluster):
+    in_other_thread(partial(reject_videos, cluster))
+    with connect(Admin, cluster.bootstrap) as admin:
+        in_other_thread(partial(admin.delete_records, {TopicPartition("videos", 0): 1}))
+    client = ConsoleClient(url)
+    client.until(lambda found: len(found["rows"]) == 3, "dead-letters", name="dlq.videos")
+    page.goto(f"{url}#/dead-letters?name=dlq.videos")
+    rows = page.locator("tbody tr")
+    expect(rows.nth(1)).to_contain_text("Offset rejected by client.videos-0@1not copiedrenderers1")
+    for label, wrong, right in (("Original topic", "x", "videos"), ("Group", "x", "renderers")):
+        for text, count in ((wrong, 0), (right, 3)):
+            page.get_by_label(label, exact=True).fill(text)
+            page.keyboard.press("Enter")
+            expect(page.locator(".letters-list b")).to_have_text(f"{count} dead letters")
+    click(page, "Resend all matches")
+    click(page, "Preview the resend")
+    expect(page.get_by_text("Skipping 1 dead letter whose original record")).to_be_visible()
+    click(page, "Resend")
+    expect(page.get_by_role("heading", name="Resent 2 dead letters")).to_be_visible()
+    resent = client.everything("videos", order="oldest", offset=3, filter="header.codec = av1")
+    assert [each["value"]["text"] for each in resent] == ["talk", "outro"]
+
+
+def test_dead_letters_are_paged_refreshed_and_sent_to_another_topic(page, url, cluster):
+    def add(offsets: range) -> None:
+        with connect(Producer, cluster.bootstrap) as producer:
+            for offset in offsets:
+                producer.post("mails.dead", b"v", headers=dead_letter_headers("mails", offset, "E"))
+
+    for name in ("mails.dead", "retries"):
+        cluster.create_topic(name, 1)
+    in_other_thread(partial(add, range(51)))
+    page.goto(f"{url}#/dead-letters?name=mails.dead")
+    page.get_by_role("link", name="Next page").click()
+    expect(column(page)).to_have_text(["0:50"])
+    in_other_thread(partial(add, range(51, 52)))
+    click(page, "Refresh")
+    expect(column(page)).to_have_text(["0:50", "0:51"])
+    page.get_by_role("link", name="First page").click()
+    expect(column(page)).to_have_count(50)
+    click(page, "Resend all")
+    page.get_by_label("Target topic").fill("retries")
+    click(page, "Preview the resend")
+    expect(page.get_by_role("dialog").locator("tbody tr")).to_have_text("retries52")
+
+
 def test_schema_versions_are_compared_and_a_new_one_is_checked(page, url):
     page.goto(url)
     page.get_by_role("link", name="Schemas").click()
@@ -153,6 +206,10 @@ def test_schema_versions_are_compared_and_a_new_one_is_checked(page, url):
     expect(column(page)).to_have_text(["invoices-value", "invoices-key"])
     page.get_by_role("link", name="invoices-value").click()
     expect(page.locator("ins", has_text="currency")).to_be_visible()
+    page.context.grant_permissions(["clipboard-read", "clipboard-write"])
+    click(page, "Copy schema")
+    expect(page.get_by_text("Copied")).to_be_visible()
+    assert '"currency"' in page.evaluate("navigator.clipboard.readText()")
     page.get_by_label("Show").select_option("Version 1")
     expect(page.locator("main")).to_contain_text("This is the first version.")
     page.get_by_label("Compare with").select_option("Version 2")

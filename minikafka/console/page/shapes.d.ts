@@ -94,7 +94,7 @@ type TopicView = Paged<Partition> & {
   timeline: TimelineEvent[];
 };
 type Reader = { group: string; offsets: Record<number, Long | undefined> };
-type Readers = Incomplete & { groups: Reader[]; total: number };
+type Readers = Incomplete & { groups: Reader[]; total: number | null };
 type Config = {
   name: string;
   value: string | null;
@@ -171,6 +171,8 @@ type DeadLetter = {
   group: string | null;
   attempts: Long | null;
   key: string | null;
+  /** False if the dead letter holds only the location of its original record. */
+  hasContent: boolean;
   cause: string | null;
 };
 type DeadLetterPage = Incomplete & { rows: DeadLetter[]; next: string | null; others: number };
@@ -179,6 +181,8 @@ type ResendPlan = Resent & {
   duplicates: number;
   withoutOrigin: number;
   withoutContent: number;
+  withoutOriginal: number;
+  withoutHeaders: number;
   undeliverable: number;
   before: string;
 };
@@ -214,7 +218,8 @@ type GroupFigures = LagTotals & {
   cause: string | null;
 };
 type GroupRow = { id: string; type: string; state: string; figures: GroupFigures | null };
-type GroupList = Incomplete & Paged<GroupRow> & { isPending: boolean; isComplete: boolean };
+type GroupList = Incomplete &
+  Omit<Paged<GroupRow>, "total"> & { total: number | null; isPending: boolean; isComplete: boolean };
 type Member = {
   id: string;
   name: string;

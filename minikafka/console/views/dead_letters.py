@@ -98,6 +98,8 @@ async def plan(session: Session, arguments: Arguments) -> Json:
         "duplicates": planned.duplicates,
         "withoutOrigin": planned.without_origin,
         "withoutContent": planned.without_content,
+        "withoutOriginal": planned.without_original,
+        "withoutHeaders": planned.without_headers,
         "undeliverable": planned.undeliverable,
         "before": places_text(before),
         "missing": describe_gaps([*survey.gaps, *scan.survey.gaps]),
@@ -186,5 +188,6 @@ def _row(letter: DeadLetter) -> Json:
         "group": letter.group and letter.group[:_CHARACTERS],
         "attempts": long(letter.attempts),
         "key": key,
+        "hasContent": letter.has_content,
         "cause": letter.cause and letter.cause[:_CHARACTERS],
     }

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 from minikafka.console.arguments import Arguments, Json, long
 from minikafka.console.views.lag_causes import lag_causes
 from minikafka.console.watching.query_cache import Query
-from minikafka.console.watching.session import Session, describe_gaps
+from minikafka.console.watching.session import Session, describe_gaps, known_total
 from minikafka.operations import GroupLag, list_groups
 from minikafka.operations.groups import lags_of_listed
 from minikafka_client import GroupListing
@@ -57,7 +57,8 @@ async def listing(session: Session, arguments: Arguments) -> Json:
     """Return one page of the list of groups, in the order that the `sort` argument selects.
 
     A row's `figures` are null if they are unknown, or if `isPending` says that they have not
-    arrived yet. `isComplete` is false if some groups could not be listed.
+    arrived yet. `isComplete` is false if some groups could not be listed. In that case, `total` is
+    null instead of zero.
     """
     groups, paging, query = await _listed(session, arguments)
     found = await session.cache.get_briefly(query)
@@ -69,7 +70,8 @@ async def listing(session: Session, arguments: Arguments) -> Json:
     ]
     missing = paging["missing"] or (found.missing if found else [])
     state = {"isPending": found is None, "isComplete": not paging["missing"], "missing": missing}
-    return {"rows": rows, **paging, **state}
+    total = known_total(paging["total"], paging["missing"])
+    return {"rows": rows, **paging, **state, "total": total}
 
 
 async def lags(session: Session, arguments: Arguments) -> list[tuple[str, str | None]]:

@@ -12,7 +12,7 @@ from minikafka.console.views.group_list import listing_query
 from minikafka.console.watching.history import Rate
 from minikafka.console.watching.logs import describe_partitions, replica_offsets, sizes_query
 from minikafka.console.watching.query_cache import Query
-from minikafka.console.watching.session import Session, describe_gaps
+from minikafka.console.watching.session import Session, describe_gaps, known_total
 from minikafka.operations import Survey
 from minikafka.operations.group_kinds import SHARE
 from minikafka_client import (
@@ -111,7 +111,7 @@ def _readers_query(session: Session, topic_partitions: list[TopicPartition]) -> 
                 }
                 for name, own in offsets.items()
             ],
-            "total": readership.counts[topic_partitions[0].topic],
+            "total": known_total(readership.counts[topic_partitions[0].topic], readership.missing),
             "missing": readership.missing or describe_gaps(survey.gaps),
         }
 

@@ -167,12 +167,13 @@ def _bytes(arguments: Arguments, name: str, label: str) -> bytes | None:
 async def _check_schemas(
     session: Session, arguments: Arguments, topic: str, record: Record, parts: tuple[Part, ...]
 ) -> Json:
-    """Reject data without a schema id if the topic has a schema and `checkSchema` is true.
+    """Look for data without a schema id in a topic that has a schema, which would stop consumers.
 
-    Such a record would stop the topic's consumers. If the registry cannot be queried, return a
-    warning for the response instead.
+    If `checkSchema` is true, raise RequestError for such data. If it is absent, or if the registry
+    cannot be queried, return a warning for the response. If it is false, do nothing.
     """
-    if session.registry is None or not arguments.is_true("checkSchema"):
+    is_strict = arguments.is_true("checkSchema")
+    if session.registry is None or (arguments.includes("checkSchema") and not is_strict):
         return {}
     for part in parts:
         if (record.key if part == "key" else record.value) is None or split_prefix(record, part)[0]:
@@ -183,12 +184,14 @@ async def _check_schemas(
             if error.status == HTTPStatus.NOT_FOUND:
                 continue
             return {"warning": f"The record was not checked against the topic's schema: {error}"}
-        raise RequestError(
+        problem = (
             f"The {part}s of {topic} have a schema ({found.schema.schema_type}, subject "
-            f"{found.subject}), so consumers probably cannot read this {part}. Send it as “Schema "
-            "registry”, or choose “Allow data without a schema”.",
-            HTTPStatus.CONFLICT,
+            f"{found.subject}), so consumers probably cannot read this {part}."
         )
+        if not is_strict:
+            return {"warning": problem}
+        advice = "Send it as “Schema registry”, or choose “Allow data without a schema”."
+        raise RequestError(f"{problem} {advice}", HTTPStatus.CONFLICT)
     return {}
 
 

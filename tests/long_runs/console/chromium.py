@@ -9,11 +9,13 @@ from contextlib import contextmanager
 from typing import Any, TypeVar
 
 from harness.foreign import install_packages
-from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_playwright
+from playwright.sync_api import Browser, ConsoleMessage, Locator, Page, expect, sync_playwright
 
 T = TypeVar("T")
 
 PATIENCE_MS = 60_000
+PATIENT = {"broker.session.timeout.ms": 60_000, "replica.lag.time.max.ms": 60_000}
+"""Long timeouts for brokers, so that a slow machine does not look like a failure."""
 DESKTOP = {"viewport": {"width": 1360, "height": 860}}
 PHONE = {"viewport": {"width": 390, "height": 844}, "is_mobile": True, "has_touch": True}
 
@@ -39,6 +41,10 @@ def in_other_thread(call: Callable[[], T]) -> T:
     """Run `call` in another thread, because blocking clients fail on Playwright's event loop."""
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(call).result()
+
+
+def click(scope: Page | Locator, name: str) -> None:
+    scope.get_by_role("button", name=name, exact=True).click()
 
 
 @contextmanager

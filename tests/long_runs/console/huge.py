@@ -20,7 +20,7 @@ from functools import partial
 from playwright.sync_api import Browser, expect
 
 from long_runs.console.chromium import chromium, in_other_thread, window
-from long_runs.console.pictures import take, take_everywhere
+from long_runs.console.pictures import take, take_each
 from minikafka.experiments.lab.meters import cpu_s
 from minikafka.operations import Survey
 from minikafka.testing import Cluster
@@ -129,8 +129,8 @@ def main() -> int:
             idle = share_of_a_core(list(cluster.pids.values()), options.seconds)
             print(f"Without a page the broker takes {idle:.2%} of a core; that is subtracted.")
             met += [measure(browser, cluster, name, options.seconds, idle) for name in chosen]
-        with console_process(cluster.bootstrap) as (url, _):
-            take_everywhere(browser, url, "huge", "cluster", "topic?name=wide")
+        with console_process(cluster.bootstrap) as (url, _), window(browser) as page:
+            take_each(page, url, "huge", {"cluster": "cluster", "topic": "topic?name=wide"})
     return int(not all(met))
 
 

@@ -1,21 +1,23 @@
-"""Updates the README's screenshot and takes a screenshot of every console page.
+"""Updates the README's screenshot and takes screenshots of every console page.
 
-Run it with `python -m long_runs.console.pictures`. The screenshots are written to build/console.
-Review them after changing the page, because no test checks its appearance.
+Run it with `python -m long_runs.console.pictures`. Each page is shown on a desktop and a phone, in
+both themes, and with none, one and two of three brokers dead. The screenshots are written to
+build/console. Review them after changing the page, because no test checks its appearance.
 """
 
 from pathlib import Path
 
 from playwright.sync_api import Browser, Page, expect
 
-from long_runs.console.chromium import PHONE, chromium, window
+from long_runs.console.chromium import DESKTOP, PHONE, chromium, window
+from long_runs.console.samples import fill, reject_videos
 from long_runs.console.shop import shop
 from minikafka.console import open_console
 from minikafka.testing import Cluster
 
 ROOT = Path(__file__).parents[3]
 GALLERY = ROOT / "build/console"
-PAGES = {
+SHOP_PAGES = {
     "cluster": ("cluster", "Metadata quorum"),
     "topics": ("topics", "customers"),
     "topic": ("topic?name=orders", "lag "),
@@ -29,28 +31,53 @@ PAGES = {
     "access": ("access", "SCRAM-SHA-512"),
     "what-if": ("what-if", "Free play"),
 }
-"""For each view of the sample cluster, its URL fragment and a text that shows it has loaded."""
+"""For each view of the data of `shop`, its URL fragment and a text that shows it has loaded."""
+SAMPLE_PAGES = {
+    "broker": ("broker?id=1", "Log directories"),
+    "stopped-group": ("group?id=archive", "records lost"),
+    "dead-letters": ("dead-letters?name=invoices.dead", "KeyError"),
+    "schemas": ("schemas", "BACKWARD"),
+    "schema": ("schema?name=invoices-value", "currency"),
+}
+"""The same for the data of `fill`."""
+_PAGES = SHOP_PAGES | SAMPLE_PAGES
+_MORE_PAGES = {
+    "broker-dead-letters": ("dead-letters?name=dlq.videos", "rejected"),
+    "offsets": ("records?name=__consumer_offsets&columns=key.group", "billing"),
+}
+_CLICKS = {
+    "expanded": ("records", "Details of"),
+    "edit": ("record", "Edit and resend"),
+    "empty": ("configs", "Empty"),
+    "reset": ("stopped-group", "Reset invoices-1", "Preview the reset"),
+    "resend": ("dead-letters", "Resend all", "Preview the resend"),
+    "check": ("schema", "Check compatibility"),
+}
+"""For each further picture, the page and the buttons that lead to it."""
 
 
 def visit(page: Page, url: str, name: str) -> None:
-    address, text = PAGES[name]
+    address, text = (_PAGES | _MORE_PAGES)[name]
     page.goto(f"{url}#/{address}")
     expect(page.locator("main")).to_contain_text(text)
 
 
 def take(page: Page, name: str) -> None:
+    """Take screenshots of the first screen, at both sizes and in both themes."""
     page.wait_for_timeout(1200)  # Some parts of the page load separately.
-    page.screenshot(path=GALLERY / f"{name}.png", full_page=True, animations="disabled")
+    for device, options in (("phone", PHONE), ("desktop", DESKTOP)):
+        page.set_viewport_size(options["viewport"])
+        for theme in ("dark", "light"):
+            page.emulate_media(color_scheme=theme)
+            page.screenshot(path=GALLERY / f"{name}-{device}-{theme}.png", animations="disabled")
 
 
-def take_everywhere(browser: Browser, url: str, suffix: str, *addresses: str) -> None:
-    """Take screenshots at desktop size, and at phone size with the dark theme."""
-    for device, options in (("", {}), ("-phone", PHONE | {"color_scheme": "dark"})):
-        with window(browser, **options) as page:
-            for address in addresses:
-                page.goto(f"{url}#/{address}")
-                expect(page.locator(".card").first).to_be_visible()
-                take(page, f"{address.partition('?')[0]}-{suffix}{device}")
+def take_each(page: Page, url: str, state: str, addresses: dict[str, str]) -> None:
+    """Take screenshots of each address once it shows data or an error."""
+    for name, address in addresses.items():
+        page.goto(f"{url}#/{address}")
+        expect(page.get_by_text("Loading…")).to_have_count(0)
+        take(page, f"{state}-{name}")
 
 
 def _front_page(browser: Browser, url: str, cluster: Cluster) -> None:
@@ -66,22 +93,36 @@ def _front_page(browser: Browser, url: str, cluster: Cluster) -> None:
             page.screenshot(path=ROOT / "docs/console.png", animations="disabled")
 
 
+def _healthy(page: Page, url: str) -> None:
+    for name, (view, *buttons) in ({n: (n,) for n in _PAGES | _MORE_PAGES} | _CLICKS).items():
+        visit(page, url, view)
+        for button in buttons:
+            page.get_by_role("button", name=button).first.click()
+        take(page, f"healthy-{name}")
+        page.keyboard.press("Escape")
+
+
+def _outages(page: Page, url: str, cluster: Cluster) -> None:
+    addresses = {name: address for name, (address, _) in _PAGES.items()}
+    first = cluster.controller()
+    with cluster.faults.kill(first):
+        visit(page, url, "cluster")
+        expect(page.locator(".broker.fenced")).to_have_count(1)
+        take_each(page, url, "one-dead", addresses)
+        with cluster.faults.kill(cluster.coordinator("billing")):
+            expect(page.locator(".outage")).to_contain_text("no active controller")
+            take_each(page, url, "two-dead", addresses)
+
+
 def main() -> None:
-    with chromium() as browser, Cluster(3) as cluster, open_console(cluster) as console:
-        url, both = console.url, ("cluster", "topic?name=orders")
-        take_everywhere(browser, url, "empty", "cluster", "topics")
-        with shop(cluster):
-            _front_page(browser, url, cluster)
+    with Cluster(3) as cluster, shop(cluster):
+        fill(cluster)
+        reject_videos(cluster)
+        with open_console(cluster) as console, chromium() as browser:
+            _front_page(browser, console.url, cluster)
             with window(browser) as page:
-                for name in PAGES:
-                    visit(page, url, name)
-                    take(page, name)
-            with cluster.faults.kill(cluster.controller()):
-                take_everywhere(browser, url, "dead", *both)
-                with window(browser, color_scheme="dark") as page:
-                    for name in ("cluster", "topic"):
-                        visit(page, url, name)
-                        take(page, f"{name}-dark")
+                _healthy(page, console.url)
+                _outages(page, console.url, cluster)
     print(f"The pictures are in {GALLERY}.")  # noqa: T201 -- a program's output
 
 

@@ -4,7 +4,7 @@ import asyncio
 import json
 
 from minikafka.testing import Cluster, connect
-from minikafka_client import Admin, Producer, TopicPartition
+from minikafka_client import Admin, Producer, ResourceType, ShareConsumer, TopicPartition
 from minikafka_client.schema_registry import Schema, SchemaRegistry
 
 ID = {"name": "id", "type": "long"}
@@ -48,3 +48,24 @@ def fill(cluster: Cluster) -> None:
             await registry.register("invoices-key", Schema('{"type": "string"}', "JSON"))
 
     asyncio.run(register(cluster.start_registry()))
+
+
+def reject_videos(cluster: Cluster) -> None:
+    """Have a share group reject three videos, for which the broker writes dead letters."""
+    cluster.create_topic("videos", 1)
+    cluster.create_topic("dlq.videos", 1, config={"errors.deadletterqueue.group.enable": "true"})
+
+    async def reject() -> None:
+        async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
+            configs = {"errors.deadletterqueue.topic.name": "dlq.videos"}
+            await admin.alter_configs(ResourceType.GROUP, "renderers", configs)
+            for name in (b"intro", b"talk", b"outro"):
+                await producer.send("videos", name, headers={"codec": b"av1"})
+        consumer = ShareConsumer(cluster.bootstrap, "videos", group="renderers", start="earliest")
+        async with consumer:
+            async for record in consumer.records():
+                consumer.reject(record)
+                if record.offset == 2:
+                    break
+
+    asyncio.run(reject())

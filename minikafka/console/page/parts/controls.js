@@ -51,7 +51,7 @@ export function tabs(...entries) {
   return h("nav.tabs", { "aria-label": "Views" }, links);
 }
 
-/** @param {Paged<unknown>} list */
+/** @param {{ page: number, pages: number }} list */
 export function pager({ page, pages }) {
   if (pages < 2) return null;
   const link = (/** @type {string} */ text, /** @type {number} */ to) =>

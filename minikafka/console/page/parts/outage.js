@@ -15,17 +15,17 @@ export function outageBanner() {
 
 /**
  * Format the length of a list, parts of which the cluster may not have provided.
- * @param {Incomplete & { total: number | null }} list @param {string} noun
+ * @param {Incomplete & { total: number | null, isComplete?: boolean }} list @param {string} noun
  */
-export function tally({ total, missing }, noun) {
+export function tally({ total, missing, isComplete = !missing.length }, noun) {
   if (total === null) return `number of ${noun}s unknown`;
-  return `${missing.length ? "at least " : ""}${plural(total, noun)}`;
+  return `${isComplete ? "" : "at least "}${plural(total, noun)}`;
 }
 
 /**
- * Return the text for an empty list, which is `none` only if the whole cluster has answered.
+ * Return the text for an empty list, which is `none` only if the whole cluster has responded.
  * @param {Incomplete} list @param {string} none
  */
 export function noneOrUnknown({ missing }, none) {
-  return missing.length ? "Unknown, because a part of the cluster did not answer." : none;
+  return missing.length ? "Unknown, because a part of the cluster did not respond." : none;
 }

@@ -5,7 +5,7 @@ import { h } from "../core/dom.js";
 import { about } from "../core/live.js";
 import { get, post } from "../core/server.js";
 import { field } from "./controls.js";
-import { openForm } from "./dialog.js";
+import { openForm, report } from "./dialog.js";
 import { notice } from "./panels.js";
 import { HeadersEditor, PartEditor } from "./record-editors.js";
 
@@ -104,7 +104,8 @@ function openRecordForm({ title, action, editors, below, send }) {
   for (const each of parts) void each.start().then(redraw);
 }
 
-/** @param {string} name @param {{ partition: number, offset: Long }} position */
-function show(name, { partition, offset }) {
+/** @param {string} name @param {{ partition: number, offset: Long, warning?: string }} result */
+function show(name, { partition, offset, warning }) {
   location.hash = address("record", { name, partition, offset });
+  if (warning) report("The record was written", () => notice("warn", warning));
 }

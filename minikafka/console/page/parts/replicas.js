@@ -121,7 +121,9 @@ export function partitionFigure(partition, minInSync, readers = []) {
   const positions = readers.flatMap(({ group, offsets }) => {
     const offset = offsets[number];
     if (offset === undefined) return [];
-    const behind = highWatermark === null ? null : BigInt(highWatermark) - BigInt(offset);
+    // Records before the log start can no longer be read, so they are not lag.
+    const next = BigInt(offset) > BigInt(logStart ?? 0) ? offset : (logStart ?? 0);
+    const behind = highWatermark === null ? null : BigInt(highWatermark) - BigInt(next);
     const lag = behind === null ? "lag unknown" : `lag ${count(behind > 0n ? behind : 0n)}`;
     return [mark("reader", scale.at(offset), group, offset, lag)];
   });

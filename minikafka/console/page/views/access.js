@@ -4,6 +4,7 @@ import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { live } from "../core/live.js";
 import { filter, pager, tabs } from "../parts/controls.js";
+import { binaryBytes } from "../parts/figures.js";
 import { heading, loaded, table } from "../parts/panels.js";
 
 const KINDS = [
@@ -27,6 +28,13 @@ const KINDS = [
   },
 ];
 
+/** Return the cells of a quota, in which a byte rate is readable. @param {string[]} row */
+function quota([entity, name = "", limit = ""]) {
+  if (!name.endsWith("byte_rate")) return [entity, name, limit];
+  const rate = `${binaryBytes(Number(limit.replaceAll(",", "")))}/s`;
+  return [entity, name, [rate, h("small.muted.exact", null, limit)]];
+}
+
 /** @param {Query} query */
 export function accessView(query) {
   const shown = KINDS.find(({ kind }) => kind === (query.kind ?? "users"));
@@ -42,7 +50,7 @@ export function accessView(query) {
   const rows = (/** @type {Listing} */ list) =>
     table(
       Object.fromEntries(shown.titles.entries()),
-      list.rows.map((row) => [row.join(" "), ...row]),
+      list.rows.map((row) => [row.join(" "), ...(shown.kind === "quotas" ? quota(row) : row)]),
       list.refusal ?? (query.filter ? "Nothing matches the filter." : shown.none),
     );
   return [

@@ -8,6 +8,7 @@ import { get, post } from "../core/server.js";
 import { button, entered, field } from "../parts/controls.js";
 import { openForm, report } from "../parts/dialog.js";
 import { figure } from "../parts/figures.js";
+import { tally } from "../parts/outage.js";
 import { empty, groupLink, loaded, notice, table } from "../parts/panels.js";
 import { sortedAs } from "../parts/sorting.js";
 import { topicFrame } from "../parts/topic-frame.js";
@@ -54,8 +55,9 @@ function list(page, query) {
       button(isFiltered ? "Resend all matches" : "Resend all", all, { class: "small" }),
     ],
   ];
+  const total = page.rows.length || (page.missing.length ? null : 0);
   const status = [
-    h("b", null, plural(page.rows.length, "dead letter"), page.next && " on this page"),
+    h("b", null, tally({ ...page, total }, "dead letter"), page.next && " on this page"),
     page.others > 0 && h("span.muted", null, `${plural(page.others, "other record")} skipped`),
   ];
   const top = h("header", null, h("div.row", null, status), h("div.row", null, actions));
@@ -90,11 +92,17 @@ function row(name, letter, mayResend) {
     ),
     letter.cause ?? h("span.muted", null, "not recorded"),
     isLocated ? h("a", { href: address("record", origin) }, where) : origin.name,
-    letter.key === null ? h("span.absent", null, "null") : h("span.content", null, letter.key),
+    keyCell(letter),
     letter.group !== null && groupLink(letter.group),
     figure(letter.attempts),
     sortedAs(timestamp, h("time", null, moment(timestamp))),
   ];
+}
+
+/** @param {DeadLetter} letter */
+function keyCell({ key, hasContent }) {
+  if (!hasContent) return h("span.muted", null, "not copied");
+  return key === null ? h("span.absent", null, "null") : h("span.content", null, key);
 }
 
 /** @param {DeadLetterPage} page @param {string} name @param {boolean} isFiltered */
@@ -147,6 +155,7 @@ function confirm(choice, plan) {
     [plan.duplicates, "dead letter", "that only repeated another one"],
     [plan.withoutOrigin, "record", "without dead-letter headers"],
     [plan.withoutContent, "dead letter", "without the original key and value"],
+    [plan.withoutOriginal, "dead letter", "whose original record cannot be read"],
     [plan.undeliverable, "dead letter", "for a topic that is missing or unavailable"],
   ];
   const skipped = reasons.map(
@@ -157,9 +166,16 @@ function confirm(choice, plan) {
   const warning =
     `The dead letters stay in ${choice.name}, so resending them again would duplicate the ` +
     "records. Closing this browser tab stops the resend.";
+  const copies =
+    plan.withoutHeaders > 0 &&
+    notice(
+      "warn",
+      `${plural(plan.withoutHeaders, "record")} will be sent without headers, because the ` +
+        "original is gone and the broker copies only the key and the value.",
+    );
   openForm({
     title: `Resend ${plural(plan.total, "dead letter")}?`,
-    body: () => [byTopic(plan.topics), skipped, gaps, h("p.muted", null, warning)],
+    body: () => [byTopic(plan.topics), skipped, copies, gaps, h("p.muted", null, warning)],
     action: "Resend",
     submit: async () => outcome(await post("dead-letters/resend", choice)),
   });

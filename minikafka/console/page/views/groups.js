@@ -2,10 +2,11 @@
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
-import { count, plural } from "../core/format.js";
+import { count } from "../core/format.js";
 import { live } from "../core/live.js";
 import { filter, pager } from "../parts/controls.js";
 import { total, unknown } from "../parts/figures.js";
+import { noneOrUnknown, tally } from "../parts/outage.js";
 import { badge, groupLink, heading, loaded, table, topicLink } from "../parts/panels.js";
 
 /** @template T @typedef {import("../core/live.js").Live<T>} Live */
@@ -39,15 +40,9 @@ export function lostCell(lost) {
 export function groupsView(query) {
   const groups = /** @type {Live<GroupList>} */ (live("groups", query));
   return [
-    heading("Groups", groups.value && size(groups.value), filter("Filter by name", query)),
+    heading("Groups", groups.value && tally(groups.value, "group"), filter("Filter by name", query)),
     loaded(groups, (list) => [h("section.card", null, rows(list, query)), pager(list)]),
   ];
-}
-
-/** @param {GroupList} list */
-function size({ total, isComplete }) {
-  if (isComplete) return plural(total, "group");
-  return total ? `At least ${plural(total, "group")}` : "The number of groups is unknown.";
 }
 
 /** @param {GroupList} list @param {Query} query */
@@ -70,7 +65,7 @@ function rows(list, query) {
         type,
       ];
     }),
-    list.isComplete ? none : "The groups could not be listed.",
+    noneOrUnknown(list, none),
   );
 }
 

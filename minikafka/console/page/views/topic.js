@@ -1,10 +1,12 @@
 // The live view of a topic's partitions and of the groups that consume the topic.
 
 import { h } from "../core/dom.js";
-import { bytes, count, plural, short } from "../core/format.js";
+import { bytes, count, short } from "../core/format.js";
 import { live } from "../core/live.js";
 import { chart } from "../parts/chart.js";
 import { pager } from "../parts/controls.js";
+import { figure } from "../parts/figures.js";
+import { noneOrUnknown, tally } from "../parts/outage.js";
 import { card, empty, facts, groupLink, loaded } from "../parts/panels.js";
 import { legend, partitionFigure } from "../parts/replicas.js";
 import { timeline } from "../parts/timeline.js";
@@ -26,8 +28,8 @@ function partitions(name, topic) {
   const summary = facts(
     ["Partitions", count(topic.total)],
     ["Replicas", count(topic.rows[0]?.replicas.length)],
-    ["min.insync.replicas", count(topic.minInSync)],
-    ["Size, all replicas", bytes(sizes?.[0]?.[1])],
+    ["min.insync.replicas", figure(topic.minInSync)],
+    ["Size, all replicas", figure(sizes?.[0]?.[1] ?? null, bytes, sizes === null)],
   );
   const written = topic.pages > 1 ? "Records written to these partitions" : "Records written";
   const changes = timeline(topic.timeline, "No leader or ISR has changed yet.");
@@ -47,7 +49,7 @@ function partitions(name, topic) {
       chart(written, topic.records, (value) => `${short(value)}/s`),
       card(
         "Groups",
-        readers && plural(readers.total, "group"),
+        readers && tally(readers, "group"),
         loaded({ value: readers, error: null }, groups),
       ),
       card("Timeline", null, changes),
@@ -57,7 +59,8 @@ function partitions(name, topic) {
 
 /** @param {Readers} readers */
 function groups(readers) {
-  if (!readers.total) return empty("No group has committed offsets for this topic.");
+  const none = "No group has committed offsets for this topic.";
+  if (!readers.total) return empty(noneOrUnknown(readers, none));
   const more = readers.total - readers.groups.length;
   const links = readers.groups.map(({ group }) => h("li", { key: group }, groupLink(group)));
   return h("ul.names", null, links, more > 0 && h("li.muted", null, `and ${count(more)} more`));

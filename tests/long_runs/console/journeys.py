@@ -1,7 +1,7 @@
-"""Measures the record browser on 300,000 orders, and takes screenshots of it.
+"""Measures the speed of searches in 300,000 orders, and counts the clicks of two daily tasks.
 
-Run it with `python -m long_runs.console.records`. It prints the speed of searches and filters, and
-the number of clicks that it takes to find, copy, correct and resend one order.
+Run it with `python -m long_runs.console.journeys`. The tasks are to find, copy, correct and resend
+one order, and to find out which group is furthest behind and why.
 """
 
 import json
@@ -10,8 +10,9 @@ import time
 from harness.console import ConsoleClient
 from playwright.sync_api import Browser, Locator, expect
 
-from long_runs.console.chromium import DESKTOP, PHONE, chromium, window
+from long_runs.console.chromium import chromium, window
 from long_runs.console.pictures import GALLERY
+from long_runs.console.samples import fill
 from long_runs.console.shop import ITEMS
 from minikafka.console import open_console
 from minikafka.testing import Cluster, connect
@@ -35,7 +36,7 @@ def _order(number: int) -> bytes:
     return json.dumps(order).encode()
 
 
-def _fill(cluster: Cluster) -> None:
+def _fill_orders(cluster: Cluster) -> None:
     cluster.create_topic("orders", 6)
     with connect(Producer, cluster.bootstrap) as producer:
         for start in range(0, ORDERS, 10_000):
@@ -56,7 +57,7 @@ def _speed(console: ConsoleClient, query: dict[str, str]) -> float:
     return cpu
 
 
-def _journey(browser: Browser, url: str) -> int:
+def _correct_an_order(browser: Browser, url: str) -> int:
     """Find, copy, correct and resend an order, and return the number of clicks."""
     clicked: list[Locator] = []
 
@@ -84,33 +85,26 @@ def _journey(browser: Browser, url: str) -> int:
     return len(clicked)
 
 
-def _pictures(browser: Browser, url: str) -> None:
-    for device, options in (("desktop", DESKTOP), ("phone", PHONE)):
-        with window(browser, **options) as page:
-
-            def take(name: str, device: str = device) -> None:
-                for theme in ("light", "dark"):
-                    page.emulate_media(color_scheme=theme)
-                    page.screenshot(path=GALLERY / f"records-{name}-{device}-{theme}.png")
-
-            page.goto(f"{url}#/records?name=orders&columns=customer.name")
-            expect(page.locator("td.of-value").first).to_be_visible()
-            take("list")
-            page.locator("td.of-value").nth(1).click()
-            page.locator(".line", has_text='"price"').hover()
-            take("expanded")
-            page.get_by_role("button", name="Edit and resend").click()
-            expect(page.get_by_role("dialog")).to_be_visible()
-            take("form")
+def _find_the_lag(browser: Browser, url: str) -> int:
+    """Find the group that is furthest behind and the reason, and return the number of clicks."""
+    with window(browser) as page:
+        page.goto(url)
+        clicks = [page.get_by_role("link", name="Groups"), page.get_by_role("button", name="Lag")]
+        for target in clicks:
+            target.click()
+        expect(page.locator("tbody tr").first).to_contain_text("archive1,650300no members")
+    return len(clicks)
 
 
 def main() -> None:
-    with Cluster(1) as cluster, open_console(cluster) as console:
-        _fill(cluster)
-        slowest = min([_speed(ConsoleClient(console.url), query) for query in QUERIES])
-        with chromium() as browser:
-            _pictures(browser, console.url)
-            print(f"The order was resent after {_journey(browser, console.url)} clicks.")  # noqa: T201 -- a program's output
+    with Cluster(1) as cluster:
+        fill(cluster)
+        _fill_orders(cluster)
+        with open_console(cluster) as console:
+            slowest = min([_speed(ConsoleClient(console.url), query) for query in QUERIES])
+            with chromium() as browser:
+                for journey in (_correct_an_order, _find_the_lag):
+                    print(f"{journey.__name__}: {journey(browser, console.url)} clicks")  # noqa: T201 -- a program's output
     assert slowest >= TARGET_PER_S, f"a search reads only {slowest:,.0f} records per second"
 
 
