@@ -241,7 +241,7 @@ class Survey:
         asked = []
         for broker_id in broker_ids:
             if broker_id in self.silent_brokers:
-                self.record_gap(f"broker {broker_id}", "is not responding")
+                self.record_gap(f"broker {broker_id}", "no response")
             else:
                 asked.append(broker_id)
         return await self.each(asked, "broker {}".format, call, lambda broker_id: broker_id)

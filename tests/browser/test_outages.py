@@ -40,7 +40,7 @@ def test_every_page_is_red_and_unknown_is_not_zero_until_the_cluster_recovers(pa
         second, survivor = (node for node in cluster.addresses if node != first)
         with connect(Admin, cluster.bootstrap) as admin:
             admin.create_topic(NewTopic("t", assignments={0: [second, first, survivor]}))
-            admin.create_topic(NewTopic("unread", assignments={0: [survivor]}))
+            admin.create_topic(NewTopic("unread", assignments={0: [survivor, first, second]}))
             admin.alter_group_offsets("g", {TopicPartition("t", 0): 1})
         with connect(Producer, cluster.bootstrap) as producer:
             producer.send_many("t", [b"v"] * 3)
@@ -66,6 +66,7 @@ def test_every_page_is_red_and_unknown_is_not_zero_until_the_cluster_recovers(pa
         for address, unknown, wrong in (
             ("groups?filter=x", "number of groups unknown", "No group"),
             ("topic?name=unread", "number of groups unknown", "No group"),
+            ("topics?filter=unread", "1 unable to commit", "under-replicated"),
             ("topics", "1 without a leader", "under-replicated"),
             ("records?name=t", "Number of records unknown", "0 records"),
             ("transactions", "number of transactions unknown", "No partition is blocked"),

@@ -61,6 +61,7 @@ type TopicRow = {
   replicas: number;
   underReplicated: number;
   offline: number;
+  stalled: number;
   records: Long | null;
   bytes: Long | null;
   policy: string | null;
@@ -219,7 +220,11 @@ type GroupFigures = LagTotals & {
 };
 type GroupRow = { id: string; type: string; state: string; figures: GroupFigures | null };
 type GroupList = Incomplete &
-  Omit<Paged<GroupRow>, "total"> & { total: number | null; isPending: boolean; isComplete: boolean };
+  Omit<Paged<GroupRow>, "total"> & {
+    total: number | null;
+    isPending: boolean;
+    isComplete: boolean;
+  };
 type Member = {
   id: string;
   name: string;

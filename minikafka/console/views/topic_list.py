@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -55,8 +56,9 @@ async def listing(session: Session, arguments: Arguments) -> Json:
     measured = await cache.get_briefly(sizes_query(session))
     (counts, uncounted), (policies, undescribed) = counted or ({}, []), described or ({}, [])
     sizes = measured.of_topics if measured else {}
+    stalled = Counter(each.topic for each in topology.stalled)
     rows = [
-        _row(topic, policies.get(topic.name))
+        _row(topic, policies.get(topic.name), stalled[topic.name])
         | {"records": long(counts.get(topic.name)), "bytes": long(sizes.get(topic.name))}
         for topic in topics
     ]
@@ -108,7 +110,7 @@ async def _listed(
     return arguments.page_of(arguments.in_order(shown, keys))
 
 
-def _row(topic: TopicDescription, policy: _Policy | None) -> Json:
+def _row(topic: TopicDescription, policy: _Policy | None, stalled: int) -> Json:
     offline, under_replicated = _problem_counts(topic)
     return {
         "name": topic.name,
@@ -116,6 +118,7 @@ def _row(topic: TopicDescription, policy: _Policy | None) -> Json:
         "replicas": _replication_factor(topic),
         "underReplicated": under_replicated,
         "offline": offline,
+        "stalled": stalled,
         "policy": policy and policy.cleanup,
         "retentionMs": policy and long(policy.retention_ms),
         "retentionBytes": policy and long(policy.retention_bytes),

@@ -136,11 +136,15 @@ def sizes_query(session: Session) -> Query[Sizes]:
     async def ask() -> Sizes:
         topology, survey = await session.topology(), await session.survey("sizes")
         every_s = max(2, topology.replica_counts.total() / _REPLICAS_A_SECOND)
+        # A sample gets the time of its request. Waiting for a dead broker would make it seem later,
+        # and the next rate too high.
+        asked_at_ms = session.now_ms()
         ends = await leader_offsets(
             survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK
         )
         counters = {each: ends.get(each) for each in topology.partitions}
-        session.history.records.add(session.now_ms(), counters, every_s)
+        session.history.records.add(asked_at_ms, counters, every_s)
+        asked_at_ms = session.now_ms()
         directories = await log_dirs(survey)
         replicas = {
             (broker, topic_partition): replica.size_bytes
@@ -149,7 +153,7 @@ def sizes_query(session: Session) -> Query[Sizes]:
             for topic_partition, replica in directory.replicas.items()
         }
         if directories:  # If no broker reported sizes, the rate is unknown rather than zero.
-            session.history.bytes.add(session.now_ms(), replicas, every_s)
+            session.history.bytes.add(asked_at_ms, replicas, every_s)
         brokers = Counter(dict.fromkeys(directories, 0))
         for (broker, _), size_bytes in replicas.items():
             brokers[broker] += size_bytes

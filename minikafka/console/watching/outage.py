@@ -59,12 +59,7 @@ def _of_the_quorum(topology: Topology) -> Iterator[Failure]:
 
 def _of_partitions(topology: Topology) -> Iterator[Failure]:
     offline = [name for name, each in topology.partitions.items() if each.leader < 0]
-    # Without a controller, a leader cannot remove a dead follower from the ISR and waits for it.
-    stalled = [
-        name
-        for name, each in topology.partitions.items()
-        if each.leader >= 0 and each.isr != topology.reported(name).isr
-    ]
+    stalled = topology.stalled
     if own := _without_internal(offline):
         yield Failure(
             f"No leader for {counted(len(own), 'partition')}.",

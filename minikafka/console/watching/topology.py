@@ -79,6 +79,17 @@ class Topology:
         return dict(partition_states(self.topics))
 
     @cached_property
+    def stalled(self) -> list[TopicPartition]:
+        """The partitions that have a leader but cannot commit records. Without a controller, a
+        leader cannot remove a dead follower from the ISR, and keeps waiting for it.
+        """
+        return [
+            name
+            for name, each in self.partitions.items()
+            if each.leader >= 0 and each.isr != self.reported(name).isr
+        ]
+
+    @cached_property
     def live(self) -> list[int]:
         """The ids of the brokers that are not fenced."""
         return [broker.node_id for broker in self.brokers if not broker.is_fenced]

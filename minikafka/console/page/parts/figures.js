@@ -33,6 +33,14 @@ export function total(value, isPartial) {
 }
 
 /**
+ * Return the format for the size of a topic's replicas.
+ * @param {boolean} isPartial whether some replicas may not have reported their size
+ */
+export function logSize(isPartial) {
+  return (/** @type {Long | number} */ size) => (isPartial ? "at least " : "") + bytes(size);
+}
+
+/**
  * Return a config's value as a duration or a size, or null if it is neither or is readable already.
  * @param {string} name @param {string | null} value
  */

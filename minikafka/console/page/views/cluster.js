@@ -6,6 +6,7 @@ import { bytes, count, plural, short } from "../core/format.js";
 import { live } from "../core/live.js";
 import { brokerTile } from "../parts/brokers.js";
 import { chart } from "../parts/chart.js";
+import { unknown } from "../parts/figures.js";
 import { badge, card, empty, heading, loaded, notice, table } from "../parts/panels.js";
 import { timeline } from "../parts/timeline.js";
 
@@ -99,10 +100,10 @@ function quorumCard(quorum) {
     quorum.replicas.map(({ id, isVoter, logEnd }) => {
       const role = id === quorum.leader ? "leader" : isVoter ? "voter" : "observer";
       const behind = BigInt(quorum.highWatermark) - BigInt(logEnd);
-      if (logEnd === "-1") return [id, id, role, count(null), badge("warn", "no fetch yet")];
+      if (logEnd === "-1") return [id, id, role, unknown(), unknown()];
       return [id, id, role, count(logEnd), count(behind > 0 ? behind : 0)];
     }),
     "",
   );
-  return card("Metadata quorum", `epoch ${quorum.epoch}`, replicas);
+  return card("Metadata quorum", `epoch ${quorum.epoch}`, h("div.quorum", null, replicas));
 }

@@ -40,7 +40,11 @@ export function lostCell(lost) {
 export function groupsView(query) {
   const groups = /** @type {Live<GroupList>} */ (live("groups", query));
   return [
-    heading("Groups", groups.value && tally(groups.value, "group"), filter("Filter by name", query)),
+    heading(
+      "Groups",
+      groups.value && tally(groups.value, "group"),
+      filter("Filter by name", query),
+    ),
     loaded(groups, (list) => [h("section.card", null, rows(list, query)), pager(list)]),
   ];
 }

@@ -1,11 +1,11 @@
 // The live view of a topic's partitions and of the groups that consume the topic.
 
 import { h } from "../core/dom.js";
-import { bytes, count, short } from "../core/format.js";
+import { count, short } from "../core/format.js";
 import { live } from "../core/live.js";
 import { chart } from "../parts/chart.js";
 import { pager } from "../parts/controls.js";
-import { figure } from "../parts/figures.js";
+import { figure, logSize } from "../parts/figures.js";
 import { noneOrUnknown, tally } from "../parts/outage.js";
 import { card, empty, facts, groupLink, loaded } from "../parts/panels.js";
 import { legend, partitionFigure } from "../parts/replicas.js";
@@ -25,11 +25,12 @@ function partitions(name, topic) {
   const { readers } = topic;
   const sizes = /** @type {Live<ByName>} */ (live("topics/sizes", { name }, 3000)).value;
   const figures = topic.rows.map((each) => partitionFigure(each, topic.minInSync, readers?.groups));
+  const isAnyDown = topic.rows.some(({ replicas }) => replicas.some((each) => each.isDown));
   const summary = facts(
     ["Partitions", count(topic.total)],
     ["Replicas", count(topic.rows[0]?.replicas.length)],
     ["min.insync.replicas", figure(topic.minInSync)],
-    ["Size, all replicas", figure(sizes?.[0]?.[1] ?? null, bytes, sizes === null)],
+    ["Size, all replicas", figure(sizes?.[0]?.[1] ?? null, logSize(isAnyDown), sizes === null)],
   );
   const written = topic.pages > 1 ? "Records written to these partitions" : "Records written";
   const changes = timeline(topic.timeline, "No leader or ISR has changed yet.");

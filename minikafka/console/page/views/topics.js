@@ -2,12 +2,12 @@
 
 import { address, changed } from "../core/address.js";
 import { h } from "../core/dom.js";
-import { bytes, count, plural } from "../core/format.js";
+import { count, plural } from "../core/format.js";
 import { live, mayChange } from "../core/live.js";
 import { post } from "../core/server.js";
 import { button, field, filter, pager } from "../parts/controls.js";
 import { openForm } from "../parts/dialog.js";
-import { binaryBytes, figure, readable, unknown } from "../parts/figures.js";
+import { binaryBytes, figure, logSize, readable, unknown } from "../parts/figures.js";
 import { badge, heading, loaded, table, topicLink } from "../parts/panels.js";
 
 /** @template T @typedef {import("../core/live.js").Live<T>} Live */
@@ -56,7 +56,7 @@ function rows(list, query) {
       topicLink(topic.name),
       condition(topic),
       figure(topic.records, (number) => recordCount(topic, number), isPending("records")),
-      figure(topic.bytes, bytes, isPending("bytes")),
+      figure(topic.bytes, logSize(topic.offline + topic.underReplicated > 0), isPending("bytes")),
       count(topic.partitions),
       topic.replicas,
       topic.policy ?? unknown(isPending("policy")),
@@ -83,8 +83,9 @@ function retention({ policy, retentionMs, retentionBytes }) {
 }
 
 /** @param {TopicRow} topic */
-function condition({ offline, underReplicated }) {
+function condition({ offline, stalled, underReplicated }) {
   if (offline) return badge("bad", `${count(offline)} without a leader`);
+  if (stalled) return badge("bad", `${count(stalled)} unable to commit`);
   if (underReplicated) return badge("warn", `${count(underReplicated)} under-replicated`);
   return badge("good", "in sync");
 }
