@@ -15,6 +15,8 @@ from minikafka_client.schema_registry.wire_format import prefix_of, unframe
 
 _UNKNOWN_IDS_MAX: Final = 100
 """Binary data can look like thousands of schema ids, each of which would cost a request."""
+ID_HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
+"""The headers that may hold a schema id instead of the data's prefix."""
 
 
 class RegistryReader:
@@ -31,10 +33,14 @@ class RegistryReader:
         self._unknown: Counter[Part] = Counter()
         self._outage = ""
         self.problem = ""
+        self.has_ids: dict[Part, bool] = {"key": False, "value": False}
+        """Whether any key or value of the records that were prepared last has a schema id."""
 
     async def prepare(self, records: Sequence[Record], part: Part) -> None:
         """Look up the schemas of the records' keys or values."""
-        for head in dict.fromkeys(split_prefix(record, part)[0] for record in records):
+        heads = dict.fromkeys([split_prefix(record, part)[0] for record in records])
+        self.has_ids[part] = any(heads)
+        for head in heads:
             if not head or (part, head) in self._found or self._outage:
                 continue
             if self._unknown[part] < _UNKNOWN_IDS_MAX:
@@ -61,17 +67,13 @@ class RegistryReader:
             return str(error)
 
 
-def id_header(part: Part) -> str:
-    """Return the name of the header that may hold the schema id instead of the data's prefix."""
-    return f"__{part}_schema_id"
-
-
 def split_prefix(record: Record, part: Part) -> tuple[bytes, bytes]:
     """Return the schema id prefix and the payload of a key or value. The prefix may be empty."""
     data = record.key if part == "key" else record.value
     if data is None:
         return b"", b""
-    if record.headers and (head := prefix_of(dict(record.headers).get(id_header(part)) or b"")):
-        return head, data
+    for name, value in reversed(record.headers):
+        if name == ID_HEADERS[part] and (head := prefix_of(value or b"")):
+            return head, data
     head = prefix_of(data)
     return head, data[len(head) :]

@@ -17,7 +17,7 @@ from minikafka.console.arguments import (
 )
 from minikafka.console.reading.decoding import NUMBERS
 from minikafka.console.reading.entries import PARTS, Part
-from minikafka.console.reading.registry import id_header, split_prefix
+from minikafka.console.reading.registry import ID_HEADERS, split_prefix
 from minikafka.console.views.records import named_entry
 from minikafka.console.views.topic_changes import ordinary_topic
 from minikafka.console.watching.session import Session
@@ -122,7 +122,7 @@ async def _with_part(
         except ValueError as error:
             text = f"The {part} does not match schema {codec.schema_id}: {str(error).rstrip('.')}."
             raise RequestError(text) from None
-        if (header := id_header(part)) in dict(record.headers):
+        if (header := ID_HEADERS[part]) in dict(record.headers):
             # Consumers take the id from this header, and then expect data without a prefix.
             headers = ((name, codec.prefix if name == header else v) for name, v in record.headers)
             record = record._replace(headers=tuple(headers))
