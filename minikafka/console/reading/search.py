@@ -11,6 +11,9 @@ from minikafka.records.json_text import unescaped
 from minikafka.records.record import Record
 
 _PUNCTUATION: Final = "{}[],:"
+_QUOTING: Final = re.compile(r'["\\]')
+_VERBATIM: Final = re.compile(rb"[ -\[\]-~]*+")
+"""Printable ASCII without a backslash, which automatic detection displays as it is stored."""
 _SEPARATORS: Final = re.compile(r"[\s{}\[\],:]+")
 
 
@@ -25,6 +28,7 @@ class TextSearch:
         self._text = _collapsed(text.casefold()).strip(" ")
         self._json = _without_layout(self._text)
         self._word = max(_SEPARATORS.split(self._text), key=len)
+        self._clue = max(_QUOTING.split(self._word), key=len).encode(errors="replace")
         self._bytes = text.encode(errors="replace").lower()
 
     def is_in(self, text: str, is_json: bool = False) -> bool:
@@ -43,6 +47,8 @@ class TextSearch:
         """Return whether the key, the value or a header contains the text."""
         if self._is_in_data(decoder.part(record, "value"), record.value):
             return True
+        if self._cannot_be_in_key_or_headers(decoder, record):
+            return False
         if self._is_in_data(decoder.part(record, "key"), record.key):
             return True
         for name, data in record.headers:
@@ -52,6 +58,19 @@ class TextSearch:
             if '"' in self._text and self.is_in(_header_line(name, decoded), is_json=True):
                 return True
         return False
+
+    def _cannot_be_in_key_or_headers(self, decoder: Decoder, record: Record) -> bool:
+        """Rule out the key and the headers without decoding them, which costs more than the value.
+
+        ADR 55 gives the gain.
+        """
+        if decoder.formats["key"] or decoder.formats["headers"]:
+            return False
+        stored = [record.key or b""]
+        for name, data in record.headers:
+            stored += name.encode(errors="backslashreplace"), b"null" if data is None else data
+        joined = b" ".join(stored)
+        return self._clue not in joined.lower() and _VERBATIM.fullmatch(joined) is not None
 
     def _is_in_data(self, decoded: Decoded | None, data: bytes | None) -> bool:
         if decoded is None or data is None:

@@ -45,7 +45,7 @@ class LogLabels:
         ]
 
     async def _read(self, admin: Admin, offset: int, end: int) -> dict[int, str]:
-        labels = {}
+        labels: dict[int, str] = {}
         while offset < end and (
             batches := await admin.read_batches(
                 self._topic_partition, offset, timeout_ms=_TIMEOUT_MS

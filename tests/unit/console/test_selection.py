@@ -47,6 +47,12 @@ def test_search_matches_the_displayed_and_the_stored_text(search, is_found):
     assert selects(ORDER, search) == is_found
 
 
+@pytest.mark.parametrize("search", ["ORDER-7", '"to": "a \\"b\\""', '"gone": null', '"n": 1'])
+def test_search_finds_a_plain_key_and_plain_headers_as_they_are_displayed(search):
+    headers = (("to", b'a "b"'), ("gone", None), ("json", b'{"n":1}'))
+    assert selects(Record(0, 0, b"Order-7", b"{}", headers), search)
+
+
 @given(st.dictionaries(st.text(), st.text() | st.lists(st.integers())), st.booleans(), st.data())
 def test_any_part_of_the_displayed_json_is_found(document, is_ascii, data):
     stored = json.dumps(document, ensure_ascii=is_ascii, separators=(",", ":"))
