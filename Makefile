@@ -74,7 +74,7 @@ interop: foreign  ## test with third-party clients and Apache Kafka's tools; a m
 		--timeout=600 tests/interop $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/test_sdk_*.py
 
-browser: $(VENV)/.browser  ## test every page of the console and one scene in Chromium
+browser: $(VENV)/.browser  ## test every page of the console and four scenes in Chromium
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.chromium
 	$(PYTEST) --timeout=600 tests/browser $(PYTEST_ARGS)
 
@@ -126,8 +126,7 @@ console: browser foreign  ## run all scenes, test the console on Apache Kafka an
 	$(LONG_PYTEST) tests/long_runs/console/scenes.py $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) tests/cluster/console/test_on_any_broker_*.py $(PYTEST_ARGS)
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.pictures
-	PYTHONPATH=tests $(BIN)/python -m long_runs.console.records
-	PYTHONPATH=tests $(BIN)/python -m long_runs.console.tasks
+	PYTHONPATH=tests $(BIN)/python -m long_runs.console.journeys
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.huge
 
 test-kit: $(VENV)/.test  ## try the wheel's pytest plugin in empty projects and with eight workers
