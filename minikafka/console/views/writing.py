@@ -17,7 +17,7 @@ from minikafka.console.arguments import (
 )
 from minikafka.console.reading.decoding import NUMBERS
 from minikafka.console.reading.entries import PARTS, Part
-from minikafka.console.reading.registry import id_header, split_prefix
+from minikafka.console.reading.registry import ID_HEADERS, split_prefix
 from minikafka.console.views.records import named_entry
 from minikafka.console.views.topic_changes import ordinary_topic
 from minikafka.console.watching.session import Session
@@ -122,7 +122,7 @@ async def _with_part(
         except ValueError as error:
             text = f"The {part} does not match schema {codec.schema_id}: {str(error).rstrip('.')}."
             raise RequestError(text) from None
-        if (header := id_header(part)) in dict(record.headers):
+        if (header := ID_HEADERS[part]) in dict(record.headers):
             # Consumers take the id from this header, and then expect data without a prefix.
             headers = ((name, codec.prefix if name == header else v) for name, v in record.headers)
             record = record._replace(headers=tuple(headers))
@@ -167,12 +167,13 @@ def _bytes(arguments: Arguments, name: str, label: str) -> bytes | None:
 async def _check_schemas(
     session: Session, arguments: Arguments, topic: str, record: Record, parts: tuple[Part, ...]
 ) -> Json:
-    """Reject data without a schema id if the topic has a schema and `checkSchema` is true.
+    """Look for data without a schema id in a topic that has a schema, which would stop consumers.
 
-    Such a record would stop the topic's consumers. If the registry cannot be queried, return a
-    warning for the response instead.
+    If `checkSchema` is true, raise RequestError for such data. If it is absent, or if the registry
+    cannot be queried, return a warning for the response. If it is false, do nothing.
     """
-    if session.registry is None or not arguments.is_true("checkSchema"):
+    is_strict = arguments.is_true("checkSchema")
+    if session.registry is None or (arguments.includes("checkSchema") and not is_strict):
         return {}
     for part in parts:
         if (record.key if part == "key" else record.value) is None or split_prefix(record, part)[0]:
@@ -183,12 +184,14 @@ async def _check_schemas(
             if error.status == HTTPStatus.NOT_FOUND:
                 continue
             return {"warning": f"The record was not checked against the topic's schema: {error}"}
-        raise RequestError(
+        problem = (
             f"The {part}s of {topic} have a schema ({found.schema.schema_type}, subject "
-            f"{found.subject}), so consumers probably cannot read this {part}. Send it as “Schema "
-            "registry”, or choose “Allow data without a schema”.",
-            HTTPStatus.CONFLICT,
+            f"{found.subject}), so consumers probably cannot read this {part}."
         )
+        if not is_strict:
+            return {"warning": problem}
+        advice = "Send it as “Schema registry”, or choose “Allow data without a schema”."
+        raise RequestError(f"{problem} {advice}", HTTPStatus.CONFLICT)
     return {}
 
 
