@@ -11,7 +11,6 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
-from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.settings.alter import Alteration, Operation, alter_broker
 from minikafka.server.settings.declare import SettingError
@@ -55,12 +54,15 @@ def validate_broker_config_change(
         if operation not in _OPERATIONS:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"Unknown operations type {operation}")
     cluster_wide = name == ALL_BROKERS
-    present = services.image.config(BROKER_RESOURCE, name) if is_incremental else {}
+    # This leaves out the stored configs that the broker ignores, such as a newer version's values.
+    before, cluster, own, _ = settings_in_effect(
+        services.settings,
+        services.image.cluster_configs,
+        services.image.broker_configs(services.node_id),
+    )
+    present = (cluster if cluster_wide else own) if is_incremental else {}
     try:
         altered = alter_broker(present, changes, services.settings, cluster_wide=cluster_wide)
-        cluster = services.image.config(BROKER_RESOURCE, ALL_BROKERS)
-        own = services.image.config(BROKER_RESOURCE, str(services.node_id))
-        before = settings_in_effect(services.settings, cluster, own).settings
         after = (altered, own) if cluster_wide else (cluster, altered)
         settings = services.settings.with_dynamic(*after)
         check_thread_counts(before, settings)
