@@ -28,6 +28,7 @@ from minikafka.runtime.system import (
     change_name,
     disk_space,
     lock_file,
+    native_path,
     start_syncing_everything,
     sync,
     sync_path,
@@ -141,7 +142,7 @@ class LocalDisk:
 
     def open(self, path: str, create: bool = True) -> LocalFile:
         if not create:
-            return self._new_file(path, os.stat(path).st_size)
+            return self._new_file(path, os.stat(native_path(path)).st_size)
         fd = self._open_files.open(path, os.O_CREAT)
         file = self._new_file(path, os.fstat(fd).st_size)
         file.adopt(fd)
@@ -176,18 +177,18 @@ class LocalDisk:
     # -- names ----------------------------------------------------------------------------------
 
     def exists(self, path: str) -> bool:
-        return os.path.exists(path)
+        return os.path.exists(native_path(path))
 
     def stat(self, path: str) -> FileStatus:
-        return _status(os.path.basename(path), os.stat(path))
+        return _status(os.path.basename(path), os.stat(native_path(path)))
 
     def listdir(self, path: str) -> list[str]:
-        return sorted(self._with_descriptor(os.listdir, path))
+        return sorted(self._with_descriptor(os.listdir, native_path(path)))
 
     def scan(self, path: str) -> list[FileStatus]:
-        with self._with_descriptor(os.scandir, path) as entries:
+        with self._with_descriptor(os.scandir, native_path(path)) as entries:
             # On Windows, `entry.stat()` can return an old size for a file that is open.
-            found = [_status(entry.name, os.stat(entry.path)) for entry in entries]
+            found = [_status(entry.name, os.stat(native_path(entry.path))) for entry in entries]
         found.sort(key=lambda status: status.name)
         return found
 
@@ -195,18 +196,19 @@ class LocalDisk:
         # Log directories and the metadata log, which holds credentials, are created with `parents`.
         # A partition keeps the group's access, which its log directory can grant or withhold.
         if parents:
-            os.makedirs(path, 0o700, exist_ok=True)
+            os.makedirs(native_path(path), 0o700, exist_ok=True)
         else:
-            os.mkdir(path, 0o750)
+            os.mkdir(native_path(path), 0o750)
 
     def rmdir(self, path: str) -> None:
-        change_name(os.rmdir, path)
+        change_name(os.rmdir, native_path(path))
 
     def rename(self, source: str, target: str) -> None:
-        self._held.rename(source, target, partial(os.replace, source, target))
+        rename = partial(os.replace, native_path(source), native_path(target))
+        self._held.rename(source, target, rename)
 
     def unlink(self, path: str) -> None:
-        self._held.remove(path, partial(os.unlink, path))
+        self._held.remove(path, partial(os.unlink, native_path(path)))
 
     def free_space(self, path: str) -> int:
         return disk_space(path)[0]
@@ -215,7 +217,7 @@ class LocalDisk:
         return disk_space(path)[1]
 
     def lock(self, path: str) -> LocalLock:
-        fd = os.open(path, os.O_RDWR | os.O_CREAT | OPEN_FLAGS, 0o644)
+        fd = os.open(native_path(path), os.O_RDWR | os.O_CREAT | OPEN_FLAGS, 0o644)
         try:
             lock_file(fd)
         except OSError:
@@ -267,7 +269,7 @@ def _status(name: str, result: os.stat_result) -> FileStatus:
 
 
 def _read_bytes(path: str) -> bytes:
-    fd = os.open(path, os.O_RDONLY | OPEN_FLAGS)
+    fd = os.open(native_path(path), os.O_RDONLY | OPEN_FLAGS)
     try:
         parts = []
         while part := os.read(fd, 1 << 20):
@@ -293,7 +295,7 @@ def _sync_paths(paths: tuple[str, ...]) -> None:
 
 def remove_paths(paths: tuple[str, ...]) -> None:
     """Remove files and directory trees without following symbolic links. This call blocks."""
-    for path in paths:
+    for path in map(native_path, paths):
         with suppress(FileNotFoundError):
             if os.path.isdir(path) and not os.path.islink(path):
                 with os.scandir(path) as entries:
@@ -310,7 +312,7 @@ def _replace_file_locked(lock: ThreadLock, path: str, data: bytes, *, durable: b
 
 
 def _replace_file(path: str, data: bytes, *, durable: bool) -> None:
-    temporary = f"{path}.tmp"
+    temporary = native_path(f"{path}.tmp")
     fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | OPEN_FLAGS, 0o640)
     try:
         rest = memoryview(data)
@@ -320,6 +322,6 @@ def _replace_file(path: str, data: bytes, *, durable: bool) -> None:
             sync(fd)
     finally:
         os.close(fd)
-    change_name(os.replace, temporary, path)
+    change_name(os.replace, temporary, native_path(path))
     if durable:
         sync_path(os.path.dirname(path))

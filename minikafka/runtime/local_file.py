@@ -19,7 +19,15 @@ from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.held_files import HeldFiles
 from minikafka.runtime.preallocation import FROM_BYTES, preallocate
-from minikafka.runtime.system import OPEN_FLAGS, pread, pwrite, pwritev, sync_data, sync_path
+from minikafka.runtime.system import (
+    OPEN_FLAGS,
+    native_path,
+    pread,
+    pwrite,
+    pwritev,
+    sync_data,
+    sync_path,
+)
 
 _CLOSED = -1
 _BUFFERS_PER_WRITE = 1024
@@ -59,7 +67,8 @@ class OpenFiles:
         """
         if len(self._files) >= self._limit:
             self.evict_one()
-        return self.with_descriptor(os.open, path, os.O_RDWR | OPEN_FLAGS | flags, 0o644)
+        flags |= os.O_RDWR | OPEN_FLAGS
+        return self.with_descriptor(os.open, native_path(path), flags, 0o644)
 
     def with_descriptor(self, work: Callable[..., ResultT], *arguments: object) -> ResultT:
         """Call `work` and return its result. If it fails because the process is out of file

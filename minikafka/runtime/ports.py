@@ -2,6 +2,14 @@
 
 import socket
 import sys
+from typing import Final
+
+REUSES_ADDRESSES: Final = sys.platform != "win32"
+"""Whether a server should set SO_REUSEADDR, in order to ignore closed connections in TIME_WAIT.
+Windows ignores them by default, and there the option would share the port of a running server.
+"""
+CAN_RESERVE_PORTS: Final = sys.platform == "linux"
+"""Whether a server can listen on a port that another socket with SO_REUSEADDR has only bound."""
 
 
 def is_port_taken(host: str, port: int) -> bool:
@@ -13,10 +21,7 @@ def is_port_taken(host: str, port: int) -> bool:
 
 def _can_bind(host: str, port: int) -> bool:
     with socket.socket() as probe:
-        # Like a server, ignore closed connections in TIME_WAIT. Windows does that by default, and
-        # this option would let the probe share the port of a running server there.
-        if sys.platform != "win32":
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, REUSES_ADDRESSES)
         try:
             probe.bind((host, port))
         except OSError:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import selectors
 import socket
 import threading
 from collections.abc import Awaitable, Callable
@@ -13,13 +12,8 @@ from typing import Any, Final, TypeVar
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.event_loop import SelectorLoop
-from minikafka.testing.other_tools import (
-    has_green_threads,
-    real_os,
-    real_time_ns,
-    start_thread_beside_gevent,
-)
-from minikafka.testing.timing import monotonic_s
+from minikafka.runtime.unpatched import monotonic_s, real_os, real_time_ns, wait_until_done
+from minikafka.testing.other_tools import has_green_threads, start_thread_beside_gevent
 
 T = TypeVar("T")
 
@@ -114,31 +108,11 @@ class ClientLoop:
 def result_of(future: Future[T]) -> T:
     """Block until the future is done, and return its result.
 
-    Under gevent, other greenlets keep running during the wait. The function waits on a pipe instead
-    of a lock for two reasons. gevent's locks do not work well across threads. Also, blockbuster
-    forbids waiting for a lock inside an event loop, where a `ClientProxy` has to wait briefly for
-    each call to start.
+    Under gevent, other greenlets keep running during the wait. blockbuster allows the wait inside
+    an event loop, where a `ClientProxy` has to wait briefly for each call to start.
     """
     if not future.done():
-        readable, writable = real_os.pipe()
-
-        def wake(_: object) -> None:
-            # Closing is not enough, because a forked child may hold the pipe open.
-            real_os.write(writable, b".")
-            real_os.close(writable)
-            real_os.close(readable)
-
-        # Duplicate the descriptor, because `wake` may close the original before or long after the
-        # wait.
-        own = real_os.dup(readable)
-        try:
-            future.add_done_callback(wake)
-            with selectors.DefaultSelector() as selector:
-                selector.register(own, selectors.EVENT_READ)
-                while not selector.select():
-                    continue
-        finally:
-            real_os.close(own)
+        wait_until_done(future)
     return future.result()
 
 

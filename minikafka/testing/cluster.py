@@ -9,6 +9,7 @@ from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any, Self
 
 from minikafka.runtime.entropy import random_source, random_uuid
+from minikafka.runtime.unpatched import real_os
 from minikafka.server.metadata.topic_names import (
     INTERNAL_TOPICS,
 )
@@ -20,7 +21,7 @@ from minikafka.testing.faults import AsyncFaults, Faults
 from minikafka.testing.inspection import Group, Inspector, Record
 from minikafka.testing.ipc.shared_files import Event, EventLog
 from minikafka.testing.ipc.specs import NodeSpec, PartitionInfo
-from minikafka.testing.other_tools import real_import, real_os
+from minikafka.testing.other_tools import real_import
 from minikafka.testing.processes.launcher import Launcher
 from minikafka.testing.processes.layout import HOST, METRICS_PORT, Ports, node_config, reserve_ports
 from minikafka.testing.processes.nodes import Nodes
@@ -162,8 +163,8 @@ class Cluster:
 
         Raises:
             ValueError: A broker setting, feature level, API version or topic is invalid.
-            ClusterError: The cluster is already running, a port is in use, a node failed to start,
-                or the platform is Windows.
+            ClusterError: The cluster is already running, a port is in use, or a node failed to
+                start.
         """
         if self._resources is not None:
             raise ClusterError("the cluster is already running")
@@ -736,7 +737,7 @@ def _launch(
     registry = RegistryProcess(launcher, directory, internal, options.registry_port)
     resources.callback(registry.close)
     if options.registry:
-        registry.fork()  # It loads its code while the nodes start.
+        registry.launch()  # It loads its code while the nodes start.
     nodes.wait_until_in_sync()
     return nodes, keys, registry
 

@@ -125,7 +125,7 @@ class Faults:
         return self._active.begin(f"stop node {node}", outage, first=shut_down)
 
     def pause(self, node: int) -> Fault:
-        """Freeze a node's process with SIGSTOP, like a long garbage collection pause.
+        """Freeze a node's process, like a long garbage collection pause.
 
         The node's connections stay open, but it does not respond.
 

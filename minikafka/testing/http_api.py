@@ -22,6 +22,7 @@ from minikafka.runtime.connection_table import (
     ConnectionTable,
     default_connections_max,
 )
+from minikafka.runtime.ports import REUSES_ADDRESSES
 from minikafka.server.settings.properties import format_properties
 from minikafka.testing.active_faults import Fault
 from minikafka.testing.cluster import AsyncCluster, Cluster
@@ -53,7 +54,7 @@ class _LimitedServer(ThreadingTCPServer):
     the oldest one that has not sent a complete request.
     """
 
-    allow_reuse_address = True
+    allow_reuse_address = REUSES_ADDRESSES
     daemon_threads = True
     request_queue_size = 512
 

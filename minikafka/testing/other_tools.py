@@ -3,36 +3,20 @@
 freezegun and `mock.patch` replace functions of `time`, and time-machine replaces their
 implementations. gevent turns threads into greenlets. pyfakefs replaces `os` and `open` in every
 module. blockbuster makes calls to `os` and to blocking sockets fail inside an event loop. This
-module does not import any of these tools.
+module does not import any of these tools. The clocks, waits and file operations that they leave
+alone are in `minikafka.runtime.unpatched`.
 """
 
 from __future__ import annotations
 
-import os
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from minikafka.runtime.unpatched import without_gevent
 from minikafka.testing.errors import ClusterError
-
-if TYPE_CHECKING:
-    import posix as real_os
-else:
-    real_os = import_module(os.name)
-"""The low-level module behind `os`, which pyfakefs and blockbuster do not patch."""
-
-__all__ = [
-    "has_green_threads",
-    "real_files",
-    "real_import",
-    "real_os",
-    "real_time_ns",
-    "start_thread_beside_gevent",
-    "without_gevent",
-]
 
 
 def has_green_threads() -> bool:
@@ -41,12 +25,6 @@ def has_green_threads() -> bool:
     """
     monkey = sys.modules.get("gevent.monkey")
     return monkey is not None and monkey.is_module_patched("threading")
-
-
-def without_gevent(module: str, name: str) -> Any:
-    """Return the original version of a standard library function that gevent may have patched."""
-    monkey = sys.modules.get("gevent.monkey")
-    return monkey.get_original(module, name) if monkey else getattr(import_module(module), name)
 
 
 def start_thread_beside_gevent(work: Callable[[], None]) -> None:
@@ -61,13 +39,6 @@ def start_thread_beside_gevent(work: Callable[[], None]) -> None:
             sys.modules["gevent"].get_hub().destroy(destroy_loop=True)
 
     without_gevent("_thread", "start_new_thread")(run, ())
-
-
-def real_time_ns() -> int:
-    """Return the real time in nanoseconds since the epoch, even under time-machine or freezegun."""
-    hatch = getattr(sys.modules.get("time_machine"), "escape_hatch", None)
-    clocks = hatch.time if hatch is not None and hatch.is_travelling() else time
-    return int(clocks.clock_gettime_ns(time.CLOCK_REALTIME))
 
 
 @contextmanager

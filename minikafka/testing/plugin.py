@@ -240,8 +240,7 @@ def _asks_for_fixture(source: bytes, config: pytest.Config) -> bool:
 
 
 def _all_will_run(config: pytest.Config) -> bool:
-    is_selecting = any(config.getoption(name, None) for name in _SELECTING_OPTIONS)
-    return not is_selecting and sys.platform != "win32"
+    return not any(config.getoption(name, None) for name in _SELECTING_OPTIONS)
 
 
 @pytest.hookimpl(trylast=True)
@@ -261,11 +260,11 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_protocol(item: pytest.Item) -> None:
     """Record when the test starts, so that a failure report can leave out earlier events.
 
-    If the module `timing` has not been imported yet, no cluster has been started, so there are no
-    earlier events.
+    If the module `unpatched` has not been imported yet, no cluster has been started, so there are
+    no earlier events.
     """
-    if timing := sys.modules.get("minikafka.testing.timing"):
-        _stash(item)[_BEGAN_S] = timing.monotonic_s()
+    if unpatched := sys.modules.get("minikafka.runtime.unpatched"):
+        _stash(item)[_BEGAN_S] = unpatched.monotonic_s()
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -7,8 +7,8 @@ from functools import partial
 from itertools import pairwise
 from typing import Final
 
+from minikafka.runtime.unpatched import real_os
 from minikafka.testing.errors import NotReadyError
-from minikafka.testing.other_tools import real_os
 from minikafka.testing.processes.nodes import Nodes
 from minikafka.testing.timing import retry
 

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import math
 import re
-import select
-import time
 from collections.abc import Callable
 from datetime import timedelta
 from functools import partial
 from typing import Final, TypeVar
 
+from minikafka.runtime.unpatched import block, monotonic_s
 from minikafka.testing.awaitable import is_abandoned, running_library
 from minikafka.testing.defaults import DEFAULTS
 from minikafka.testing.errors import NotReadyError, WaitTimeout
@@ -21,9 +20,6 @@ Duration = str | float | timedelta
 T = TypeVar("T")
 
 DEFAULT_TIMEOUT_S: Final = 30.0
-# Windows has no `clock_gettime`.
-_CLOCK_GETTIME: Final = getattr(time, "clock_gettime", lambda clock: time.monotonic())
-_MONOTONIC: Final = getattr(time, "CLOCK_MONOTONIC", 0)
 _UNITS_S: Final = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 _PART: Final = r"(\d+(?:\.\d+)?) ?(ms|[smhdw]) ?"
 _LONGEST_S: Final = 1000 * 365 * 86_400
@@ -80,18 +76,6 @@ def node_timeout_s() -> float:
     but at least 30 seconds.
     """
     return max(DEFAULT_TIMEOUT_S, timeout_s(None))
-
-
-def monotonic_s() -> float:
-    """Read a monotonic clock that all processes share, and that keeps running if a test mocks
-    `time`.
-    """
-    return _CLOCK_GETTIME(_MONOTONIC)
-
-
-def block(duration_s: float) -> None:
-    """Block the calling thread or greenlet without `time.sleep`, which tests often mock."""
-    select.select((), (), (), duration_s)
 
 
 def retry(attempt: Callable[[], T], limit_s: float | None = None) -> T:

@@ -5,7 +5,6 @@ therefore be validated against Apache Kafka, and a benchmark gives both the same
 """
 
 import base64
-import fcntl
 import os
 import secrets
 import socket
@@ -23,6 +22,11 @@ from typing import NamedTuple, Self
 from harness import apache
 from harness.waiting import TIMEOUT_S, WaitTimedOut, wait_until
 from harness.wire import Wire
+
+if sys.platform == "win32":
+    import msvcrt
+else:
+    import fcntl
 
 PROJECT = Path(__file__).parents[2]
 
@@ -56,7 +60,8 @@ def _reservations() -> int:
 
     A process locks the byte at each of its port numbers, and keeps the locks until it exits.
     """
-    path = Path(tempfile.gettempdir(), f"minikafka-test-ports-{os.getuid()}")
+    user = "" if sys.platform == "win32" else os.getuid()  # Windows has a directory per user.
+    path = Path(tempfile.gettempdir(), f"minikafka-test-ports-{user}")
     return os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
 
 
@@ -75,7 +80,11 @@ def reserve_port(port: int) -> bool:
     with socket.socket() as probe:
         try:
             probe.bind(("127.0.0.1", port))
-            fcntl.lockf(_reservations(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
+            if sys.platform == "win32":
+                os.lseek(_reservations(), port, os.SEEK_SET)
+                msvcrt.locking(_reservations(), msvcrt.LK_NBLCK, 1)
+            else:
+                fcntl.lockf(_reservations(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
         except OSError:
             return False
     _handed_out.add(port)
@@ -158,7 +167,7 @@ class RunningBroker:
             "controller.quorum.voters": f"{self.node_id}@{self.host}:{self.controller_port}",
             "controller.listener.names": "CONTROLLER",
             "inter.broker.listener.name": "PLAINTEXT",
-            "log.dirs": str(self.log_dir),
+            "log.dirs": self.log_dir.as_posix(),
             "offsets.topic.replication.factor": "1",
             "offsets.topic.num.partitions": "1",
             "transaction.state.log.replication.factor": "1",

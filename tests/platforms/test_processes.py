@@ -1,85 +1,25 @@
 """Runs the broker and the commands as processes, in ways that work on every operating system."""
 
-import ctypes
 import json
-import os
 import re
-import signal
 import socket
 import struct
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from subprocess import PIPE, Popen
-from typing import Any
+from urllib.parse import urljoin
 from urllib.request import urlopen
 
 import pytest
+from harness.registry_requests import HttpRegistry, record
 from harness.waiting import TIMEOUT_S, wait_until
+from platforms.programs import Start, line_of, press, run
 
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.system import raise_descriptor_limit
 
-MINIKAFKA = [sys.executable, "-m", "minikafka"]
 API_VERSIONS = struct.pack(">ihhih", 10, 18, 0, 7, -1)
-PRESS_KEY = """
-import ctypes, signal, sys
-signal.signal(signal.SIGINT, signal.SIG_IGN), signal.signal(signal.SIGBREAK, signal.SIG_IGN)
-kernel, pid, event = ctypes.WinDLL("kernel32"), int(sys.argv[1]), int(sys.argv[2])
-if event == signal.CTRL_BREAK_EVENT and hasattr(ctypes.WinDLL("ntdll"), "wine_get_version"):
-    # Wine does not deliver this event, so raise the signal as Windows' C library would.
-    process = kernel.OpenProcess(0x1FFFFF, False, pid)
-    raise_signal = ctypes.CDLL("ucrtbase")["raise"]
-    assert kernel.CreateRemoteThread(process, None, 0, raise_signal, int(signal.SIGBREAK), 0, None)
-else:
-    kernel.FreeConsole()
-    assert kernel.AttachConsole(pid)
-    kernel.GenerateConsoleCtrlEvent(event, 0)
-"""
-
-Start = Callable[..., Popen[bytes]]
-
-
-@pytest.fixture
-def start(tmp_path: Path) -> Iterator[Start]:
-    """Start `minikafka` with a console of its own, and with `tmp_path` for temporary files."""
-    options: dict[str, Any] = {"stdin": PIPE, "stdout": PIPE, "stderr": PIPE}
-    if sys.platform == "win32":
-        options["creationflags"] = subprocess.CREATE_NO_WINDOW
-        # A CI runner may ignore Ctrl-C, and children would inherit that.
-        ctypes.WinDLL("kernel32").SetConsoleCtrlHandler(None, False)
-    with ExitStack() as running:
-
-        def started(*words: str) -> Popen[bytes]:
-            environment = os.environ | {"TMPDIR": str(tmp_path)}
-            process = running.enter_context(Popen([*MINIKAFKA, *words], env=environment, **options))
-            running.callback(process.kill)
-            return process
-
-        yield started
-
-
-def press(process: Popen[bytes], key: str) -> None:
-    if sys.platform == "win32":
-        event = {"ctrl-c": signal.CTRL_C_EVENT, "ctrl-break": signal.CTRL_BREAK_EVENT}[key]
-        subprocess.run([sys.executable, "-c", PRESS_KEY, str(process.pid), str(int(event))])
-    else:
-        process.send_signal({"ctrl-c": signal.SIGINT, "ctrl-break": signal.SIGTERM}[key])
-
-
-def line_of(process: Popen[bytes]) -> str:
-    assert process.stdout is not None
-    line = process.stdout.readline()
-    assert line, process.communicate()[1].decode()
-    return line.decode()
-
-
-def run(*words: str, stdin: bytes = b"") -> bytes:
-    done = subprocess.run([*MINIKAFKA, *words], input=stdin, capture_output=True)
-    assert done.returncode == 0, done.stderr.decode()
-    return done.stdout
 
 
 def is_unlocked(directory: Path) -> bool:
@@ -128,17 +68,48 @@ def test_commands_pass_bytes_through_pipes_unchanged(start: Start) -> None:
     assert b"\r" not in run("completion", "bash")
 
 
-@pytest.mark.parametrize("end", ["ctrl-c", "kill"])
+@pytest.mark.parametrize("end", ["ctrl-c", pytest.param("kill", marks=pytest.mark.slow)])
 def test_no_broker_outlives_up(start: Start, tmp_path: Path, end: str) -> None:
     data = tmp_path / "new data ☕"
-    up = start("up", "--brokers=2", "--port=0", f"--data={data}")
-    assert re.search(rf"2 brokers listen on .* data in {re.escape(str(data))}\.", line_of(up))
+    up = start("up", "--brokers=3", "--port=0", f"--data={data}")
+    assert re.search(rf"3 brokers listen on .* data in {re.escape(str(data))}\.", line_of(up))
     if end == "kill":
         up.kill()
     else:
         press(up, end)
     assert (up.wait(TIMEOUT_S) == 0) is (end != "kill")
-    for node_id in (1, 2):
+    for node_id in (1, 2, 3):
         directory, log = data / f"broker-{node_id}", data / f"broker-{node_id}.log"
         wait_until(lambda: is_unlocked(directory) and b"INFO stopped" in log.read_bytes())  # noqa: B023
         assert (directory / ".kafka_cleanshutdown").exists()
+
+
+@pytest.mark.slow
+def test_up_serves_the_console_and_a_registry_for_avro(start: Start, tmp_path: Path) -> None:
+    ports = ["--port=0", "--console-port=0", "--registry-port=0"]
+    up = start("up", "--brokers=1", "--console", "--registry", *ports, f"--data={tmp_path}")
+    said = "".join(line_of(up) for _ in range(3))
+    console, registry, bootstrap = (
+        re.findall(rf"{words} (\S+?);?\s", said)[0]
+        for words in ("console is at", "registry is at", "listens on")
+    )
+    with urlopen(console) as page:
+        assert page.headers.get_content_type() == "text/html"
+        script = re.findall(r'<script[^>]* src="([^"]+)"', page.read().decode())[0]
+    with urlopen(urljoin(console, script)) as module:
+        assert module.headers.get_content_type() == "text/javascript"
+    schema_id = HttpRegistry(registry).register("t-value", record("R", "a"))
+    assert HttpRegistry(registry).get(f"/schemas/ids/{schema_id}/subjects") == ["t-value"]
+    press(up, "ctrl-c")
+    assert (up.wait(TIMEOUT_S), up.communicate()[1]) == (0, b"")
+
+
+@pytest.mark.slow
+def test_written_scripts_run(start: Start, tmp_path: Path) -> None:
+    bootstrap = json.loads(line_of(start("broker", "--dev", "--port=0")))["bootstrap"]
+    run("scripts", str(tmp_path / "bin"))
+    script = tmp_path / "bin" / ("kafka-topics.bat" if sys.platform == "win32" else "kafka-topics")
+    words = [script, "--bootstrap-server", bootstrap, "--topic", "t"]
+    created = subprocess.run([*words, "--create", "--config", "segment.ms=9"], capture_output=True)
+    assert (created.returncode, created.stdout) == (0, b"Created topic t.\n"), created.stderr
+    assert subprocess.run([*words, "--create"], capture_output=True).returncode == 1

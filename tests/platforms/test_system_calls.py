@@ -6,7 +6,9 @@ import signal
 import socket
 import sys
 import threading
+from collections.abc import Callable
 from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -41,6 +43,39 @@ async def test_files_hold_exactly_the_bytes_that_were_written(tmp_path: Path) ->
     disk.open(file.path).close()  # In text mode, this would remove the final Ctrl-Z.
     assert (tmp_path / "log").read_bytes() == EVERY_BYTE + b"\n" + EVERY_BYTE
     assert (tmp_path / "small").read_bytes() == disk.read_bytes(f"{tmp_path}/small") == EVERY_BYTE
+    disk.close()
+
+
+@on_windows
+async def test_disk_passes_long_paths_in_the_extended_form(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Impose the limit on path lengths, which Wine and some installations of Windows lack."""
+
+    def limited(call: Callable[..., object], *arguments: object, **options: object) -> object:
+        for path in arguments:
+            assert not isinstance(path, str) or len(path) < 248 or path.startswith("\\\\?\\")
+        return call(*arguments, **options)
+
+    calls = ("open", "stat", "listdir", "scandir", "mkdir", "rmdir", "replace", "unlink")
+    for module, names in ((os, calls), (os.path, ("exists", "isdir"))):
+        for name in names:
+            monkeypatch.setattr(module, name, partial(limited, getattr(module, name)))
+    disk = LocalDisk()
+    for length in (230 - len(str(tmp_path)), 251):
+        created, renamed = f"{tmp_path}/{'t' * length}", f"{tmp_path}/{'d' * 255}"
+        disk.mkdir(created)
+        file = disk.open(f"{created}/{0:020}.log")
+        await disk.replace_atomically(f"{created}/leader-epoch-checkpoint", b"0")
+        await disk.sync_paths([file.path])
+        assert disk.exists(file.path)
+        assert disk.read_bytes(file.path) == b""
+        assert disk.stat(file.path) in disk.scan(created)
+        file.close()
+        disk.rename(created, renamed)
+        disk.unlink(f"{renamed}/{disk.listdir(renamed)[0]}")
+        await disk.remove([renamed])
+        assert disk.listdir(str(tmp_path)) == []
     disk.close()
 
 

@@ -27,13 +27,13 @@ CLIENTS = {
 
 def examples() -> dict[str, str]:
     """Return the example programs of the docs, keyed by the file name in their first line."""
-    text = "".join(page.read_text() for page in sorted(ROOT.glob("docs/testing*.md")))
+    text = "".join(page.read_text("utf-8") for page in sorted(ROOT.glob("docs/testing*.md")))
     return dict(re.findall(r"```(?:python|java)\n(?:#|//) (\S+)\n(.*?)```", text, re.DOTALL))
 
 
 def recipe(name: str) -> str:
     """Return a file from the docs that is not written to every project."""
-    text = (ROOT / "docs/testing.md").read_text()
+    text = (ROOT / "docs/testing.md").read_text("utf-8")
     return re.findall(rf"```(?:py|ini)\n# {name}\n(.*?)```", text, re.DOTALL)[0]
 
 
@@ -56,7 +56,7 @@ class Project:
             self.write(name, source)
 
     def write(self, name: str, source: str) -> str:
-        (self.directory / name).write_text(source)
+        (self.directory / name).write_text(source, "utf-8")
         return name
 
     def start(self, *command: str) -> subprocess.Popen[str]:

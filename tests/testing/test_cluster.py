@@ -1,13 +1,13 @@
 """Starting and closing a `Cluster`, creating topics, and waiting for consumers."""
 
 import asyncio
-import os
 import socket
 import sys
 from pathlib import Path
 
 import pytest
 from confluent_kafka import TopicPartition
+from platforms.programs import is_running
 from testing.foreign_clients import PATIENCE_S
 
 from minikafka.channel.connector import open_channel
@@ -33,8 +33,7 @@ async def test_version_options_apply_and_close_removes_everything(launcher):
         assert await cluster.aio.clients() == ["c"]
         channel.close()
         pid = cluster.pids[1]
-    with pytest.raises(ProcessLookupError):
-        os.kill(pid, 0)
+    assert not is_running(pid)
     assert set(Path(launcher.call("directory")).iterdir()) == before  # noqa: ASYNC240 -- the same
     with pytest.raises(ClusterError, match="closed"):
         cluster.topics()

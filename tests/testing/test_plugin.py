@@ -23,17 +23,12 @@ def test_has_a_new_broker_and_leaks(kafka, pytestconfig):
     leaked.__enter__()
     pytestconfig.add_cleanup(lambda: leaked.__exit__(None, None, None))
 """
-ON_WINDOWS = """
+WITHOUT_FIXTURE = """
 import sys
 
 def test_nothing_is_imported():
     ours = [name for name in sys.modules if name.startswith(("minikafka", "msgpack", "uvloop"))]
     assert sorted(ours) == ["minikafka", "minikafka.testing", "minikafka.testing.plugin"]
-
-def test_asks(request, monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setattr(sys, "platform", "win32")
-        request.getfixturevalue("kafka")
 """
 HEAD_START = """
 import sys
@@ -91,10 +86,8 @@ def test_documented_failure_prints_the_timeout_and_the_events(project):
         assert text in output, output
 
 
-def test_only_tests_with_a_fixture_import_the_kit_or_fail_on_windows(project):
-    output = project.run(*project.pytest(project.write("test_it.py", ON_WINDOWS)), code=1)
-    assert "1 failed, 1 passed" in output, output
-    assert "\nminikafka's broker needs Linux or macOS; on Windows, use WSL.\n" in output
+def test_only_tests_with_a_fixture_import_the_kit(project):
+    assert "1 passed" in project.run(*project.pytest(project.write("test_it.py", WITHOUT_FIXTURE)))
 
 
 def test_fork_server_starts_with_the_first_file_that_uses_a_fixture(project):

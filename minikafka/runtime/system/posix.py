@@ -27,6 +27,9 @@ pread = os.pread
 pwrite = os.pwrite
 pwritev = os.pwritev
 
+native_path: Final[Callable[[str], str]] = os.fspath
+"""Returns the form of a path that system calls accept, however long the path is."""
+
 
 def sendfile(socket_fd: int, fd: int, position: int, size: int) -> int:
     """Send a range of a file to a socket, and return the number of bytes sent."""

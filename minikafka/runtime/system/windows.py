@@ -39,6 +39,23 @@ _FILE_IN_USE: Final = (5, 32, 145)
 deleted files are still open.
 """
 _RETRY_DELAYS_S: Final = (0.001, 0.004, 0.015, 0.03, 0.05, 0.1, 0.3, 0.5)
+_SHORT_PATH_MAX: Final = 240
+"""Paths are limited to 260 UTF-16 code units, and those of new directories to 248."""
+_EXTENDED: Final = "\\\\?\\"
+
+
+def native_path(path: str) -> str:
+    """Return a long path in the extended-length form, which has no limit on its total length.
+
+    A short path is not converted, because that form also allows the names of devices, and most
+    programs cannot remove a directory with such a name.
+    """
+    full = os.path.abspath(path)
+    if len(full.encode("utf-16-le", "surrogatepass")) <= 2 * _SHORT_PATH_MAX:
+        return path
+    if full.startswith(_EXTENDED):
+        return full
+    return f"{_EXTENDED}UNC{full[1:]}" if full.startswith("\\\\") else _EXTENDED + full
 
 
 def pread(fd: int, size: int, position: int, /) -> bytes:
@@ -81,6 +98,7 @@ def sync_data(fd: int) -> None:
 
 def sync_path(path: str) -> None:
     """Flush a file. Directories are skipped, because `os.open` cannot open them."""
+    path = native_path(path)
     if os.path.isdir(path):
         return
     fd = os.open(path, os.O_RDWR | OPEN_FLAGS)  # Flushing requires write access.
@@ -105,7 +123,7 @@ def lock_file(fd: int) -> None:
 
 
 def disk_space(path: str) -> tuple[int, int]:
-    usage = shutil.disk_usage(path)
+    usage = shutil.disk_usage(native_path(path))
     return usage.free, usage.total
 
 

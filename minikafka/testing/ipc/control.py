@@ -1,4 +1,4 @@
-"""The control channel between a test and its child processes: msgpack over a Unix socket pair.
+"""The control channel between a test and its child processes: msgpack over a socket pair.
 
 A call is `(number, command, arguments)`, and its reply is `(number, error kind or None, value)`.
 Sequences are decoded as tuples, so they can be used as dict keys.
@@ -6,15 +6,15 @@ Sequences are decoded as tuples, so they can be used as dict keys.
 
 from __future__ import annotations
 
-import select
 import socket
 from collections.abc import Sequence
 from typing import Any, Final
 
 import msgpack
 
+from minikafka.runtime.children import send_descriptors
+from minikafka.runtime.unpatched import wait_for_socket
 from minikafka.testing.errors import ClusterError, NotReadyError
-from minikafka.testing.other_tools import without_gevent
 
 READ_BYTES: Final = 1 << 16
 REPLY_TIMEOUT_S: Final = 60.0
@@ -40,7 +40,7 @@ class ControlChannel:
     """The test process's end of the socket over which it sends commands to a child process. Calls
     block, and only one is in flight at a time.
 
-    This class waits in `poll` instead of in blocking socket calls, for two reasons. The blockbuster
+    This class polls instead of making blocking socket calls, for two reasons. The blockbuster
     library forbids those calls inside an event loop. Under gevent, they would switch to another
     greenlet, which could then enter code that is guarded by a lock created before monkey-patching.
     """
@@ -58,9 +58,9 @@ class ControlChannel:
         self._number += 1
         data = pack((self._number, command, arguments))
         while data:
-            self._wait_for(select.POLLOUT)
+            self._wait_for(is_writing=True)
             if descriptors:
-                sent, descriptors = socket.send_fds(self._socket, [data[:1]], descriptors), ()
+                sent, descriptors = send_descriptors(self._socket, data, descriptors), ()
             else:
                 sent = self._socket.send(data)
             data = data[sent:]
@@ -78,7 +78,7 @@ class ControlChannel:
                 if kind is not None:
                     raise _ERRORS[kind](value)
                 return value
-            self._wait_for(select.POLLIN)
+            self._wait_for(is_writing=False)
             data = self._socket.recv(READ_BYTES)
             if not data:
                 raise ConnectionResetError(
@@ -90,10 +90,8 @@ class ControlChannel:
         """Close the control socket, which makes the child process at the other end exit."""
         self._socket.close()
 
-    def _wait_for(self, event: int) -> None:
+    def _wait_for(self, *, is_writing: bool) -> None:
         if self._socket.fileno() < 0:
             raise ConnectionResetError("the control channel is closed")
-        poll = without_gevent("select", "poll")()
-        poll.register(self._socket.fileno(), event)
-        if not poll.poll(REPLY_TIMEOUT_S * 1000):
+        if not wait_for_socket(self._socket.fileno(), REPLY_TIMEOUT_S, is_writing=is_writing):
             raise TimeoutError(f"no reply on the control channel within {REPLY_TIMEOUT_S:g} s")

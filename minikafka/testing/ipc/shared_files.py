@@ -1,6 +1,6 @@
 """Files that all processes of a test cluster write to: the event log and the counters.
 
-Both rely on atomic appends, so they need no lock and stay intact when a node is killed.
+Both rely on atomic appends, so they stay intact when a node is killed.
 """
 
 from __future__ import annotations
@@ -9,10 +9,11 @@ from collections.abc import Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
 
+from minikafka.runtime.children import atomic_appends
+from minikafka.runtime.system import OPEN_FLAGS
+from minikafka.runtime.unpatched import monotonic_s, real_os
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.ipc.control import new_unpacker, pack
-from minikafka.testing.other_tools import real_os
-from minikafka.testing.timing import monotonic_s
 
 _LOG_MAX_BYTES: Final = 8 << 20
 _SHOWN_MAX: Final = 200
@@ -47,7 +48,8 @@ class EventLog:
     """
 
     def __init__(self, directory: str, node: int | None = None) -> None:
-        flags = real_os.O_RDWR | real_os.O_CREAT | real_os.O_APPEND
+        flags = real_os.O_RDWR | real_os.O_CREAT | real_os.O_APPEND | OPEN_FLAGS
+        self._directory = directory
         self._descriptor = real_os.open(f"{directory}/events", flags, 0o600)
         self._node = node
         self._began_s = monotonic_s()
@@ -74,7 +76,7 @@ class EventLog:
         Events that happened before the monotonic time `since_s` are left out.
         """
         unpacker = new_unpacker()
-        unpacker.feed(real_os.pread(self._descriptor, self._size(), 0))
+        unpacker.feed(self._content())
         events = [
             Event(max(0.0, at_s - self._began_s), *rest)
             for at_s, *rest in unpacker
@@ -89,11 +91,12 @@ class EventLog:
         self.start_log = [each._replace(time_s=0.0) for each in self.read() if each.kind == "log"]
         self.clear()
         for each in self.start_log:
-            real_os.write(self._descriptor, pack((0.0, *each[1:])))
+            self._write((0.0, *each[1:]))
 
     def clear(self) -> None:
         """Empty the event log. The times of new events are measured from this call."""
-        real_os.ftruncate(self._descriptor, 0)
+        with atomic_appends(self._directory):
+            real_os.ftruncate(self._descriptor, 0)
         self._began_s = monotonic_s()
 
     def close(self) -> None:
@@ -101,7 +104,20 @@ class EventLog:
         real_os.close(descriptor)
 
     def _append(self, kind: str, text: str) -> None:
-        real_os.write(self._descriptor, pack((monotonic_s(), self._node, kind, text)))
+        self._write((monotonic_s(), self._node, kind, text))
+
+    def _write(self, fields: tuple[object, ...]) -> None:
+        with atomic_appends(self._directory):
+            real_os.write(self._descriptor, pack(fields))
+
+    def _content(self) -> bytes:
+        size = self._size()
+        # Other threads move the position of the descriptor that is used for appending.
+        descriptor = real_os.open(f"{self._directory}/events", real_os.O_RDONLY | OPEN_FLAGS)
+        try:
+            return real_os.read(descriptor, size)
+        finally:
+            real_os.close(descriptor)
 
     def _size(self) -> int:
         if self._descriptor < 0:
@@ -131,7 +147,7 @@ def increment(counter: str) -> int:
     """Add one to a counter that several processes share, and return the new value. The value is the
     size of the file at the path `counter`.
     """
-    with open(counter, "ab", buffering=0) as file:
+    with atomic_appends(counter.rpartition("/")[0]), open(counter, "ab", buffering=0) as file:
         file.write(b".")
         return file.tell()
 

@@ -16,6 +16,7 @@ from uuid import UUID
 
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.slices import slices_of
+from minikafka.runtime.system import native_path
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segment import Segment
 from minikafka.server.log.segment_files import LOG_SUFFIX
@@ -148,7 +149,7 @@ class MovableClock(AgeClock):
 
 
 def _modified_ms(segment: Segment) -> int:
-    return os.stat(segment.files.path(LOG_SUFFIX)).st_mtime_ns // 1_000_000
+    return os.stat(native_path(segment.files.path(LOG_SUFFIX))).st_mtime_ns // 1_000_000
 
 
 def _date_producers(log: PartitionLog, from_offset: int, written_ms: int) -> None:

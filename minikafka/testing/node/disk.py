@@ -12,9 +12,9 @@ from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.local_file import LocalFile, OpenFiles
+from minikafka.runtime.unpatched import block
 from minikafka.server.log.segment_files import LOG_SUFFIX
 from minikafka.testing.ipc.specs import DiskFault
-from minikafka.testing.timing import block
 
 
 class FaultyDisk(LocalDisk):

@@ -59,7 +59,7 @@ class Logs:
         """Return a fingerprint (start offset, end offset, size and last leader epoch) of each
         partition log that this node leads, except those of internal topics.
         """
-        return {(log.topic, log.partition): _state(log) for log in self._led()}
+        return {(p.topic, p.index): _state(p.log) for p in self._led()}
 
     def save(self, directory: str) -> dict[TopicPartition, LogState]:
         """Copy the record batches of the non-internal partitions that this node leads into
@@ -68,9 +68,9 @@ class Logs:
         Return a fingerprint (start offset, end offset, size and last leader epoch) of each copied
         log.
         """
-        for log in self._led():
-            with open(f"{directory}/{log.topic}-{log.partition}", "wb") as file:
-                file.writelines(map(pack, _chunks(log, 0, log.log_end_offset)))
+        for each in self._led():
+            with open(_saved_path(directory, each), "wb") as file:
+                file.writelines(map(pack, _chunks(each.log, 0, each.log.log_end_offset)))
         return self.states()
 
     def fill_when_created(self, directory: str, logs: Mapping[TopicPartition, Any]) -> None:
@@ -87,7 +87,7 @@ class Logs:
             return
         log, wall_ms = partition.log, self._services.wall_clock.now_ms()
         log.truncate_fully_and_start_at(0)
-        with open(f"{directory}/{log.topic}-{log.partition}", "rb") as file:
+        with open(_saved_path(directory, partition), "rb") as file:
             unpacker = new_unpacker()
             while data := file.read(READ_BYTES):
                 unpacker.feed(data)
@@ -110,9 +110,14 @@ class Logs:
             raise NotReadyError(f"the new leader of {topic}-{index} has no high watermark yet")
         return partition
 
-    def _led(self) -> list[PartitionLog]:
+    def _led(self) -> list[Partition]:
         replicas = self._services.replicas
-        return [p.log for p in replicas if p.is_leader and p.topic not in INTERNAL_TOPICS]
+        return [p for p in replicas if p.is_leader and p.topic not in INTERNAL_TOPICS]
+
+
+def _saved_path(directory: str, partition: Partition) -> str:
+    """Name the file after the topic's id, because not every file system can hold every name."""
+    return f"{directory}/{partition.topic_id.hex}-{partition.index}"
 
 
 def _state(log: PartitionLog) -> LogState:

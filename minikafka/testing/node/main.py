@@ -63,7 +63,7 @@ def run_node(control: socket.socket, fields: Any, conditions: Mapping[str, Any])
 
 async def serve_commands(control: socket.socket, find: Commands) -> None:
     """Execute the commands that arrive on `control`, one at a time, until it closes."""
-    reader, writer = await asyncio.open_unix_connection(sock=control)
+    reader, writer = await asyncio.open_connection(sock=control)
     unpacker = new_unpacker()
     try:
         while data := await reader.read(READ_BYTES):

@@ -13,8 +13,7 @@ import asyncio
 from collections.abc import Callable, Collection, Iterable
 from typing import Any
 
-import uvloop
-
+from minikafka.runtime.fast_loop import FastLoop
 from minikafka.server.settings.keys.listeners import parse_protocol_map
 from minikafka.testing.ipc.specs import CLIENTS, NODE_LISTENERS, LinkFault, NodeSpec, Peer
 from minikafka.testing.node.relay import Relay
@@ -140,7 +139,7 @@ class Network:
         )
 
 
-class NodeLoop(uvloop.Loop):
+class NodeLoop(FastLoop):
     """An event loop that wraps a test node's connections, so that injected network faults can delay
     or block their data.
     """

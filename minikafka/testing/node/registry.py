@@ -5,7 +5,6 @@ It is a separate process, like a node, so that whatever a test patches does not 
 
 from __future__ import annotations
 
-import asyncio
 import gc
 import logging
 import socket
@@ -16,6 +15,7 @@ from typing import Any
 from minikafka.registry.api.server import RegistryServer
 from minikafka.registry.core.errors import RegistryError
 from minikafka.registry.store.topic import StoreOptions
+from minikafka.runtime.event_loop import run_in_new_loop
 from minikafka.runtime.printable import printable
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.ipc.shared_files import EventLog
@@ -73,4 +73,4 @@ def run_registry(control: socket.socket, directory: str) -> None:
         async with AsyncExitStack() as resources:
             await serve_commands(control, _Commands(resources).command)
 
-    asyncio.run(run())
+    run_in_new_loop(run())

@@ -1,30 +1,35 @@
 """The process that forks the nodes and cleans up after the test process.
 
 The fork server has the broker's code imported but runs no thread or event loop. Forking is
-therefore safe, and a node starts without importing anything. When the test process exits for any
-reason, the fork server kills the nodes and removes their files. If the fork server is killed too,
-the next one removes the files.
+therefore safe, and a node starts without importing anything. On Windows, the fork server starts a
+new interpreter for each node instead (see `runtime.children`).
+
+When the test process exits for any reason, the fork server kills the nodes and removes their files.
+If the fork server is killed too, the next one removes the files.
 """
 
 from __future__ import annotations
 
-import fcntl
-import gc
 import os
 import select
 import signal
 import socket
 import sys
-import traceback
-from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
+from minikafka.runtime.children import (
+    Children,
+    adopt_socket,
+    claim_directory,
+    helper_socket,
+    is_orphaned,
+    receive_with_descriptors,
+)
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.local_disk import remove_paths
 from minikafka.testing.ipc.control import READ_BYTES, new_unpacker, pack
-from minikafka.testing.node.main import run_node
 
 _PREFIX: Final = "minikafka-testing-"
 _LOCKED: Final = "locked"
@@ -32,6 +37,8 @@ _LOCKED: Final = "locked"
 marker exists but the directory is not locked, that fork server has died.
 """
 _PARENT_CHECK_S: Final = 0.25
+_NODE: Final = "minikafka.testing.node.main"
+_REGISTRY: Final = "minikafka.testing.node.registry"
 
 
 class ForkServer:
@@ -39,24 +46,22 @@ class ForkServer:
 
     def __init__(self, control: socket.socket, temporary: str) -> None:
         self._control = control
-        self._children: set[int] = set()
+        self._children = Children(preloaded=_NODE, private=control)
         self._descriptors: list[int] = []
         self._directory = f"{temporary}/{_PREFIX}{random_source().getrandbits(64):016x}"
         os.mkdir(self._directory, 0o700)
-        fcntl.flock(os.open(self._directory, os.O_RDONLY), fcntl.LOCK_EX)
-        open(f"{self._directory}/{_LOCKED}", "x").close()
+        self._claim = claim_directory(self._directory)
+        open(f"{self._directory}/{_LOCKED}", "xb").close()
 
     def serve(self, parent: int) -> None:
         """Execute the commands of the test process until its control socket closes or the process
         with the pid `parent` exits.
         """
         unpacker = new_unpacker()
-        # The parent's pid is polled, because children of the test process may keep the channel
-        # open.
-        while os.getppid() == parent:
+        while not is_orphaned(parent):
             if not select.select([self._control], [], [], _PARENT_CHECK_S)[0]:
                 continue
-            data, descriptors, _, _ = socket.recv_fds(self._control, READ_BYTES, 1)
+            data, descriptors = receive_with_descriptors(self._control, READ_BYTES)
             if not data:
                 return
             self._descriptors += descriptors
@@ -73,90 +78,55 @@ class ForkServer:
         The fork server does this, because pyfakefs may have replaced `shutil` in the test's
         process.
         """
-        remove_paths((directory,))
+        with suppress(OSError):  # On Windows, a test may hold a file open. `close` tries again.
+            remove_paths((directory,))
 
     def real_time_ms(self) -> int:
         return WallClock().now_ms()
 
-    def fork(self, *arguments: Any) -> int:
-        """Fork a node process and return its pid. The node receives its commands on the socket
-        whose descriptor the test process sent along with this command.
+    def start_node(self, token: bytes, *arguments: Any) -> int:
+        """Start a node process and return its pid. The node receives its commands on the socket
+        that the test process has shared along with this command.
         """
-        return self._fork(run_node, arguments)
+        with adopt_socket(token, self._descriptors) as control:
+            return self._children.start(_NODE, "run_node", control, arguments)
 
-    def fork_registry(self, *arguments: Any) -> int:
-        """Fork the process of a schema registry, in the same way as a node."""
-        return self._fork(_run_registry, arguments)
-
-    def _fork(self, run: Callable[..., None], arguments: tuple[Any, ...]) -> int:
-        with socket.socket(fileno=self._descriptors.pop()) as control:
-            pid = os.fork()
-            if pid == 0:
-                try:
-                    self._control.close()
-                    signal.signal(signal.SIGTERM, signal.SIG_DFL)
-                    run(control, *arguments)
-                except BaseException:
-                    traceback.print_exc()
-                    raise
-                finally:
-                    os._exit(0)  # Skip the cleanup handlers, which belong to the fork server.
-        self._children.add(pid)
-        return pid
+    def start_registry(self, token: bytes, *arguments: Any) -> int:
+        """Start the process of a schema registry, in the same way as a node."""
+        with adopt_socket(token, self._descriptors) as control:
+            return self._children.start(_REGISTRY, "run_registry", control, arguments)
 
     def pause(self, pid: int) -> None:
-        """Send SIGSTOP to a node, and wait until its process has stopped."""
-        os.kill(pid, signal.SIGSTOP)
-        if not os.WIFSTOPPED(os.waitpid(pid, os.WUNTRACED)[1]):
-            self._children.remove(pid)
+        self._children.pause(pid)
 
     def resume(self, pid: int) -> None:
-        if pid in self._children:
-            os.kill(pid, signal.SIGCONT)
+        self._children.resume(pid)
 
     def kill(self, pid: int) -> None:
-        """Send SIGKILL to a node, and wait until its process has exited."""
-        if pid in self._children:
-            self._children.remove(pid)
-            os.kill(pid, signal.SIGKILL)
-            os.waitpid(pid, 0)
+        self._children.kill(pid)
 
     def close(self) -> None:
         """Kill all nodes and remove their files."""
-        for pid in list(self._children):
-            self.kill(pid)
-        remove_paths((self._directory,))
-
-
-def _run_registry(control: socket.socket, directory: str) -> None:
-    from minikafka.testing.node.registry import run_registry
-
-    run_registry(control, directory)
+        self._children.kill_all()
+        os.close(self._claim)  # Windows cannot remove a directory that is locked.
+        self.remove(self._directory)
 
 
 def _remove_abandoned(temporary: str) -> None:
     for name in os.listdir(temporary):
         path = f"{temporary}/{name}"
         if name.startswith(_PREFIX) and os.path.exists(f"{path}/{_LOCKED}"):
-            # The directory is in use, or another fork server is removing it.
-            with suppress(OSError):
-                lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
-                try:
-                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                    if os.fstat(lock).st_uid == os.getuid():
-                        remove_paths((path,))
-                finally:
-                    os.close(lock)
+            with suppress(OSError):  # The directory is in use, or belongs to another user.
+                os.close(claim_directory(path))
+                remove_paths((path,))
 
 
 def main(parent: str, temporary: str) -> None:
     """Run the helper process that forks test nodes on behalf of the test process with the pid
-    `parent`. Commands arrive on standard input, which is a socket.
+    `parent`.
     """
-    gc.freeze()
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
-    server = ForkServer(socket.socket(fileno=os.dup(0)), temporary)
-    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    server = ForkServer(helper_socket(), temporary)
     try:
         with suppress(ConnectionError):
             server.serve(int(parent))

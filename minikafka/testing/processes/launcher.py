@@ -1,17 +1,18 @@
-"""Starts and controls the fork server, a helper process that forks the nodes of test clusters."""
+"""Starts and controls the fork server, a helper process that starts the nodes of test clusters."""
 
 from __future__ import annotations
 
 import os
 import socket
-import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from typing import Any, Final
 
 import minikafka
+from minikafka.runtime.children import share_socket, start_helper
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.ipc.control import ControlChannel
 from minikafka.testing.other_tools import real_files
@@ -27,17 +28,14 @@ class Launcher:
 
     Pass the same launcher to several clusters as `Cluster(launcher=...)` to make them start faster,
     and call `close` when you are done. The constructor does not wait for the helper process to
-    become ready.
+    become ready. Windows cannot fork, so there each node loads the broker's code itself.
 
     Raises:
-        ClusterError: The platform is Windows, or blockbuster forbids starting a process inside an
-            event loop.
+        ClusterError: blockbuster forbids starting a process inside an event loop.
     """
 
     @real_files()
     def __init__(self) -> None:
-        if sys.platform == "win32":
-            raise ClusterError("minikafka's broker needs Linux or macOS; on Windows, use WSL.")
         # The fork server runs without `site` and most PYTHON… variables, because the test run's
         # coverage hooks, warning filters and -O should not apply to the broker.
         environment = {
@@ -49,15 +47,8 @@ class Launcher:
         arguments = [str(os.getpid()), tempfile.gettempdir(), *paths]
         ours, theirs = socket.socketpair()
         with theirs:
-            self._process = subprocess.Popen(
-                [sys.executable, "-S", "-P", "-c", _PROGRAM, *arguments],
-                stdin=theirs.fileno(),
-                stdout=subprocess.DEVNULL,
-                env=environment,
-                # The fork server must survive a signal to the test's process group in order to
-                # clean up.
-                start_new_session=True,
-            )
+            words = ["-S", "-P", "-c", _PROGRAM, *arguments]
+            self._process = start_helper(words, environment, theirs)
         self._socket = ours
         self._channel = ControlChannel(ours)
         self._lock = threading.Lock()
@@ -77,14 +68,31 @@ class Launcher:
         Raises:
             ClusterError: The helper process has exited or does not reply.
         """
-        with self._lock:
-            try:
-                self._channel.send(command, *arguments, descriptors=descriptors)
-                return self._channel.receive()
-            except OSError as error:
-                raise ClusterError(
-                    f"cannot reach the fork server (see stderr for details): {error}"
-                ) from error
+        with self._lock, _reaching_fork_server():
+            self._channel.send(command, *arguments, descriptors=descriptors)
+            return self._channel.receive()
+
+    def start_child(self, command: str, *arguments: object) -> tuple[int, ControlChannel]:
+        """Call a method of `ForkServer` that starts a process. This is for the test kit's internal
+        use.
+
+        Args:
+            command: The name of the method.
+            *arguments: The method's arguments after the token, which this method supplies.
+
+        Returns:
+            The id of the new process, and the channel for sending commands to it.
+
+        Raises:
+            ClusterError: The helper process has exited or does not reply.
+        """
+        ours, theirs = socket.socketpair()
+        with theirs, ExitStack() as on_failure, _reaching_fork_server():
+            on_failure.callback(ours.close)
+            token, descriptors = share_socket(theirs, self._process.pid)
+            pid = self.call(command, token, *arguments, descriptors=descriptors)
+            on_failure.pop_all()
+        return pid, ControlChannel(ours)
 
     def close(self) -> None:
         """Stop the helper process, and wait until it has killed its nodes and removed
@@ -95,3 +103,12 @@ class Launcher:
             self._socket.shutdown(socket.SHUT_WR)
         self._channel.close()
         self._process.wait()
+
+
+@contextmanager
+def _reaching_fork_server() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        text = f"cannot reach the fork server (see stderr for details): {error}"
+        raise ClusterError(text) from error

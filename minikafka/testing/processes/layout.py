@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import socket
-import sys
 from collections.abc import Mapping
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from minikafka.runtime.ports import CAN_RESERVE_PORTS, REUSES_ADDRESSES
 from minikafka.server.settings.presets import DEV, replicated, voter_count
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.processes.options import ClusterOptions
@@ -69,7 +69,7 @@ def reserve_ports(
 
         def reserve(port: int = 0) -> int:
             sock = held.enter_context(socket.socket())
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, REUSES_ADDRESSES)
             try:
                 sock.bind((HOST, port))
             except (OSError, OverflowError) as error:
@@ -90,7 +90,7 @@ def reserve_ports(
             if (wanted := config.get(METRICS_PORT, "")).isdecimal():
                 earlier = sum(nodes[other][METRICS_PORT] == wanted for other in metrics)
                 metrics[node] = reserve(int(wanted) and int(wanted) + earlier)
-        if sys.platform == "linux":
+        if CAN_RESERVE_PORTS:
             until.push(held.pop_all())
         return ports, metrics
 

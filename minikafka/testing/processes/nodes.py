@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import socket
 import threading
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+from minikafka.runtime.children import atomic_appends
 from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.ipc.control import ControlChannel
 from minikafka.testing.ipc.shared_files import EventLog
@@ -93,12 +93,9 @@ class Nodes:
         """
         with self._lock:
             if node not in self.pids and not self._is_closed:
-                ours, theirs = socket.socketpair()
-                self._channels[node] = ControlChannel(ours)
-                with theirs:
-                    self.pids[node] = self._launcher.call(
-                        "fork", self._specs[node], self._conditions, descriptors=[theirs.fileno()]
-                    )
+                self.pids[node], self._channels[node] = self._launcher.start_child(
+                    "start_node", self._specs[node], self._conditions
+                )
 
     def kill(self, node: int) -> None:
         """Kill the node's process and wait until it has exited."""
@@ -111,11 +108,12 @@ class Nodes:
                     self._channels.pop(node).close()
 
     def pause(self, node: int) -> None:
-        """Freeze the node's process with SIGSTOP."""
+        """Freeze the node's process."""
         with self._lock:
             if node in self.running:
                 self.paused.add(node)
-                self._launcher.call("pause", self.pids[node])
+                with atomic_appends(self.directory):  # The node must not stop during an append.
+                    self._launcher.call("pause", self.pids[node])
 
     def resume(self, node: int) -> None:
         """Resume a paused node, and send it the current faults and other cluster-wide test

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 import threading
 from contextlib import suppress
 from typing import Any
@@ -36,7 +35,7 @@ class RegistryProcess:
         self._lock = threading.RLock()
         self._is_closed = False
 
-    def fork(self) -> None:
+    def launch(self) -> None:
         """Start the process, which then loads its code, unless it is already running."""
         with self._lock:
             if self._is_closed:
@@ -45,17 +44,12 @@ class RegistryProcess:
                 with real_files():
                     if reason := missing_package("registry"):
                         raise ClusterError(reason)
-                ours, theirs = socket.socketpair()
-                with theirs:
-                    pid = self._launcher.call(
-                        "fork_registry", self._directory, descriptors=[theirs.fileno()]
-                    )
-                self._process = pid, ControlChannel(ours)
+                self._process = self._launcher.start_child("start_registry", self._directory)
 
     def start(self) -> str:
         """Start serving unless that has already happened, and return the URL."""
         with self._lock:
-            self.fork()
+            self.launch()
             if self.url is None:
                 self.url = f"http://{HOST}:{self._call('serve', self._bootstrap, HOST, self._port)}"
             return self.url
@@ -77,7 +71,7 @@ class RegistryProcess:
                 process[1].close()
 
     def _call(self, command: str, *arguments: object) -> Any:
-        assert self._process is not None, "the process must have been forked"
+        assert self._process is not None, "the process must have been started"
         try:
             self._process[1].send(command, *arguments)
             return self._process[1].receive()

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from minikafka.testing.other_tools import real_time_ns
+from minikafka.runtime.unpatched import real_time_ns
 
 _PEM: Final = serialization.Encoding.PEM
 _NAME: Final = "minikafka test authority"

@@ -10,9 +10,9 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
 
+from minikafka.runtime.unpatched import real_time_ns
 from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 from minikafka.server.settings.jaas_text import jaas_entry
-from minikafka.testing.other_tools import real_time_ns
 from minikafka.testing.security.keys import Keys
 from minikafka.testing.security.options import ClientListener
 

@@ -8,10 +8,12 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from minikafka.extras import install_hint
+from minikafka.runtime.system import OPEN_FLAGS, change_name
+from minikafka.runtime.unpatched import real_os
 from minikafka.server.settings.jaas_text import jaas_entry
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka.testing.errors import ClusterError
-from minikafka.testing.other_tools import real_import, real_os
+from minikafka.testing.other_tools import real_import
 from minikafka.testing.security.options import ADMIN, ClientListener, SecurityOptions
 
 if TYPE_CHECKING:
@@ -53,13 +55,13 @@ class Keys:
     @staticmethod
     def write(path: str, content: bytes) -> None:
         """Replace a file atomically, so that no reader sees partial content."""
-        flags = real_os.O_WRONLY | real_os.O_CREAT | real_os.O_TRUNC
+        flags = real_os.O_WRONLY | real_os.O_CREAT | real_os.O_TRUNC | OPEN_FLAGS
         descriptor = real_os.open(f"{path}.new", flags, 0o600)
         try:
             real_os.write(descriptor, content)
         finally:
             real_os.close(descriptor)
-        real_os.rename(f"{path}.new", path)
+        change_name(real_os.replace, f"{path}.new", path)
 
     def broker_settings(self) -> dict[str, str]:
         """Return the TLS, SASL and authorizer settings for the brokers of a secured test cluster.

@@ -1,0 +1,128 @@
+"""Clocks, waits and file operations that keep working where a test has patched the usual ones.
+
+The test kit uses them in the test's process. `minikafka.testing.other_tools` lists the tools that
+patch the standard library. Which calls those tools leave alone depends on the operating system.
+"""
+
+import os
+import select
+import selectors
+import sys
+import time
+from concurrent.futures import Future
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:
+    real_os = os
+else:
+    real_os = import_module(os.name)
+"""The low-level module behind `os`, which pyfakefs and blockbuster do not patch."""
+
+
+def without_gevent(module: str, name: str) -> Any:
+    """Return the original version of a standard library function that gevent may have patched."""
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey.get_original(module, name) if monkey else getattr(import_module(module), name)
+
+
+if sys.platform != "win32":
+    _CLOCK_GETTIME: Final = time.clock_gettime
+    _MONOTONIC: Final = time.CLOCK_MONOTONIC
+
+    def monotonic_s() -> float:
+        """Read a monotonic clock that all processes share."""
+        return _CLOCK_GETTIME(_MONOTONIC)
+
+    def real_time_ns() -> int:
+        """Return the real time in nanoseconds since the epoch."""
+        hatch = getattr(sys.modules.get("time_machine"), "escape_hatch", None)
+        clocks = hatch.time if hatch is not None and hatch.is_travelling() else time
+        return int(clocks.clock_gettime_ns(time.CLOCK_REALTIME))
+
+    def block(duration_s: float) -> None:
+        """Block the calling thread or greenlet, as `time.sleep` would."""
+        select.select((), (), (), duration_s)
+
+    def wait_for_socket(fd: int, timeout_s: float, *, is_writing: bool) -> bool:
+        """Block the whole thread, even under gevent. Return whether the socket became ready."""
+        poll = without_gevent("select", "poll")()
+        poll.register(fd, select.POLLOUT if is_writing else select.POLLIN)
+        return bool(poll.poll(timeout_s * 1000))
+
+    def wait_until_done(future: Future[Any]) -> None:
+        """Block the calling thread or greenlet until another thread has completed `future`.
+
+        This function uses no lock, because gevent's locks do not work well across threads, and
+        blockbuster forbids waiting for a lock inside an event loop.
+        """
+        readable, writable = real_os.pipe()
+
+        def wake(_: object) -> None:
+            # Closing is not enough, because a forked child may hold the pipe open.
+            real_os.write(writable, b".")
+            real_os.close(writable)
+            real_os.close(readable)
+
+        # Duplicate the descriptor, because `wake` may close the original before or long after the
+        # wait.
+        own = real_os.dup(readable)
+        try:
+            future.add_done_callback(wake)
+            with selectors.DefaultSelector() as selector:
+                selector.register(own, selectors.EVENT_READ)
+                while not selector.select():
+                    continue
+        finally:
+            real_os.close(own)
+
+else:
+    import ctypes
+    import math
+    from ctypes.wintypes import HANDLE
+
+    _KERNEL32: Final = ctypes.WinDLL("kernel32")
+    _KERNEL32.CreateEventW.restype = HANDLE
+    _TICKS_FROM_1601_TO_1970: Final = 116_444_736 * 10**9
+    _INTERRUPT_CHECK_MS: Final = 50
+
+    def _read_int64(function: Any) -> int:
+        value = ctypes.c_int64()
+        function(ctypes.byref(value))
+        return value.value
+
+    _COUNTS_PER_S: Final = _read_int64(_KERNEL32.QueryPerformanceFrequency)
+
+    def monotonic_s() -> float:
+        return _read_int64(_KERNEL32.QueryPerformanceCounter) / _COUNTS_PER_S
+
+    def real_time_ns() -> int:
+        return (_read_int64(_KERNEL32.GetSystemTimeAsFileTime) - _TICKS_FROM_1601_TO_1970) * 100
+
+    def block(duration_s: float) -> None:
+        if _is_cooperative():
+            sys.modules["gevent"].sleep(duration_s)
+        else:
+            _KERNEL32.Sleep(math.ceil(duration_s * 1000))
+
+    def wait_for_socket(fd: int, timeout_s: float, *, is_writing: bool) -> bool:
+        sets = ((), (fd,)) if is_writing else ((fd,), ())
+        return any(without_gevent("select", "select")(*sets, (), timeout_s))
+
+    def wait_until_done(future: Future[Any]) -> None:
+        event = HANDLE(_KERNEL32.CreateEventW(None, True, False, None))
+        try:
+            future.add_done_callback(lambda _: _KERNEL32.SetEvent(event))
+            # Python handles Ctrl-C only between the calls, and greenlets run only between them.
+            is_cooperative = _is_cooperative()
+            while _KERNEL32.WaitForSingleObject(
+                event, 0 if is_cooperative else _INTERRUPT_CHECK_MS
+            ):
+                if is_cooperative:
+                    block(0.001)
+        finally:
+            future.add_done_callback(lambda _: _KERNEL32.CloseHandle(event))
+
+    def _is_cooperative() -> bool:
+        monkey = sys.modules.get("gevent.monkey")
+        return monkey is not None and monkey.is_module_patched("select")
