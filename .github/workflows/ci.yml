@@ -83,6 +83,5 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python }}
-      - run: python -m pip install ".[compression,console]"
-      - run: python -m pip install pytest pytest-asyncio pytest-timeout
-      - run: python -m pytest --quiet tests/platforms
+      - run: python -m pip install ".[compression,test]"
+      - run: python -m pytest tests/platforms tests/scenarios tests/testing

@@ -33,5 +33,5 @@ def played(stage: Stage, text: str) -> str:
 
 def assert_transcript_matches(stage: Stage, path: Path) -> None:
     """Assert that the transcript in `path` matches the actual output exactly."""
-    expected = path.read_text()
+    expected = path.read_text("utf-8")
     assert played(stage, expected) == expected

@@ -8,7 +8,7 @@ import sys
 from contextlib import closing
 from pathlib import Path
 from subprocess import PIPE
-from urllib.request import Request, urlopen
+from urllib.request import urlopen
 
 import pytest
 from harness.broker import PROJECT
@@ -101,9 +101,7 @@ def test_paused_node_does_not_outlive_a_killed_fork_server(tmp_path, monkeypatch
 def test_up_with_faults_obeys_http_and_ctrl_c(start: Start, tmp_path: Path) -> None:
     up = start("up", "--faults", "--brokers=1", "--port=0", "--http-port=0")
     ready = json.loads(line_of(up))
-    body = json.dumps({"kind": "pause", "node": 1}).encode()
-    request = Request(f"{ready['http']}/faults", body, {"Content-Type": "application/json"})
-    urlopen(request).close()
+    urlopen(f"{ready['url']}/faults/pause", b'{"node": 1}').close()
     press(up, "ctrl-c")
     assert (up.wait(TIMEOUT_S), up.communicate()[1]) == (0, b"")
     assert list(tmp_path.iterdir()) == []

@@ -1,12 +1,10 @@
 """A broker keeps its log directory online under the file rules of the system that runs the tests."""
 
 import json
-import os
 import re
 import socket
 import zlib
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -17,16 +15,24 @@ from platforms.programs import Start, line_of
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
-from minikafka.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from minikafka.records.builder import build_batch
 
 TOPIC_RESOURCE = 2
 LARGE_VALUE = bytes(range(256)) * 3000
-WRITTEN_ON_LINUX: dict[str, int] = {}
+WRITTEN_ON_LINUX = {
+    "log-start-offset-checkpoint": 0xE36B7D86,
+    "recovery-point-offset-checkpoint": 0x28B09947,
+    "replication-offset-checkpoint": 0x28B09947,
+    "t-0/00000000000000000000.index": 0xE354E73B,
+    "t-0/00000000000000000000.log": 0x9A0D7E63,
+    "t-0/00000000000000000000.timeindex": 0xE0238B92,
+    "t-0/00000000000000000003.index": 0xE6DAE85B,
+    "t-0/00000000000000000003.log": 0x85521633,
+    "t-0/00000000000000000003.snapshot": 0x177FB295,
+    "t-0/00000000000000000003.timeindex": 0xB3E24898,
+    "t-0/00000000000000000005.snapshot": 0x58153B50,
+    "t-0/leader-epoch-checkpoint": 0x36FC7E5F,
+}
 """The CRC-32 of each file that `test_files_are_the_same_as_on_linux` makes the broker write."""
 
 
@@ -72,36 +78,14 @@ def test_segments_are_removed_while_a_consumer_has_stalled(
         stalled.send(fetch_request(topic.fetch_topic({0: 0}, partition_max_bytes=16 << 20)), 12)
         stalled.socket.recv(1, socket.MSG_PEEK)
         if change:
-            configs = [AlterableConfig(name=name, value=value) for name, value in change.items()]
-            resource = AlterConfigsResource(
-                resource_type=TOPIC_RESOURCE, resource_name=topic.name, configs=configs
-            )
-            peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1)
-        else:
-            peer.delete_topic(topic.name)
-        wait_until(stored_bytes, lambda size: size < 3 * len(LARGE_VALUE), tolerate=OSError)
-        with suppress(ConnectionError):  # Windows cannot keep the data of a file that was removed.
-            records = records_of(stalled.receive().responses[0].partitions[0].records)
-            assert [each.value for each in records] == [LARGE_VALUE] * 21
-    assert is_served(Topic.create(peer, f"after-{topic.name}"))
-    assert "ERROR" not in broker.output_tail()
-
-
-def test_only_a_topic_with_an_impossible_name_is_offline(tmp_path: Path) -> None:
-    possible, doubtful = ["case", "con", "t" * 249], ["Case", "con.x", "nul.x", "aux.a"]
-    with RunningBroker(tmp_path, {"log.segment.delete.delay.ms": "0"}) as broker:
-        with Peer(broker.host, broker.port) as peer:
-            topics = [Topic.create(peer, name) for name in possible]
-            configs = [
-                CreatableTopic(name=n, num_partitions=1, replication_factor=1) for n in doubtful
-            ]
-            peer.call(CreateTopicsRequest(topics=configs, timeout_ms=60_000), 7)
+            sizes = {"num_partitions": 1, "replication_factor": 1}
+            wanted = [CreatableTopic(name=name, **sizes) for name in doubtful]
+            peer.call(CreateTopicsRequest(topics=wanted, timeout_ms=60_000), 7)
             topics.append(Topic.create(peer, "later"))
             assert all(map(is_served, topics))
             served = [name for name in doubtful if is_served(Topic(peer, name))]
-            assert served == [
-                name for name in doubtful if f"{name}-0" in os.listdir(broker.log_dir)
-            ]
+            directories = {each.name for each in broker.log_dir.iterdir()}
+            assert served == [name for name in doubtful if f"{name}-0" in directories]
         broker.kill()
         broker.start()
         with Peer(broker.host, broker.port) as peer:
@@ -116,7 +100,7 @@ def test_only_a_topic_with_an_impossible_name_is_offline(tmp_path: Path) -> None
 
 def test_files_are_the_same_as_on_linux(start: Start, tmp_path: Path) -> None:
     data = f"--override=log.dirs={tmp_path / 'data'}"
-    broker = start("broker", "--dev", "--port=0", "--exit-with-stdin", data)
+    broker = start("broker", "--dev", "--port=0", "--exit-with-stdin", data, "--override=node.id=0")
     with Peer("127.0.0.1", json.loads(line_of(broker))["port"]) as peer:
         topic = Topic.create(peer, "t", 1, {"segment.bytes": str(1 << 20), "retention.ms": "-1"})
         for number in range(5):

@@ -89,10 +89,8 @@ def test_up_serves_the_console_and_a_registry_for_avro(start: Start, tmp_path: P
     ports = ["--port=0", "--console-port=0", "--registry-port=0"]
     up = start("up", "--brokers=1", "--console", "--registry", *ports, f"--data={tmp_path}")
     said = "".join(line_of(up) for _ in range(3))
-    console, registry, bootstrap = (
-        re.findall(rf"{words} (\S+?);?\s", said)[0]
-        for words in ("console is at", "registry is at", "listens on")
-    )
+    urls = dict(re.findall(r"(\w+) is at (\S+)", said))
+    console, registry = urls["console"], urls["registry"]
     with urlopen(console) as page:
         assert page.headers.get_content_type() == "text/html"
         script = re.findall(r'<script[^>]* src="([^"]+)"', page.read().decode())[0]

@@ -85,8 +85,9 @@ class Project:
         return [self.python, "-m", "pytest", "-q", "-p", "minikafka.testing.plugin", *words]
 
     def pids(self) -> list[int]:
+        """Return the project's processes on Linux. `tests/platforms` covers the other systems."""
         found = []
-        for path in Path("/proc").glob("[0-9]*"):
+        for path in Path("/proc").glob("[0-9]*") if sys.platform == "linux" else ():
             with suppress(OSError):  # it has ended, or is another user's
                 if (path / "cwd").readlink() == self.directory:
                     found.append(int(path.name))

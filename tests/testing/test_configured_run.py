@@ -209,6 +209,7 @@ def test_missing_codec_fails_without_retrying(project):
     assert "1 passed" in project.run(*project.pytest(project.write("test_it.py", NO_CODEC)))
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="the example has a POSIX path")
 def test_documented_conftest_for_older_python(project):
     project.write("conftest.py", recipe("conftest.py"))
     (project.directory / ".minikafka").symlink_to(sys.prefix)

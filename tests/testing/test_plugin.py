@@ -2,6 +2,7 @@
 
 import os
 import signal
+import sys
 
 import pytest
 from harness.waiting import wait_until
@@ -75,7 +76,7 @@ def test_the_examples_pass_and_a_failure_shows_the_events(project):
 def test_documented_failure_prints_the_timeout_and_the_events(project):
     file = project.write("test_orders.py", recipe("test_orders.py"))
     output = project.run(*project.pytest(file), code=1)
-    page = (ROOT / "docs/testing.md").read_text()
+    page = (ROOT / "docs/testing.md").read_text("utf-8")
     for text in (
         "WaitTimeout: timed out after 2 s: topic orders has only 1 of 2 expected records",
         "- Kafka cluster events -",
@@ -115,6 +116,7 @@ def test_only_selected_tests_start_the_fork_server_early(project, chosen):
     assert "1 passed" in project.run(*project.pytest(f"{file}::{chosen}"))
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="it finds the processes in /proc")
 def test_nothing_is_left_after_sigkill(project):
     with project.start(*project.pytest("-s", project.write("test_it.py", HANGING))) as run:
         try:
@@ -127,14 +129,17 @@ def test_nothing_is_left_after_sigkill(project):
 
 @pytest.mark.parametrize("command", ["broker --dev", "up --faults --brokers 1"])
 def test_temporary_broker_exits_with_its_parent(project, command):
-    script = f"{project.python} -m minikafka {command} --port 0 2>/dev/null; true"
+    words = [project.python, "-m", "minikafka", *command.split(), "--port=0"]
+    script = f"import subprocess; subprocess.run({words!r}, stderr=subprocess.DEVNULL)"
     abandoned = project.temporary / "minikafka-testing-abandoned"
     if "--faults" in command:
         abandoned.mkdir()
         (abandoned / "locked").touch()
-    with project.start("sh", "-c", script) as shell:
+    with project.start(project.python, "-c", script) as parent:
         try:
-            assert shell.stdout.readline().startswith('{"event": "ready", "bootstrap": "127.0.0.1:')
+            assert parent.stdout.readline().startswith(
+                '{"event": "ready", "bootstrap": "127.0.0.1:'
+            )
         finally:
-            shell.kill()
+            parent.kill()
     wait_until(lambda: not project.leftovers())

@@ -2,6 +2,7 @@
 
 import json
 import stat
+import sys
 from contextlib import closing
 from pathlib import Path
 
@@ -83,7 +84,8 @@ async def test_every_client_authenticates_and_gets_its_users_permissions(launche
         assert fourth.flush(PATIENCE_S) == 0
         del fourth
         cluster.assert_values("orders", ["sdk", "aiokafka", "kafka-python", "librdkafka"])
-        assert modes(Path(cluster.keys.directory)) == {0o700, 0o600}
+        if sys.platform != "win32":  # There, the user's temporary directory is private.
+            assert modes(Path(cluster.keys.directory)) == {0o700, 0o600}
 
 
 @pytest.mark.parametrize("kind", ["plain", "scram"])
@@ -203,7 +205,7 @@ def test_invalid_options_raise_helpful_errors(security, message):
 def test_the_flag_and_the_marker_secure_the_fixtures(tmp_path):
     project = Project(tmp_path)
     command = project.pytest("--minikafka-security=scram", project.write("test_it.py", MARKED))
-    blocks = (ROOT / "docs/testing.md").read_text().split("```")[1::2]
+    blocks = (ROOT / "docs/testing.md").read_text("utf-8").split("```")[1::2]
     example = next(block for block in blocks if "mark.kafka(security=" in block)
     command.append(project.write("test_manual.py", example.removeprefix("python")))
     assert "2 passed" in project.run(*command)

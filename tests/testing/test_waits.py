@@ -1,13 +1,13 @@
 """Every wait has a timeout with a useful message, and the events include the brokers' log lines."""
 
 import gc
-import os
 import socket
 import struct
 import weakref
 
 import pytest
 from harness.waiting import wait_until
+from platforms.programs import is_running
 from testing.foreign_clients import PATIENCE_S
 
 from minikafka.testing import (
@@ -145,8 +145,7 @@ def test_a_started_cluster_runs_until_it_is_closed(launcher):
     cluster().close()
     gc.collect()
     assert cluster() is None
-    with pytest.raises(ProcessLookupError):
-        os.kill(pid, 0)
+    assert not is_running(pid)
 
 
 @pytest.mark.parametrize("options", [{"retries": 0}, {"acks": 0}, {"enable_idempotence": True}])

@@ -193,7 +193,7 @@ def atomic_appends(directory: str) -> Iterator[None]:
     Windows releases the mutex of a process that is killed, but not of one that is paused. So pause
     a process only while you hold the mutex.
     """
-    mutex = _KERNEL32.CreateMutexW(None, False, f"minikafka-{directory.rpartition('/')[2]}")
+    mutex = _KERNEL32.CreateMutexW(None, False, f"minikafka-{os.path.basename(directory)}")
     if mutex is None:
         raise ctypes.WinError(ctypes.get_last_error())
     try:

@@ -38,6 +38,7 @@ _WHEELS = (
     "pytest",
     "pytest-asyncio",
     "pytest-timeout",
+    "pytest-xdist",
     "time-machine",
 )
 

@@ -43,7 +43,7 @@ def play(text: str) -> str:
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
 def test_output_matches_transcript(path: Path) -> None:
-    expected = path.read_text()
+    expected = path.read_text("utf-8")
     assert play(expected) == expected
 
 

@@ -150,7 +150,7 @@ def play(text: str) -> str:
 
 @pytest.mark.parametrize("path", sorted(HERE.glob("*.txt")), ids=lambda path: path.stem)
 def test_transcript_matches_the_actual_output(path: Path) -> None:
-    expected = path.read_text()
+    expected = path.read_text("utf-8")
     assert play(expected) == expected
 
 
