@@ -1,10 +1,11 @@
-"""A broker keeps its log directory online under the file rules of the system that runs the tests."""
+"""A broker keeps its log directory online under the file rules of the current system."""
 
 import json
 import re
 import socket
 import zlib
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -15,6 +16,11 @@ from platforms.programs import Start, line_of
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from minikafka.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
 from minikafka.records.builder import build_batch
 
 TOPIC_RESOURCE = 2
@@ -78,6 +84,26 @@ def test_segments_are_removed_while_a_consumer_has_stalled(
         stalled.send(fetch_request(topic.fetch_topic({0: 0}, partition_max_bytes=16 << 20)), 12)
         stalled.socket.recv(1, socket.MSG_PEEK)
         if change:
+            configs = [AlterableConfig(name=name, value=value) for name, value in change.items()]
+            resource = AlterConfigsResource(
+                resource_type=TOPIC_RESOURCE, resource_name=topic.name, configs=configs
+            )
+            peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1)
+        else:
+            peer.delete_topic(topic.name)
+        wait_until(stored_bytes, lambda size: size < 3 * len(LARGE_VALUE), tolerate=OSError)
+        with suppress(ConnectionError):  # Windows cannot keep the data of a file that was removed.
+            records = records_of(stalled.receive().responses[0].partitions[0].records)
+            assert [each.value for each in records] == [LARGE_VALUE] * 21
+    assert is_served(Topic.create(peer, f"after-{topic.name}"))
+    assert "ERROR" not in broker.output_tail()
+
+
+def test_only_a_topic_with_an_impossible_name_is_offline(tmp_path: Path) -> None:
+    possible, doubtful = ["case", "con", "t" * 249], ["Case", "con.x", "nul.x", "aux.a"]
+    with RunningBroker(tmp_path, {"log.segment.delete.delay.ms": "0"}) as broker:
+        with Peer(broker.host, broker.port) as peer:
+            topics = [Topic.create(peer, name) for name in possible]
             sizes = {"num_partitions": 1, "replication_factor": 1}
             wanted = [CreatableTopic(name=name, **sizes) for name in doubtful]
             peer.call(CreateTopicsRequest(topics=wanted, timeout_ms=60_000), 7)

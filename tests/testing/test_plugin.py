@@ -137,9 +137,8 @@ def test_temporary_broker_exits_with_its_parent(project, command):
         (abandoned / "locked").touch()
     with project.start(project.python, "-c", script) as parent:
         try:
-            assert parent.stdout.readline().startswith(
-                '{"event": "ready", "bootstrap": "127.0.0.1:'
-            )
+            ready = parent.stdout.readline()
+            assert ready.startswith('{"event": "ready", "bootstrap": "127.0.0.1:')
         finally:
             parent.kill()
     wait_until(lambda: not project.leftovers())
