@@ -46,9 +46,12 @@ def test_snapshots_the_clock_and_faults_work() -> None:
             producer.send("t" * 249, b"long")
         saved = cluster.snapshot()
         host, port = cluster.bootstrap.split(":")
-        with cluster.faults.pause(1), Wire(host, int(port), 0.2) as wire:
-            with pytest.raises(TimeoutError):
-                wire.api_versions()
+        with (
+            cluster.faults.pause(1),
+            Wire(host, int(port), 0.2) as wire,
+            pytest.raises(TimeoutError),
+        ):
+            wire.api_versions()
         pid = cluster.pids[1]
         with cluster.faults.kill(1):
             assert not is_running(pid)

@@ -125,10 +125,12 @@ def _environment() -> dict[str, str]:
         "CONDA_OVERRIDE_WIN": "10",
         "WINEPREFIX": str(HOME / "prefix"),
         "WINEDEBUG": "-all",
-        # Wine must neither offer to download .NET and a browser, nor wait in its debugger.
-        "WINEDLLOVERRIDES": "mscoree=;mshtml=;winedbg.exe=",
+        # Wine must neither offer to download .NET and a browser, nor wait in its debugger. Its
+        # mount manager is not needed, and would be asked for a volume's label on every `os.stat`.
+        "WINEDLLOVERRIDES": "mscoree=;mshtml=;winedbg.exe=;mountmgr.sys=",
         "WINEPATH": f"Z:{_PYTHON}/Library/bin",
         "LC_ALL": "C.UTF-8",  # Wine encodes file names according to the locale.
+        "MINIKAFKA_TEST_TIMEOUT": "120s",  # Processes start slowly under Wine on a busy machine.
         "PYTHONPATH": f"Z:{PROJECT}/tests",
         "PYTHONPYCACHEPREFIX": f"Z:{HOME}/bytecode",
     }
