@@ -111,7 +111,9 @@ class _Connection(asyncio.Protocol):
             try:
                 await self._closed.wait()
             finally:
-                transport.abort()
+                # asyncio's `abort` raises after a `close` that had to wait for buffered data.
+                if not self._closed.is_set():
+                    transport.abort()
 
     def abort(self) -> None:
         self._task.cancel()

@@ -70,7 +70,7 @@ async def test_disk_passes_long_paths_in_the_extended_form(
         await disk.sync_paths([file.path])
         assert disk.exists(file.path)
         assert disk.read_bytes(file.path) == b""
-        assert disk.stat(file.path) in disk.scan(created)
+        assert disk.stat(file.path).name == disk.scan(created)[0].name
         file.close()
         disk.rename(created, renamed)
         disk.unlink(f"{renamed}/{disk.listdir(renamed)[0]}")

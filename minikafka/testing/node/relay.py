@@ -125,7 +125,8 @@ class Relay(asyncio.Protocol):
 
     def drop(self) -> None:
         """Close both ends immediately and discard the data in transit."""
-        self._transport.abort()
+        if self.has_socket:
+            self._transport.abort()
         self.has_socket = False
         self._end_inner()
 

@@ -40,6 +40,9 @@ class Site:
         if request.path == "/wait":
             self.entered.release()
             await self.released.wait()
+        if request.path == "/large":
+            request.transport.write(bytes(16 << 20))
+            request.transport.close()
         return web.Response(text="done")
 
     async def send(self, data: bytes, tls=None) -> asyncio.StreamReader:
@@ -99,3 +102,11 @@ async def test_an_unfinished_tls_handshake_counts_as_idle(site, tmp_path):
     idle = await site.send(b"")
     await (await site.send(GET, client_context(root))).readuntil(b"done")
     await until_closed(idle)
+
+
+async def test_closing_a_connection_with_buffered_data_logs_no_error(caplog):
+    async with AsyncExitStack() as stack:
+        site = Site(stack)
+        await site.start()
+        assert len(await until_closed(await site.send(GET.replace(b"/ ", b"/large ")))) == 16 << 20
+    assert "connection failed" not in caplog.text
