@@ -2,10 +2,10 @@
 subprocesses.
 """
 
-import socket
 import sys
 
 import pytest
+from harness.broker import free_port
 from testing.projects import Project, recipe
 
 CONFTEST = """
@@ -164,15 +164,12 @@ def test_documented_options_give_all_tests_one_cluster(project):
 
 def test_xdist_workers_get_own_clusters_and_share_the_fixed_port(project):
     project.write("conftest.py", CONFTEST)
-    with socket.socket() as held:  # as the kit holds its ports
-        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        held.bind(("127.0.0.1", 0))
-        port = held.getsockname()[1]
-        # As if a worker had started this run.
-        project.environment |= {"FIXED": str(port), "PYTEST_XDIST_WORKER": "gw7"}
-        flags = (f"--minikafka-port={port}", "--minikafka-env=KAFKA_BOOTSTRAP_SERVERS")
-        xdist = ("-p", "xdist.plugin", "-n2", "--dist=each")
-        output = project.run(*project.pytest(*xdist, *flags, project.write("test_it.py", WORKER)))
+    port = free_port()
+    # As if a worker had started this run.
+    project.environment |= {"FIXED": str(port), "PYTEST_XDIST_WORKER": "gw7"}
+    flags = (f"--minikafka-port={port}", "--minikafka-env=KAFKA_BOOTSTRAP_SERVERS")
+    xdist = ("-p", "xdist.plugin", "-n2", "--dist=each")
+    output = project.run(*project.pytest(*xdist, *flags, project.write("test_it.py", WORKER)))
     addresses = {path.read_text() for path in project.directory.glob("*.address")}
     assert len(addresses - {f"127.0.0.1:{port}"}) == 2
     assert f"the workers shared the cluster on port {port}" in output
