@@ -122,7 +122,7 @@ class Children:
             os.kill(pid, signal.SIGCONT)
 
     def kill(self, pid: int) -> None:
-        """Kill a child, and wait until it has exited."""
+        """Kill a child, and wait until it has exited. Close its socket first."""
         if pid in self._pids:
             self._pids.remove(pid)
             os.kill(pid, signal.SIGKILL)

@@ -99,6 +99,7 @@ def adopt_socket(token: bytes, descriptors: list[int]) -> socket.socket:
 _CHILD_PROGRAM: Final = f"""\
 import gc, sys; gc.disable(); sys.path[:] = sys.argv[1:]
 from {__name__} import run_child; run_child()"""
+_EXIT_WAIT_S: Final = 2
 _SUSPEND_RESUME: Final = 0x800
 _EXTENDED_LIMIT_INFORMATION: Final = 9
 _KILL_ON_JOB_CLOSE: Final = 0x2000
@@ -120,6 +121,7 @@ class _JobLimits(ctypes.Structure):
 class Children:
     def __init__(self, preloaded: str, private: socket.socket) -> None:
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
+        self._paused: set[int] = set()
         # Children inherit the job, so Windows kills them if this process is killed. That matters
         # for a paused child, which cannot notice that its socket has closed. Without the job,
         # everything else still works, so errors are ignored.
@@ -139,9 +141,11 @@ class Children:
         return process.pid
 
     def pause(self, pid: int) -> None:
+        self._paused.add(pid)
         self._apply(_NTDLL.NtSuspendProcess, pid)
 
     def resume(self, pid: int) -> None:
+        self._paused.discard(pid)
         self._apply(_NTDLL.NtResumeProcess, pid)
 
     def _apply(self, function: Any, pid: int) -> None:
@@ -151,7 +155,14 @@ class Children:
             _winapi.CloseHandle(process)
 
     def kill(self, pid: int) -> None:
+        """Give the child a moment to notice its closed socket, on which it exits without cleanup.
+
+        Wine leaks the ports of a process that is terminated just as `select` returns.
+        """
         if process := self._processes.pop(pid, None):
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(0 if pid in self._paused else _EXIT_WAIT_S)
+            self._paused.discard(pid)
             process.kill()
             process.wait()
 

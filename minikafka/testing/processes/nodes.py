@@ -102,10 +102,8 @@ class Nodes:
         with self._lock:
             if node in self.pids:
                 self.paused.discard(node)
-                try:
-                    self._launcher.call("kill", self.pids.pop(node))
-                finally:
-                    self._channels.pop(node).close()
+                self._channels.pop(node).close()
+                self._launcher.call("kill", self.pids.pop(node))
 
     def pause(self, node: int) -> None:
         """Freeze the node's process."""

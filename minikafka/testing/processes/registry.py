@@ -65,10 +65,10 @@ class RegistryProcess:
         with self._lock:
             process, self._process, self._is_closed = self._process, None, True
             if process is not None:
+                process[1].close()
                 # If the fork server has died, the process exits when its channel closes.
                 with suppress(ClusterError):
                     self._launcher.call("kill", process[0])
-                process[1].close()
 
     def _call(self, command: str, *arguments: object) -> Any:
         assert self._process is not None, "the process must have been started"

@@ -18,7 +18,7 @@ SUITES = {
     "kit": (*_PYTEST, *_REPORTING, "tests/testing"),
     "scenarios": (*_PYTEST, *_REPORTING, "tests/scenarios"),
     "avro": (*_PYTEST, *_REPORTING, "tests/unit/client/schema_registry/test_avro_limits.py"),
-    "kills": ("-m", "long_runs.cluster_kills", "--faults=kills", "--rate=200"),
+    "kills": ("-m", "long_runs.windows.kills", "--faults=kills", "--rate=200"),
 }
 
 
