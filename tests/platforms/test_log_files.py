@@ -101,27 +101,25 @@ def test_segments_are_removed_while_a_consumer_has_stalled(
 
 def test_only_a_topic_with_an_impossible_name_is_offline(tmp_path: Path) -> None:
     possible, doubtful = ["case", "con", "t" * 249], ["Case", "con.x", "nul.x", "aux.a"]
-    with RunningBroker(tmp_path, {"log.segment.delete.delay.ms": "0"}) as broker:
-        with Peer(broker.host, broker.port) as peer:
-            topics = [Topic.create(peer, name) for name in possible]
-            sizes = {"num_partitions": 1, "replication_factor": 1}
-            wanted = [CreatableTopic(name=name, **sizes) for name in doubtful]
-            peer.call(CreateTopicsRequest(topics=wanted, timeout_ms=60_000), 7)
-            topics.append(Topic.create(peer, "later"))
-            assert all(map(is_served, topics))
-            served = [name for name in doubtful if is_served(Topic(peer, name))]
-            directories = {each.name for each in broker.log_dir.iterdir()}
-            assert served == [name for name in doubtful if f"{name}-0" in directories]
-        broker.kill()
-        broker.start()
-        with Peer(broker.host, broker.port) as peer:
-            for name in [*doubtful, possible[-1]]:
-                peer.delete_topic(name)
-            assert is_served(Topic.create(peer, "last"))
-            kept = Topic(peer, "case")
-            assert is_served(kept)
-            assert [each.value for each in records_of(kept.fetch(0).records)] == [b"case"] * 2
-            wait_until(lambda: not list(broker.log_dir.glob("ttt*")))
+    settings = {"log.segment.delete.delay.ms": "0"}
+    with RunningBroker(tmp_path, settings) as broker, Peer(broker.host, broker.port) as peer:
+        topics = [Topic.create(peer, name) for name in possible]
+        sizes = {"num_partitions": 1, "replication_factor": 1}
+        wanted = [CreatableTopic(name=name, **sizes) for name in doubtful]
+        peer.call(CreateTopicsRequest(topics=wanted, timeout_ms=60_000), 7)
+        topics.append(Topic.create(peer, "later"))
+        assert all(map(is_served, topics))
+        served = [name for name in doubtful if is_served(Topic(peer, name))]
+        directories = {each.name for each in broker.log_dir.iterdir()}
+        assert served == [name for name in doubtful if f"{name}-0" in directories]
+    with RunningBroker(tmp_path, settings) as broker, Peer(broker.host, broker.port) as peer:
+        for name in [*doubtful, possible[-1]]:
+            peer.delete_topic(name)
+        assert is_served(Topic.create(peer, "last"))
+        kept = Topic(peer, "case")
+        assert is_served(kept)
+        assert [each.value for each in records_of(kept.fetch(0).records)] == [b"case"] * 2
+        wait_until(lambda: not list(broker.log_dir.glob("ttt*")))
 
 
 def test_files_are_the_same_as_on_linux(start: Start, tmp_path: Path) -> None:
