@@ -102,6 +102,7 @@ def file_transfer(size_mib: int) -> Iterator[FileTransfer]:
 
 
 def _bytes_read_from_disk() -> int:
-    if sys.platform == "win32":
-        raise ExperimentError(_NOT_ON_WINDOWS)
-    return resource.getrusage(resource.RUSAGE_SELF).ru_inblock * _BLOCK_BYTES
+    blocks = 0
+    if sys.platform != "win32":  # The experiment does not start on Windows.
+        blocks = resource.getrusage(resource.RUSAGE_SELF).ru_inblock
+    return blocks * _BLOCK_BYTES

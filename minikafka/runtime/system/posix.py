@@ -183,6 +183,7 @@ INTERRUPT_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 """The signals with which a user or a service manager asks a process to stop."""
 HANGUP: Final[signal.Signals] = signal.SIGHUP
 """The signal that stands for the loss of the terminal or of the parent process."""
+RUNS_BATCH_FILES: Final[bool] = False
 SHIELDED_CHILD: Final[dict[str, Any]] = {"start_new_session": True}
 """The arguments of `subprocess.Popen` that keep the terminal's signals away from the child."""
 

@@ -211,6 +211,7 @@ def map_memory(size: int) -> mmap.mmap:
 INTERRUPT_SIGNALS: Final = (signal.SIGINT, signal.SIGBREAK)
 HANGUP: Final[signal.Signals] = signal.SIGTERM
 """Windows has no SIGHUP. SIGTERM is free for this role, because no other process can send it."""
+RUNS_BATCH_FILES: Final[bool] = True
 SHIELDED_CHILD: Final[dict[str, Any]] = {
     # A process group only shields from Ctrl-C. A hidden console also shields from Ctrl-Break.
     "creationflags": subprocess.CREATE_NEW_PROCESS_GROUP | subprocess.CREATE_NO_WINDOW

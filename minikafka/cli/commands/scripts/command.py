@@ -10,6 +10,7 @@ from typing import Final
 
 from minikafka.cli.commands.scripts.names import SCRIPTS
 from minikafka.cli.exits import OK, ToolError
+from minikafka.runtime.system import RUNS_BATCH_FILES
 from minikafka.wording import some_of
 
 _MARK: Final = "Written by `minikafka scripts`."
@@ -22,7 +23,7 @@ def run(options: Namespace) -> int:
     software, such as Kafka's own script.
     """
     directory = Path(options.directory)
-    files = launchers(sys.executable, windows=sys.platform == "win32")
+    files = launchers(sys.executable, windows=RUNS_BATCH_FILES)
     if taken := [name for name in files if _is_foreign(directory / name)]:
         raise ToolError(f"{directory} already contains {some_of(taken, 3)}; nothing was written")
     directory.mkdir(parents=True, exist_ok=True)
