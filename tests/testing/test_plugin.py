@@ -2,6 +2,7 @@
 
 import os
 import signal
+import sys
 
 import pytest
 from harness.waiting import wait_until
@@ -23,17 +24,12 @@ def test_has_a_new_broker_and_leaks(kafka, pytestconfig):
     leaked.__enter__()
     pytestconfig.add_cleanup(lambda: leaked.__exit__(None, None, None))
 """
-ON_WINDOWS = """
+WITHOUT_FIXTURE = """
 import sys
 
 def test_nothing_is_imported():
     ours = [name for name in sys.modules if name.startswith(("minikafka", "msgpack", "uvloop"))]
     assert sorted(ours) == ["minikafka", "minikafka.testing", "minikafka.testing.plugin"]
-
-def test_asks(request, monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setattr(sys, "platform", "win32")
-        request.getfixturevalue("kafka")
 """
 HEAD_START = """
 import sys
@@ -80,7 +76,7 @@ def test_the_examples_pass_and_a_failure_shows_the_events(project):
 def test_documented_failure_prints_the_timeout_and_the_events(project):
     file = project.write("test_orders.py", recipe("test_orders.py"))
     output = project.run(*project.pytest(file), code=1)
-    page = (ROOT / "docs/testing.md").read_text()
+    page = (ROOT / "docs/testing.md").read_text("utf-8")
     for text in (
         "WaitTimeout: timed out after 2 s: topic orders has only 1 of 2 expected records",
         "- Kafka cluster events -",
@@ -91,10 +87,8 @@ def test_documented_failure_prints_the_timeout_and_the_events(project):
         assert text in output, output
 
 
-def test_only_tests_with_a_fixture_import_the_kit_or_fail_on_windows(project):
-    output = project.run(*project.pytest(project.write("test_it.py", ON_WINDOWS)), code=1)
-    assert "1 failed, 1 passed" in output, output
-    assert "\nminikafka's broker needs Linux or macOS; on Windows, use WSL.\n" in output
+def test_only_tests_with_a_fixture_import_the_kit(project):
+    assert "1 passed" in project.run(*project.pytest(project.write("test_it.py", WITHOUT_FIXTURE)))
 
 
 def test_fork_server_starts_with_the_first_file_that_uses_a_fixture(project):
@@ -122,6 +116,7 @@ def test_only_selected_tests_start_the_fork_server_early(project, chosen):
     assert "1 passed" in project.run(*project.pytest(f"{file}::{chosen}"))
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="it finds the processes in /proc")
 def test_nothing_is_left_after_sigkill(project):
     with project.start(*project.pytest("-s", project.write("test_it.py", HANGING))) as run:
         try:
@@ -134,14 +129,16 @@ def test_nothing_is_left_after_sigkill(project):
 
 @pytest.mark.parametrize("command", ["broker --dev", "up --faults --brokers 1"])
 def test_temporary_broker_exits_with_its_parent(project, command):
-    script = f"{project.python} -m minikafka {command} --port 0 2>/dev/null; true"
+    words = [project.python, "-m", "minikafka", *command.split(), "--port=0"]
+    script = f"import subprocess; subprocess.run({words!r}, stderr=subprocess.DEVNULL)"
     abandoned = project.temporary / "minikafka-testing-abandoned"
     if "--faults" in command:
         abandoned.mkdir()
         (abandoned / "locked").touch()
-    with project.start("sh", "-c", script) as shell:
+    with project.start(project.python, "-c", script) as parent:
         try:
-            assert shell.stdout.readline().startswith('{"event": "ready", "bootstrap": "127.0.0.1:')
+            ready = parent.stdout.readline()
+            assert ready.startswith('{"event": "ready", "bootstrap": "127.0.0.1:')
         finally:
-            shell.kill()
+            parent.kill()
     wait_until(lambda: not project.leftovers())

@@ -27,6 +27,9 @@ pread = os.pread
 pwrite = os.pwrite
 pwritev = os.pwritev
 
+native_path: Final[Callable[[str], str]] = os.fspath
+"""Returns the form of a path that system calls accept, however long the path is."""
+
 
 def sendfile(socket_fd: int, fd: int, position: int, size: int) -> int:
     """Send a range of a file to a socket, and return the number of bytes sent."""
@@ -180,6 +183,7 @@ INTERRUPT_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 """The signals with which a user or a service manager asks a process to stop."""
 HANGUP: Final[signal.Signals] = signal.SIGHUP
 """The signal that stands for the loss of the terminal or of the parent process."""
+RUNS_BATCH_FILES: Final[bool] = False
 SHIELDED_CHILD: Final[dict[str, Any]] = {"start_new_session": True}
 """The arguments of `subprocess.Popen` that keep the terminal's signals away from the child."""
 
