@@ -12,12 +12,19 @@ LONG_PYTEST := $(PYTEST) --timeout=3600
 # These unit tests start processes, or try every version of every API or every codec.
 NOT_QUICK := node/test_main_process.py node/test_process_logging.py api/test_every_version.py \
 	controller_runtime/test_controller_listener.py records/test_compression.py
+# For other systems, mypy checks only the files that use a module whose contents depend on the
+# system. It still reads the signatures in the files that those import.
+SYSTEM_IMPORTS := -e '^ *(import|from) (ctypes|errno|fcntl|grp|mmap|os|pwd|resource|select|selectors)\b' \
+	-e '^ *(import|from) (signal|socket|stat|subprocess|sys|termios|time|uvloop)\b' -e _unix_ \
+	-e 'minikafka\.runtime\.(children|fast_loop|system|unpatched)'
+MYPY_FOR = $(BIN)/mypy --platform $(1) --cache-dir .mypy_cache/$(1) --follow-imports silent \
+	$$(grep -rlE --include='*.py' $(SYSTEM_IMPORTS) minikafka clients)
 
 # The tests start many processes, which are much faster with cached bytecode.
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools metrics test-kit image bench answers clean
+.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools metrics test-kit windows image bench answers clean
 
 ##@ Every day
 
@@ -39,8 +46,8 @@ check: $(VENV)/.check  ## check formatting, lint, types, import layers, style ru
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
-	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
-	$(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32 --exclude minikafka/testing/ --follow-imports silent
+	$(call MYPY_FOR,darwin)
+	$(call MYPY_FOR,win32)
 	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -m test_tidy \
 		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison metrics)
 	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples
@@ -132,6 +139,9 @@ console: browser foreign  ## run all scenes, test the console on Apache Kafka an
 test-kit: $(VENV)/.test  ## try the wheel's pytest plugin in empty projects and with eight workers
 	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.installations $(KIT_PYTHONS)
 	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.parallel_runs
+
+windows: $(VENV)/.test  ## test a Windows Python under Wine; needs micromamba, and root to install Wine
+	PYTHONPATH=tests $(BIN)/python -m long_runs.windows $(WINDOWS_ARGS)
 
 image: $(VENV)/.test  ## build the container image and run it with public compose files; needs root; ten minutes
 	$(INSTALL) 'pyyaml>=6'

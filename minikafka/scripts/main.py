@@ -11,13 +11,14 @@ from io import TextIOWrapper
 from minikafka.cli.commands.scripts.names import CLASS_OF_SCRIPT, SCRIPTS
 from minikafka.cli.exits import FAILED, INTERRUPTED, OK, ToolError
 from minikafka.runtime.printable import printable
+from minikafka.runtime.system import is_broken_stdout
 
 
 def main(words: Sequence[str]) -> int:
     """Run the script that the first word names. As in Kafka, every failure has the status 1."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):
-            stream.reconfigure(encoding="utf-8", errors="surrogateescape")
+            stream.reconfigure(encoding="utf-8", errors="surrogateescape", newline="\n")
     try:
         name, arguments = _script(words)
         module = name.removeprefix("kafka-").replace("-", "_")
@@ -28,11 +29,11 @@ def main(words: Sequence[str]) -> int:
         return FAILED if end.code else OK
     except KeyboardInterrupt:
         return INTERRUPTED
-    except BrokenPipeError:
-        # Java ignores a closed pipe, so `kafka-topics --list | grep -q NAME` passes with pipefail.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return OK
     except (ToolError, OSError) as error:
+        if isinstance(error, OSError) and is_broken_stdout(error):
+            # Java ignores a closed pipe, so `kafka-topics --list | grep -q X` passes with pipefail.
+            os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+            return OK
         print(printable(str(error)), file=sys.stderr)
         return FAILED
 
