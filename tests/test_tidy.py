@@ -93,6 +93,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/registry/api/server.py", rules.exceptions, "Exception", _SUPERVISION),
     ("minikafka/registry/api/server.py", rules.supervised, "threads", "the parsers would block"),
     ("minikafka/testing/cluster.py", rules.sizes, "Cluster", _SDK),
+    ("minikafka/scripts/admin.py", rules.sizes, "ScriptAdmin", "it inherits those of Admin"),
     ("minikafka/operations/schema_codecs/*", rules.imports, "inside", _OPTIONAL),
     ("minikafka/operations/schema_codecs/protobuf.py", rules.imports, "import_module", _OPTIONAL),
     ("minikafka/registry/formats/parsing.py", rules.imports, "import_module", _OPTIONAL),
