@@ -38,6 +38,8 @@ def start_thread_beside_gevent(work: Callable[[], None]) -> None:
         finally:
             sys.modules["gevent"].get_hub().destroy(destroy_loop=True)
 
+    # The first hub imports gevent's event loop, which fails if two threads do it at the same time.
+    sys.modules["gevent"].get_hub()
     without_gevent("_thread", "start_new_thread")(run, ())
 
 

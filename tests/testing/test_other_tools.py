@@ -32,7 +32,8 @@ CLOCKS = [
     freezegun.freeze_time("2100-01-01", auto_tick_seconds=60),
     time_machine.travel("2100-01-01", tick=False),
     mock.patch.multiple(
-        "time", sleep=None, monotonic=lambda: 5, clock_gettime=lambda clock: 5, time=lambda: 5
+        "time", sleep=None, monotonic=lambda: 5, clock_gettime=lambda clock: 5, time=lambda: 5,
+        create=True,  # Windows has no clock_gettime.
     ),
 ]
 

@@ -8,7 +8,9 @@ import shutil
 import subprocess
 import sys
 from importlib.metadata import distribution
+from io import BytesIO
 from pathlib import Path
+from zipfile import ZipFile
 
 PROJECT = Path(__file__).parents[3]
 PYTHON_VERSION = "3.12"
@@ -85,6 +87,15 @@ def _link_checkout() -> None:
     info.mkdir(exist_ok=True)
     for name in ("METADATA", "entry_points.txt"):
         (info / name).write_text(installed.read_text(name) or "")
+    # A command is pip's launcher, followed by a line that names Python and by a zipped program.
+    launcher = Path(str(distribution("pip").locate_file("pip/_vendor/distlib/t64.exe")))
+    python_line = f'#!"Z:{_PYTHON}/python.exe"\n'.encode()
+    for command in installed.entry_points.select(group="console_scripts"):
+        program = f"from {command.module} import {command.attr}\nraise SystemExit({command.attr}())"
+        with ZipFile(archive := BytesIO(), "w") as zipped:
+            zipped.writestr("__main__.py", program)
+        parts = [launcher.read_bytes(), python_line, archive.getvalue()]
+        (_PYTHON / f"{command.name}.exe").write_bytes(b"".join(parts))
 
 
 def run_python(*arguments: str) -> int:
