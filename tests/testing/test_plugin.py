@@ -70,7 +70,8 @@ def test_the_examples_pass_and_a_failure_shows_the_events(project):
     ]
     assert "test_has_a_new_broker_and_leaks left the client 'leak' open" in output
     assert output.count("left the client") == 1, output
-    assert project.leftovers() == []
+    # On Windows, the example's `terminate` kills its broker, whose temporary directory remains.
+    assert len(project.leftovers()) == (sys.platform == "win32")
 
 
 def test_documented_failure_prints_the_timeout_and_the_events(project):
