@@ -15,8 +15,8 @@ from bench.scenario import BaseScenario
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
 from minikafka.protocol.messages.create_acls import CreateAclsRequest
 from minikafka.protocol.messages.describe_acls import DescribeAclsRequest
+from minikafka.server.settings.jaas_text import jaas_entry
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
-from minikafka.testing.security.keys import jaas_entry
 
 WITH_ACLS = "with ACLs"
 CONTESTANTS = {WITH_ACLS: Software.MINIKAFKA, "no authorizer": Software.MINIKAFKA}

@@ -216,8 +216,7 @@ class Api:
         import_module(module)
         self.key = key
         self.handler, self.refusal, self.rights, self.wrap_decoder = _registered[key, module]
-        # The Metadata handler, which clients call often, already ignores repeats.
-        if (limits := limits_of(key)).drops_repeats and key != ApiKey.METADATA:
+        if (limits := limits_of(key)).drops_repeats and not limits.handler_drops_repeats:
             self.handler = _without_repeats(self.handler, limits.depth)
         # Produce is advertised from v0 for old librdkafka clients, but those versions are not
         # served.

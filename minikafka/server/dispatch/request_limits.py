@@ -39,6 +39,8 @@ class Limits(NamedTuple):
             partitions that exist.
         drops_repeats: Whether an element has a large result, so that a request that repeats the
             element must not get that result every time.
+        handler_drops_repeats: Whether the handler ignores repeats itself, so that they must be
+            dropped for it only before a request is split.
         may_wait: Whether a response can wait for records or for other clients.
     """
 
@@ -48,6 +50,7 @@ class Limits(NamedTuple):
     is_command: bool = False
     grows: bool = False
     drops_repeats: bool = False
+    handler_drops_repeats: bool = False
     may_wait: bool = False
 
 
@@ -76,7 +79,7 @@ _LIMITS: Final[dict[ApiKey, Limits]] = {
     ApiKey.ALTER_REPLICA_LOG_DIRS: _SPLIT,
     ApiKey.DESCRIBE_LOG_DIRS: Limits(_UNLIMITED),  # The handler yields.
     # Metadata
-    ApiKey.METADATA: _DESCRIPTION,
+    ApiKey.METADATA: _DESCRIPTION._replace(handler_drops_repeats=True),
     ApiKey.DESCRIBE_TOPIC_PARTITIONS: Limits(_UNLIMITED),  # The handler yields.
     ApiKey.FIND_COORDINATOR: _SPLIT,
     ApiKey.DESCRIBE_CONFIGS: _DESCRIPTION._replace(depth=1),
