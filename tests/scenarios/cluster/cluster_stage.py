@@ -105,7 +105,7 @@ class Stage:
     def _brokers(self, words: list[str]) -> list[str]:
         # With this seed, node 1 does not lead the quorum. Failover takes longer if the partition
         # leader and the quorum leader die together.
-        loop = self._open.enter_context(simulation("e"))
+        loop = self._open.enter_context(simulation("a"))
         self._cluster = SimCluster(loop, fault_free_parameters(words[0]))
         for node in self._cluster.nodes.values():
             node.start()
