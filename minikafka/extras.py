@@ -43,7 +43,10 @@ _MODULES: Final = {"registry": ("aiohttp", "avro", "grpc_tools", "jsonschema")}
 
 
 def missing_package(extra: str) -> str | None:
-    """Return an error message if a package of an extra is missing. Nothing is imported."""
+    """Return an error message if a package that `extra` requires is not installed, or else None.
+
+    The check does not import the packages.
+    """
     for name in _MODULES[extra]:
         if find_spec(name) is None:
             return f"{name} is not installed; it comes with {install_hint(extra)}"

@@ -60,14 +60,17 @@ class GroupLag(NamedTuple):
 
     @property
     def total_lost(self) -> int:
-        """The total of `lost` over all partitions in which it is known."""
+        """The total number of offsets that were deleted before the group had committed them.
+
+        Partitions for which that number is unknown are left out.
+        """
         return sum(each.lost or 0 for each in self.partitions)
 
     @property
     def shown_lag(self) -> int | None:
-        """The total lag, or None if a total of zero would hide that some lag is unknown.
+        """The total lag to display, or None if the known lag is zero but some lag is unknown.
 
-        A positive total is a lower bound while a partition is unavailable.
+        While a partition is unavailable, a positive total is only a lower bound.
         """
         is_unknown = self._is_partial or (
             bool(self.partitions) and all(each.lag is None for each in self.partitions)
@@ -76,7 +79,9 @@ class GroupLag(NamedTuple):
 
     @property
     def shown_lost(self) -> int | None:
-        """The total of `lost`, or None if it is zero while a partition is unavailable."""
+        """The number of lost offsets to display: `total_lost`, or None if that is zero but a
+        partition is unavailable and may have lost some.
+        """
         return self.total_lost or (None if self._is_partial else 0)
 
     @property
@@ -207,9 +212,10 @@ async def _read_group(
 async def _existing_logs(
     survey: Survey, topic_partitions: set[TopicPartition]
 ) -> dict[TopicPartition, range]:
-    """Return the range of offsets in each partition whose topic still exists.
+    """Return the range from the log start offset to the end offset of each given partition.
 
-    Groups keep the offsets of deleted topics for a while.
+    Partitions of deleted topics are left out. They can occur because a group keeps its committed
+    offsets for a while after a topic is deleted.
     """
     names = {topic_partition.topic for topic_partition in topic_partitions}
     there = await survey.try_request(

@@ -123,7 +123,9 @@ def lagging_voters(quorum: QuorumDescription) -> list[int]:
 
 
 def is_static(quorum: QuorumDescription) -> bool:
-    """Return whether `controller.quorum.voters` fixes the voters, so that none can be changed."""
+    """Return whether the quorum is static, which means that its voters are listed in
+    `controller.quorum.voters` and cannot be added or removed at runtime.
+    """
     return all(voter.directory_id == ZERO_UUID for voter in quorum.voters)
 
 

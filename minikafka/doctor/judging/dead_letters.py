@@ -1,6 +1,7 @@
 """Diagnoses share groups whose dead-letter topic the brokers cannot write to (KIP-1191).
 
-A broker checks the topic only when a dead letter is due, and then archives the record without one.
+A broker checks that topic only when it has a dead letter to write. If the topic is unusable, the
+broker archives the failed record without writing the dead letter.
 """
 
 from __future__ import annotations
@@ -29,9 +30,11 @@ _SHARE_VERSION_OF_DEAD_LETTERS: Final = 2
 
 
 class DeadLetterSetup(NamedTuple):
-    """The configs of the groups that name a dead-letter topic, of those topics and of the brokers.
+    """The group, topic and broker configs that determine whether dead letters can be written.
 
-    `missing` holds the dead-letter topics that do not exist. Unavailable configs are omitted.
+    `groups` holds the configs of the groups that have a dead-letter topic, and `topics` holds the
+    configs of those topics. `missing` lists the dead-letter topics that do not exist. Configs that
+    could not be fetched are omitted.
     """
 
     groups: Mapping[str, Mapping[str, str]]
@@ -69,7 +72,9 @@ def judge_dead_letters(
 
 
 def _faults(setup: DeadLetterSetup, topic: str) -> Iterator[tuple[str, str]]:
-    """Yield each reason why a broker refuses the topic, with its remedy."""
+    """Yield a reason and a remedy for each problem that keeps brokers from writing dead letters to
+    `topic`.
+    """
     if illegal_name_reason(topic):
         yield "has an invalid name", f"Correct the group config {TOPIC_NAME}."
         return
@@ -92,7 +97,11 @@ def _faults(setup: DeadLetterSetup, topic: str) -> Iterator[tuple[str, str]]:
 
 
 def _compacted(setup: DeadLetterSetup, topic: str, groups: list[str]) -> Finding:
-    """Report a compacted dead-letter topic. It is only a note if every group copies the keys."""
+    """Return the finding that a dead-letter topic is compacted.
+
+    A compacted topic rejects records without a key. If all of `groups` copy the original key into
+    their dead letters, the finding is a note instead of a problem.
+    """
     keyless = [each for each in groups if setup.groups[each].get(_COPY) != "true"]
     loss = (
         f"all dead letters of {named('group', keyless)}, because they have no key"

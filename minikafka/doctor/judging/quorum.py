@@ -78,10 +78,11 @@ def judge_quorum(
 
 
 def _lacks_initial_voters(settings: BrokerSettings, host: Host, voters: Sequence[Voter]) -> bool:
-    """Return whether neither this node nor any controller that responds knows a dynamic quorum.
+    """Return whether the dynamic quorum seems to have been started without initial voters.
 
-    A new node keeps its ports closed until it learns the cluster id, so a refused connection is
-    consistent with that.
+    That is the case if this node has no metadata, and every controller reports neither voters nor a
+    leader. If this node is a controller, refused connections are accepted as evidence too, because
+    a new node keeps its ports closed until it learns the cluster id.
     """
     if host.has_metadata or all(each.is_own for each in voters):  # A sole voter formats itself.
         return False

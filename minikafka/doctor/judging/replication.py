@@ -301,7 +301,11 @@ def _single_replicas(state: ClusterState) -> Iterator[Finding]:
 
 
 def _internal_min_isr(state: ClusterState) -> Iterator[Finding]:
-    """Find the internal topics that kept the `min.insync.replicas` of a single node."""
+    """Yield a finding for each internal topic that has `min.insync.replicas=1` although the cluster
+    has at least three brokers.
+
+    This typically happens when the topic was created while the cluster had only one node.
+    """
     if len(state.health.overview.brokers) < 3:
         return
     for topic, users in INTERNAL_TOPICS.values():

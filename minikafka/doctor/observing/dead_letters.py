@@ -24,8 +24,10 @@ _MISSING: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INVALID_TOPIC
 async def observe_dead_letters(
     survey: Survey, groups: Sequence[GroupListing], state: ClusterState
 ) -> DeadLetterSetup:
-    """Return the configs of the groups that name a dead-letter topic, of those topics and of the
-    brokers. Configs that cannot be fetched are recorded as failures in `survey`.
+    """Fetch the group, topic and broker configs that determine whether dead letters can be written.
+
+    Only the groups that have a dead-letter topic are included, together with those topics. Configs
+    that cannot be fetched are recorded as failures in `survey`.
     """
     names = await _group_ids(survey, groups)
     if len(names) > _GROUPS_MAX:
@@ -62,7 +64,10 @@ async def _group_ids(survey: Survey, groups: Sequence[GroupListing]) -> list[str
 
 
 async def _missing(survey: Survey, names: Sequence[str]) -> frozenset[str]:
-    """Return those unlisted topics that do not exist. The others may be hidden by ACLs."""
+    """Return the topics in `names` that the brokers report as nonexistent.
+
+    All of `names` are absent from the cluster's topic list, but ACLs may merely hide some of them.
+    """
     if not names:
         return frozenset()
     described = await survey.try_request(

@@ -87,7 +87,10 @@ def observe_host(settings: BrokerSettings, user: User | None) -> Host:
 
 
 def _has_metadata(metadata_log: Path) -> bool:
-    """Return whether a metadata log has records or a snapshot, or cannot be inspected."""
+    """Return whether the directory of the metadata log contains records or a snapshot.
+
+    A directory that exists but cannot be read is assumed to contain them.
+    """
     try:
         return any(
             each.suffix in (LOG_SUFFIX, ".checkpoint") and each.stat().st_size

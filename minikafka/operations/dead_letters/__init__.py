@@ -1,11 +1,12 @@
-"""Lists the dead letters in a topic, and sends chosen ones back to their original topics.
+"""Lists the dead letters in a topic, and sends selected ones back to their original topics.
 
     Selection ──> open_scan ──> Scan.letters() ──> plan_resend ──> Resender.resend
 
-A scan fixes its offset ranges when it is opened and can be read several times. A resend reads it
-once to count and once to send, so memory does not grow with the topic. A record that fails again
-during the resend lies beyond those ranges, so it is not resent in a loop. For a broker's dead
-letter, both passes also read the original record.
+A `Scan` determines its offset ranges when it is opened, and can be read several times. Resending
+reads the scan twice, first to count the dead letters and then to send them, so they need not be
+kept in memory. If a resent record fails again, its new dead letter lies beyond the scan's ranges
+and is not resent in a loop. For a dead letter that a broker wrote, both passes also read the
+original record from the original topic.
 """
 
 from minikafka.operations.dead_letters.formats import DeadLetter, Origin, parse_dead_letter

@@ -30,12 +30,16 @@ class Origin(NamedTuple):
 
 
 class DeadLetter(NamedTuple):
-    """A record of a dead-letter topic, with the facts that its headers state.
+    """A record from a dead-letter topic, together with the information parsed from its headers.
 
-    `record` is the record as it is stored. `key` and `headers` are those of the original record.
-    `origin` is None if the record names no original topic. Then it is either not a dead letter, or
-    was too large for the added headers. If `is_from_broker` is true, the dead letter lacks the
-    original's headers, and possibly its key and value.
+    `record` is the record as it is stored in the dead-letter topic. `key` and `headers` are those
+    of the original record, which is the one whose processing failed.
+
+    `origin` is None if the headers name no original topic. In that case the record either is not a
+    dead letter, or was so large that the dead-letter headers could not be added.
+
+    `is_from_broker` is true if a broker wrote the dead letter. Such a dead letter lacks the headers
+    of the original record, and may also lack its key and value.
     """
 
     record: ConsumerRecord
@@ -55,8 +59,10 @@ class DeadLetter(NamedTuple):
 
     @property
     def has_content(self) -> bool:
-        """Whether the key and the value are the original's. They are not if the worker could not
-        read the original's batch, or if a broker has not copied them.
+        """Whether this dead letter contains the key and the value of the record that failed.
+
+        It does not if the SDK service that wrote it could not read the failed record's batch, or if
+        a broker wrote it without copying the key and the value.
         """
         if self.is_from_broker:
             return self.key is not None or self.record.value is not None
@@ -69,7 +75,10 @@ class DeadLetter(NamedTuple):
 
 
 def parse_dead_letter(record: ConsumerRecord) -> DeadLetter:
-    """Interpret the headers that a broker, a `Service` or a `ShareService` gives a dead letter."""
+    """Parse the headers of a record from a dead-letter topic, and return a `DeadLetter`.
+
+    The headers may have been written by a broker, or by the SDK's `Service` or `ShareService`.
+    """
     facts = _facts(record, _PREFIX)
     # A record with both kinds of headers is a broker's dead letter on which a service has failed.
     if not facts and (facts := _facts(record, _BROKER_PREFIX)):

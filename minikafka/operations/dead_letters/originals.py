@@ -1,7 +1,8 @@
 """Finds the original records of the dead letters that a broker has written (KIP-1191).
 
-Such a dead letter never has the original's headers, and by default has no key or value either. It
-names its topic without a topic id, so a recreated topic is recognized by its records.
+Such a dead letter never has the headers of the original record, and by default has no key or value
+either. It identifies the original topic only by name, not by topic id. To detect that the topic has
+been recreated, this module compares the contents or the timestamps of the records.
 """
 
 from __future__ import annotations
@@ -25,21 +26,30 @@ _PARTITIONS_KEPT: Final = 10_000
 
 
 class _Log(NamedTuple):
-    """The committed offsets of a partition, and the timestamp of its first record."""
+    """The range of offsets that a `read_committed` consumer can read in a partition, and the
+    timestamp of the partition's first record.
+    """
 
     offsets: range
     first_timestamp_ms: int
 
 
 class _Window(NamedTuple):
-    """All records in a range of offsets. Dead letters often come from neighboring records."""
+    """The cached records of a range of offsets in one partition.
+
+    A whole range is cached because consecutive dead letters often refer to neighboring records.
+    """
 
     offsets: range
     records: dict[int, ConsumerRecord]
 
 
 class Originals:
-    """Reads original records, and keeps a bounded number of their neighbors in memory."""
+    """Reads the original records that dead letters refer to.
+
+    It caches a limited number of the records that follow each one, because later dead letters often
+    refer to those.
+    """
 
     def __init__(self, survey: Survey, reader: RangeReader) -> None:
         self._survey = survey
@@ -49,9 +59,10 @@ class Originals:
         self._windows: OrderedDict[TopicPartition, _Window] = OrderedDict()
 
     async def restore(self, letter: DeadLetter) -> DeadLetter | None:
-        """Return a broker's dead letter with the key, the value and the headers of its original.
+        """Return a copy of `letter` with the key, the value and the headers of its original record.
 
-        Return None if the original is gone or was aborted. Raises OperationError if its partition
+        `letter` is a dead letter that a broker wrote. Return None if the original record no longer
+        exists or its transaction was aborted. Raises OperationError if the original partition
         cannot be read.
         """
         origin = letter.origin
@@ -95,7 +106,10 @@ class Originals:
         return survey.gaps[0].reason if survey.gaps else log
 
     async def _read(self, topic_partition: TopicPartition, offsets: range) -> ConsumerRecord | None:
-        """Return the record at the first of `offsets`, or None if there is none."""
+        """Return the record at offset `offsets.start`, or None if there is no such record.
+
+        Later records in `offsets` may be read and cached at the same time.
+        """
         window = self._windows.pop(topic_partition, None)
         if window is None or offsets.start not in window.offsets:
             try:
@@ -121,7 +135,10 @@ class Originals:
 
 @asynccontextmanager
 async def open_originals(survey: Survey, client: Mapping[str, Any]) -> AsyncIterator[Originals]:
-    """Yield a reader of originals. `client` holds `bootstrap` and the connection options."""
+    """Yield an `Originals` object, which reads the original records of dead letters.
+
+    `client` holds `bootstrap` and the other connection options for its consumer.
+    """
     async with open_reader(survey, client) as reader:
         yield Originals(survey, reader)
 
@@ -132,10 +149,13 @@ def size_bytes(record: ConsumerRecord) -> int:
 
 
 def _is_original(record: ConsumerRecord, letter: DeadLetter, log: _Log) -> bool:
-    """Return whether `record` is the one that failed, and not a record of a recreated topic.
+    """Return whether `record` is the original of `letter`, and not an unrelated record at the same
+    offset of a recreated topic.
 
-    A record that is newer than its dead letter may also come from a producer whose clock is ahead,
-    so it is accepted if the partition begins with an older record.
+    If the dead letter has a copy of the key and the value, those are compared. Otherwise, the topic
+    counts as recreated if both `record` and the partition's first record are newer than the dead
+    letter. The timestamp of `record` alone is not enough, because its producer's clock may be
+    ahead.
     """
     if letter.has_content:
         return (record.key, record.value) == (letter.key, letter.record.value)

@@ -41,7 +41,10 @@ class RangeReader:
 
 @asynccontextmanager
 async def open_reader(survey: Survey, client: Mapping[str, Any]) -> AsyncIterator[RangeReader]:
-    """Yield a reader. `client` holds `bootstrap` and the connection options for its consumer."""
+    """Start a consumer, and yield a `RangeReader` that uses it.
+
+    `client` holds `bootstrap` and the other connection options for the consumer.
+    """
     async with Consumer(
         **client,
         start="earliest",

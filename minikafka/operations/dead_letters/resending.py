@@ -1,7 +1,8 @@
-"""Plans and carries out the return of dead letters to their original topics.
+"""Sends dead letters back to their original topics, after counting them in a plan.
 
 A resent record has the original key, value and headers, and goes to its original partition if that
-exists. It gets a new timestamp, because retention could delete a record with the old one at once.
+still exists. It gets a new timestamp, because with the old timestamp, retention might delete it
+immediately.
 """
 
 from __future__ import annotations
@@ -32,15 +33,22 @@ _CODECS: Final = ("gzip", "zstd", "lz4", "snappy")
 
 @dataclass
 class ResendPlan:
-    """The number of dead letters that a resend sends to each topic, and of those that it skips.
+    """A summary of how many dead letters will be resent to each topic, and how many will be
+    skipped.
 
-    `to_topic` replaces the original topics if it is not None. `duplicates` counts the additional
-    dead letters of one original record. `without_origin` counts the records that name no original
-    topic, and `undeliverable` the dead letters whose topic does not exist or may not be described.
-    `without_content` counts the dead letters that hold only the location of an unreadable record.
-    `without_original` counts a broker's dead letters whose original record is gone or cannot be
-    read. `without_headers` counts those that are sent from their own copy of the key and the value,
-    because the original is gone.
+    Attributes:
+        to_topic: The topic to send all dead letters to, or None to use their original topics.
+        counts: The number of dead letters to send to each topic.
+        duplicates: The number skipped because an earlier dead letter has the same original record.
+        without_origin: The number skipped because they name no original topic.
+        without_content: The number skipped because they hold only the location of a record that
+            could not be read.
+        undeliverable: The number skipped because their destination topic does not exist or cannot
+            be described.
+        without_original: The number of broker-written dead letters that are skipped because their
+            original record no longer exists or cannot be read.
+        without_headers: The number of broker-written dead letters whose original record no longer
+            exists, but which have a copy of its key and value. They are sent without its headers.
     """
 
     to_topic: str | None = None
@@ -55,11 +63,14 @@ class ResendPlan:
 
 
 async def plan_resend(scan: Scan, to_topic: str | None = None) -> ResendPlan:
-    """Count the selected dead letters by destination, without changing anything.
+    """Count the selected dead letters by destination topic, without changing anything.
 
-    A destination that does not exist is recorded as a failure in the scan's survey, and is never
-    created. The first original records that are gone are recorded there too. Raises OperationError
-    if a record that was selected by its offset is missing, or has no destination or original.
+    A destination topic that does not exist is not created, but is recorded as a failure in
+    `scan.survey`. The first few dead letters that are skipped because their original record is
+    unavailable are recorded there too.
+
+    Raises OperationError if a record that was selected by its exact offset does not exist, has no
+    destination topic, or needs an original record that is unavailable.
     """
     plan = ResendPlan(to_topic)
     async with contextlib.aclosing(_routed(scan, plan)) as routed:
@@ -78,10 +89,12 @@ async def plan_resend(scan: Scan, to_topic: str | None = None) -> ResendPlan:
 
 
 async def _routed(scan: Scan, plan: ResendPlan) -> AsyncGenerator[tuple[DeadLetter, str]]:
-    """Yield each dead letter to resend with its destination, and count the others in `plan`.
+    """Yield each dead letter that should be resent, together with its destination topic. Count the
+    skipped dead letters in `plan`.
 
-    One record has several dead letters if it failed in several groups, or if a service crashed
-    before it had committed the record. Such copies are recognized among the most recent origins.
+    One original record has several dead letters if it failed in several groups, or if a service
+    crashed before it committed the record's offset. Such duplicates are skipped, as long as the
+    original is among the last `_REMEMBERED_ORIGINS` that were seen.
     """
     recent: OrderedDict[object, None] = OrderedDict()
     named = {each[:2] for each in scan.selection.ranges if each.first == each.last}
@@ -116,10 +129,12 @@ async def _routed(scan: Scan, plan: ResendPlan) -> AsyncGenerator[tuple[DeadLett
 async def _restored(
     scan: Scan, plan: ResendPlan, named: Container[tuple[int, int]]
 ) -> AsyncGenerator[DeadLetter]:
-    """Yield the selected dead letters, and fill those of a broker from their original records.
+    """Yield the selected dead letters. For each one that a broker wrote, first fetch the key, the
+    value and the headers from the original record.
 
-    A dead letter with nothing to send is left out. It raises OperationError if its position is in
-    `named`.
+    If the original record is unavailable and no copy can be sent instead, the dead letter is
+    skipped and counted in `plan`. If its partition and offset are in `named`, which holds the
+    individually selected positions, OperationError is raised instead.
     """
     originals: Originals | None = None
     async with contextlib.AsyncExitStack() as stack:
@@ -155,10 +170,12 @@ async def _restore(letter: DeadLetter, originals: Originals, plan: ResendPlan) -
 
 
 class Resender:
-    """Sends the dead letters of a plan, and counts the outcomes as they become known.
+    """Sends the dead letters of a `ResendPlan`, and counts how many were resent and how many
+    failed.
 
-    `client` holds `bootstrap` and the options for the producer. The counts remain valid if `resend`
-    fails or is cancelled. Records that were in flight at that time may have been written too.
+    `client` holds `bootstrap` and the other options for the producer. The counts remain valid if
+    `resend` fails or is cancelled, but records that were in flight at that time may have been
+    written without being counted.
     """
 
     def __init__(self, scan: Scan, plan: ResendPlan, client: Mapping[str, Any]) -> None:
@@ -174,8 +191,9 @@ class Resender:
     async def resend(self) -> None:
         """Send the dead letters in order, and wait until the brokers have acknowledged them.
 
-        A record that a broker rejects does not stop the others. The first such failures are
-        recorded in the scan's survey. Raises ClientError if a topic stays unavailable.
+        If a broker rejects a record, the remaining records are still sent. The first few rejections
+        are recorded as failures in the scan's `Survey`. Raises ClientError if a topic stays
+        unavailable.
         """
         chunk: list[tuple[DeadLetter, str]] = []
         chunk_bytes = 0
@@ -210,9 +228,11 @@ class Resender:
             self.last_position = letter.position
 
     async def _acknowledged(self, delivery: Delivery, letter: DeadLetter, topic: str) -> None:
-        """Wait for a record's delivery. If it is too large, try it with each installed codec.
+        """Wait until a record is acknowledged. If it is rejected as too large, send it again with
+        each installed compression codec in turn.
 
-        A topic's size limit applies after compression, so the original may have fitted only then.
+        A topic's size limit applies after compression, so the original record may have been
+        accepted only because it was compressed.
         """
         codecs = iter(_CODECS)
         while True:

@@ -39,9 +39,10 @@ class Scan:
         self._unseen = {each for each in selection.ranges if each.first == each.last}
 
     async def letters(self) -> AsyncGenerator[DeadLetter]:
-        """Yield the selected records by partition and offset.
+        """Yield the selected records, ordered by partition and then by offset.
 
-        A later call yields no record that this call could not read.
+        If reading a partition fails, later calls stop at the same offset, so they yield no records
+        that this call missed.
         """
         for topic_partition, parts in self._offsets.items():
             for index, part in enumerate(parts):
@@ -61,8 +62,9 @@ class Scan:
                     break
 
     def require_named_records(self) -> None:
-        """Raise OperationError if `letters` has found no record at an offset that was selected
-        individually.
+        """Raise OperationError if the user selected a single offset at which there is no record.
+
+        Call this after iterating over `letters`, which notes the offsets that it finds.
         """
         if self._unseen:
             names = some_of([str(each) for each in sorted(self._unseen)])

@@ -23,10 +23,11 @@ class OffsetRange(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Selection:
-    """The dead letters that meet all of the given criteria. The default selects every record.
+    """The criteria for selecting dead letters. A dead letter must meet all criteria that are set.
 
-    `cause` is a text to search for in the error's class and message, ignoring case. The times refer
-    to when the dead letter was written. `since_ms` is inclusive and `until_ms` is exclusive.
+    By default, every record is selected. `cause` is a text to search for in the error's class and
+    message, ignoring case. `since_ms` (inclusive) and `until_ms` (exclusive) limit the time at
+    which the dead letter was written.
     """
 
     ranges: Sequence[OffsetRange] = ()
@@ -37,7 +38,10 @@ class Selection:
     until_ms: int | None = None
 
     def offsets(self, partition: int, log: range) -> list[range]:
-        """Return the selected parts of a partition's `log`, in order and without overlaps."""
+        """Return the selected offset ranges of a partition, sorted and without overlaps.
+
+        `log` is the range of offsets that exist in the partition. The result lies within it.
+        """
         if not self.ranges:
             return [log] if log else []
         parts: list[range] = []

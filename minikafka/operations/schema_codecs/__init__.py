@@ -1,7 +1,9 @@
-"""Converts between JSON text and the Avro, Protobuf or JSON Schema data of a schema registry.
+"""Converts between JSON text and record data in Avro, Protobuf or JSON Schema format, using the
+schemas in a schema registry.
 
-The text that a codec returns for a record is also valid input for writing that record again. The
-package needs the `schema-registry` extra, and each format's extra once that format is used.
+The JSON text that a codec returns for a record can also be used to write that record again. This
+package requires the `schema-registry` extra. Each format also requires its own extra when it is
+first used.
 """
 
 from minikafka.operations.schema_codecs.codecs import Codec, SchemaCodecs

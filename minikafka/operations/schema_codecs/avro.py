@@ -1,9 +1,9 @@
 """Converts between Avro data and plain JSON, without losing information in either direction.
 
-Decimals, dates, times and UUIDs are strings. Bytes are a string if they are printable text, and
-`{"base64": "…"}` otherwise. A union's value is written plainly, unless it would then be read as
-another branch. In that case it is written as in Avro's JSON encoding, such as `{"long": 5}`, and
-that form is always accepted as input.
+Decimals, dates, times and UUIDs become JSON strings. Bytes become a string if they are printable
+text, and `{"base64": "…"}` otherwise. A union's value is written without the name of its branch,
+unless it would then be read back as a different branch. In that case the name is added as in Avro's
+JSON encoding, such as `{"long": 5}`. That form is always accepted as input.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _EMPTY: Final = {"boolean": False, "int": 0, "long": 0, "float": 0.0, "double": 
 
 
 class AvroFormat:
-    """The conversions for one Avro schema."""
+    """Converts between JSON text and the binary data of one Avro schema."""
 
     messages: Sequence[str] = ()
 
@@ -112,7 +112,9 @@ class AvroFormat:
         return typed
 
     def _typed_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
-        """Return the name of the branch that fits a value best, and the converted value."""
+        """Choose the branch of `union` that best fits a JSON value. Return the name of that branch,
+        and the value converted to the branch's type.
+        """
         if value is None and any(each.kind == "null" for each in union.members):
             return "null", None
         branches = _branches(union)
@@ -162,7 +164,10 @@ def _plain_scalar(of: AvroType, value: Any) -> Any:
 
 
 def _shortest_float(value: float) -> float:
-    """Return 0.1 instead of 0.10000000149011612 for a single-precision number."""
+    """Return a single-precision number with as few digits as are needed to identify it.
+
+    For example, 0.10000000149011612 becomes 0.1.
+    """
     for digits in (6, 7, 8):
         short = float(f"{value:.{digits}g}")
         if abs(short) < 3.4e38 and _FLOAT.pack(short) == _FLOAT.pack(value):
@@ -206,7 +211,11 @@ _TIME_PARSERS: Final[Mapping[str, Callable[[str], object]]] = {
 
 
 def _example(of: AvroType, expanded: set[AvroType]) -> object:
-    """Return a JSON value of a type. Each record is expanded once, which bounds the size."""
+    """Return an example JSON value for an Avro type.
+
+    A record type shows its fields only the first time that it occurs, and is `{}` after that. This
+    keeps the example of a recursive type finite.
+    """
     match of.kind:
         case "record" if of not in expanded:
             expanded.add(of)

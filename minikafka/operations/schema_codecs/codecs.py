@@ -20,7 +20,10 @@ _NAMES: Final = {"AVRO": "Avro", "PROTOBUF": "Protobuf", "JSON": "Json"}
 
 
 class Format(Protocol):
-    """The conversions for one schema. Its methods may raise any exception for invalid input."""
+    """The interface for converting between JSON text and the encoded data of one schema.
+
+    Each schema format implements it. The methods may raise any exception for invalid input.
+    """
 
     messages: Sequence[str]
 
@@ -34,11 +37,12 @@ class Format(Protocol):
 
 
 class Codec:
-    """Converts between JSON text and the payloads of one registered schema.
+    """Converts between JSON text and the encoded payloads of one registered schema.
 
-    In a record, a payload follows `prefix`, which identifies the schema. `messages` lists the
-    message types of a Protobuf schema, of which the first is the default. All methods raise
-    ValueError, with a message for the user, if the input does not match the schema.
+    A record's key or value consists of `prefix`, which identifies the schema, followed by the
+    payload. For a Protobuf schema, `messages` lists the message types, and the first one is the
+    default. All methods raise ValueError, with a message for the user, if the input does not match
+    the schema.
     """
 
     def __init__(self, schema_id: SchemaId, schema_type: SchemaType, conversions: Format) -> None:
@@ -65,16 +69,16 @@ class Codec:
             return self._format.message_of(payload)
 
     def example(self, message: str | None = None) -> str:
-        """Return indented JSON text with the schema's fields, as a starting point for the user."""
+        """Return an example value for the schema as indented JSON text, which the user can edit."""
         with _as_value_error():
             return json.dumps(self._format.example(message), ensure_ascii=False, indent=2)
 
 
 class SchemaCodecs:
-    """Returns the codecs for a registry's schemas, and caches the most recent ones.
+    """Builds a `Codec` for each requested schema of a registry, and caches the most recent codecs.
 
     The methods raise SchemaRegistryError if a lookup fails, and ValueError if the schema is invalid
-    or the extra for its format is not installed. Nothing is ever registered.
+    or the extra for its format is not installed. This class never registers a schema.
     """
 
     def __init__(self, registry: SchemaRegistry) -> None:
@@ -87,7 +91,11 @@ class SchemaCodecs:
         return await self.of_id(found.schema_id, subject)
 
     async def of_id(self, schema_id: SchemaId, subject: str) -> Codec:
-        """Return the codec for a schema id. `subject` selects the registry's context."""
+        """Return the codec for a schema id.
+
+        Ids are unique only within a schema context, so the id is looked up in the context of
+        `subject`.
+        """
         if (codec := self._codecs.get((schema_id, subject))) is None:
             try:
                 codec = self._codecs[schema_id, subject] = await self._build(schema_id, subject)
@@ -116,7 +124,10 @@ class SchemaCodecs:
 
 @contextmanager
 def _as_value_error() -> Iterator[None]:
-    """Convert the many exceptions that the formats' libraries raise for invalid input."""
+    """Convert any exception in the `with` block to ValueError.
+
+    The Avro, Protobuf and JSON Schema libraries raise many kinds of exceptions for invalid input.
+    """
     try:
         yield
     except RecursionError:

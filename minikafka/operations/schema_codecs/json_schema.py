@@ -1,4 +1,7 @@
-"""Validates JSON text against a JSON Schema. Reading such data needs no validator."""
+"""Converts between JSON text and record data that has a JSON Schema.
+
+Data is validated against the schema only when it is written, so reading needs no validator library.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,10 @@ _EMPTY: Final = {"string": "", "integer": 0, "number": 0, "boolean": False, "arr
 
 
 class JsonSchemaFormat:
-    """The conversions for one JSON Schema. They keep the digits of numbers as they are written."""
+    """Converts between JSON text and the payloads of one JSON Schema.
+
+    Numbers keep exactly the digits with which they were written.
+    """
 
     messages: Sequence[str] = ()
 

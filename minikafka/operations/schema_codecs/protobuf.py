@@ -43,10 +43,10 @@ _WITH_DEFAULTS: Final = (
 
 
 class ProtobufFormat:
-    """The conversions for one `.proto` file.
+    """Converts between JSON text and the Protobuf messages of one `.proto` file.
 
-    `stored` is the file as it was registered, which determines the message indexes, and `compiled`
-    is the same file as a descriptor.
+    `stored` is the file as it was registered. It determines the message indexes, by which a payload
+    identifies its message type. `compiled` is the same file as a descriptor.
     """
 
     def __init__(self, stored: ResolvedSchema, compiled: ResolvedSchema) -> None:
@@ -105,7 +105,12 @@ class ProtobufFormat:
             self._add(name, b64decode(schema.text), loaded)
 
     def _add(self, name: str, descriptor: bytes, loaded: set[str]) -> None:
-        """Add a file to the pool, after the standard files that it imports without a reference."""
+        """Add a file descriptor to the descriptor pool, after adding any imports that are still
+        missing.
+
+        Those imports are standard files such as `google/protobuf/timestamp.proto`, which a schema
+        can import without declaring a schema reference.
+        """
         if name in loaded:
             return
         loaded.add(name)
@@ -117,9 +122,11 @@ class ProtobufFormat:
 
 
 def _standard_file(name: str) -> bytes:
-    """Return the descriptor of one of Google's files if it is installed, or else an empty one.
+    """Return the serialized descriptor of a standard Google `.proto` file if it is installed, or
+    else an empty descriptor.
 
-    An empty file is enough if the schema only uses its options, as with `confluent/meta.proto`.
+    An empty descriptor is enough if the importing schema uses only the options that the file
+    defines, as is usual with `confluent/meta.proto`.
     """
     if found := _STANDARD_FILE.fullmatch(name):
         with suppress(ImportError):

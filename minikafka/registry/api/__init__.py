@@ -1,1 +1,4 @@
-"""Serves Confluent's REST API. Only `server` does I/O, and only it needs aiohttp."""
+"""Serves the REST API of Confluent's Schema Registry.
+
+In this package, only the `server` module does I/O and depends on aiohttp.
+"""

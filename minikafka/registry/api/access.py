@@ -1,4 +1,7 @@
-"""Decides who may use the registry: basic authentication, and no pages of other websites."""
+"""Controls access to the registry.
+
+It checks HTTP basic authentication, and rejects browser requests that come from other websites.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +14,11 @@ from minikafka.runtime.web_origins import is_from_other_site, is_loopback, names
 
 
 class Access:
-    """The checks that every request must pass.
+    """Checks whether an HTTP request is allowed to use the registry.
 
     Args:
         host: The address on which the registry listens.
-        passwords: The users' passwords by name, or None to serve anyone.
+        passwords: Each user's password by user name, or None to require no authentication.
     """
 
     def __init__(self, host: str, passwords: Mapping[str, str] | None) -> None:

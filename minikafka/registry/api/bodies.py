@@ -35,7 +35,7 @@ _TYPE_NAMES: Final = {
 
 
 def document_of(body: bytes) -> Json:
-    """Decode a request body, which must be a JSON object. Raises `BAD_REQUEST`."""
+    """Decode a request body as a JSON object. Raises `BAD_REQUEST` if it is anything else."""
     try:
         document = json.loads(body, parse_constant=_not_a_number)
         # JSON can express lone surrogates and infinite numbers, which cannot be stored.
@@ -52,7 +52,11 @@ def _not_a_number(text: str) -> NoReturn:
 
 
 def schema_request(body: Json, *, normalize: bool) -> SchemaRequest:
-    """Read a request that contains a schema. Raises `INVALID_SCHEMA` or `INVALID_RULE_SET`."""
+    """Parse the body of a request that contains a schema.
+
+    Raises `INVALID_SCHEMA`, `INVALID_VERSION` or `INVALID_RULE_SET` for a malformed field, and
+    `SCHEMA_TOO_LARGE` if a size limit is exceeded.
+    """
     references = _field(body, "references", list) or []
     if len(references) > MAX_DEPENDENCY_COUNT:
         text = f"Invalid schema: it has more than {MAX_DEPENDENCY_COUNT} references"
@@ -70,7 +74,12 @@ def schema_request(body: Json, *, normalize: bool) -> SchemaRequest:
 
 
 def config_changes(body: Json) -> Json:
-    """Read the fields of a config, under the names of its record. Raises `INVALID_LEVEL`."""
+    """Return the config fields that a request body sets.
+
+    The result uses the field names of the stored config, so `compatibility` becomes
+    `compatibilityLevel`. Raises `INVALID_LEVEL` if the body sets no field or an unknown
+    compatibility level.
+    """
     body = {**body, LEVEL: body.get("compatibility") or body.get(LEVEL)}
     changes: dict[str, Any] = {}
     for name, kind in CONFIG_FIELDS.items():
@@ -90,7 +99,10 @@ def config_changes(body: Json) -> Json:
 
 
 def mode(body: Json) -> str:
-    """Read a mode. Raises `INVALID_MODE`."""
+    """Return the `mode` field of a request body, such as `READONLY`, in upper case.
+
+    Raises `INVALID_MODE` if the field is missing or is not a known mode.
+    """
     name = (_field(body, "mode", str, Code.INVALID_MODE) or "").upper()
     if name not in MODES:
         raise RegistryError(
@@ -107,7 +119,11 @@ def _field(body: Json, name: str, kind: type[T], code: Code = Code.INVALID_SCHEM
 
 
 def _number(body: Json, name: str, code: Code) -> int | None:
-    """Read an id or a version. Clients send 0 or -1 to leave the choice to the registry."""
+    """Return the schema id or version number in the field `name` of a request body.
+
+    Return None if the field is absent, 0 or -1. Clients send those values to let the registry
+    choose the number.
+    """
     number = _field(body, name, int, code) or 0
     if not LATEST <= number <= NUMBER_MAX:
         raise RegistryError(code, f"The field '{name}' must be between 1 and {NUMBER_MAX}")
@@ -155,7 +171,11 @@ def _rule_set(body: Json, name: str) -> Json | None:
 
 
 def _contract(body: Json, name: str, code: Code) -> Json | None:
-    """Read metadata or a rule set, without the nulls that clients send for unused fields."""
+    """Return the metadata or the rule set in the field `name` of a request body.
+
+    Nested fields that are null are removed, because clients send null for fields that they do not
+    use.
+    """
 
     def cleaned(value: Any, depth: int) -> Any:
         if depth > _CONTRACT_MAX_DEPTH:

@@ -1,4 +1,4 @@
-"""The arguments of one request, as the handlers read them."""
+"""Gives the request handlers access to the path, the query parameters and the body of a request."""
 
 from __future__ import annotations
 
@@ -24,12 +24,14 @@ INTEGER: Final = re.compile(r"-?[0-9]{1,10}")
 
 @dataclass
 class Call:
-    """One request. Its properties and methods raise RegistryError for an invalid argument.
+    """The arguments of one HTTP request to the registry.
+
+    The properties and methods raise RegistryError if an argument is invalid.
 
     Attributes:
-        path: The values of the route's placeholders.
+        path: The values of the placeholders in the route's path, such as `{subject}`.
         query: The values of each query parameter.
-        context: The context that the path names with the prefix `/contexts/NAME`, if any.
+        context: The schema context that the path names with the prefix `/contexts/NAME`, if any.
         accepts_new_fields: Whether the client tolerates response fields that it does not know.
     """
 
@@ -50,11 +52,17 @@ class Call:
 
     @property
     def scope(self) -> str:
-        """The subject in the path, or else the context or the whole registry."""
+        """The subject that the request's path names, qualified with its schema context.
+
+        If the path names no subject, the result stands for the schema context in the path, or for
+        the whole registry if there is none.
+        """
         return self.qualified(self.path.get("subject", ""))
 
     def subject(self, state: RegistryState) -> str:
-        """Return the subject in the path, or the one for which it is an alias."""
+        """Return the subject that the request's path names. If it is an alias, return its
+        target.
+        """
         return resolve_alias(state, self.scope)
 
     def qualified(self, subject: str) -> str:
@@ -62,7 +70,9 @@ class Call:
 
     @property
     def version(self) -> int:
-        """The version number in the path, or `LATEST`."""
+        """The version number in the request's path, or `LATEST` if the path says `latest` or
+        `-1`.
+        """
         text = self.path["version"]
         if text.lower() in ("latest", str(LATEST)):
             return LATEST
@@ -78,7 +88,7 @@ class Call:
         return self.query.get(name, [default])[0]
 
     def flag(self, *names: str) -> bool:
-        """Return whether one of these query parameters is `true`, in any case."""
+        """Return whether any of the named query parameters has the value `true`, ignoring case."""
         return any(self.text(name).lower() == "true" for name in names)
 
     def page(self, items: Sequence[T]) -> list[T]:

@@ -16,7 +16,11 @@ from minikafka.registry.core.subjects import context_named
 
 
 class Query(NamedTuple):
-    """A route that changes nothing. A result that `is_immutable` needs no up-to-date state."""
+    """A read-only route of the REST API.
+
+    `is_immutable` means that a successful result never changes, so the registry can return it
+    without first catching up with its topic.
+    """
 
     method: str
     path: str
@@ -25,7 +29,10 @@ class Query(NamedTuple):
 
 
 class Command(NamedTuple):
-    """A route whose handler decides which records to append."""
+    """A route that changes the registry's state.
+
+    Its handler returns a `Decision` with the records to append to the registry's topic.
+    """
 
     method: str
     path: str
@@ -75,7 +82,11 @@ _SEGMENTS: Final = tuple(route.path.strip("/").split("/") for route in ROUTES)
 
 
 class Match(NamedTuple):
-    """A route, the values of its placeholders, and the context in the path's prefix, if any."""
+    """The result of matching a request's path to a route.
+
+    `values` holds the values of the route's placeholders, such as `{subject}`. `context` is the
+    schema context that the path names with the prefix `/contexts/NAME`, or None.
+    """
 
     route: Query | Command
     values: dict[str, str]
@@ -83,10 +94,11 @@ class Match(NamedTuple):
 
 
 def find_route(method: str, raw_path: str) -> Match:
-    """Return the route for a path that is still percent-encoded, since subjects contain slashes.
+    """Return the route that matches a request's method and path.
 
-    Any route may follow the prefix `/contexts/NAME`, which clients can make a part of their base
-    URL. Raises `NO_SUCH_ROUTE` or `METHOD_NOT_ALLOWED`.
+    `raw_path` must still be percent-encoded, because a subject name may contain slashes. Any path
+    may start with `/contexts/NAME`, so that clients can select a schema context in their base URL.
+    Raises `NO_SUCH_ROUTE` or `METHOD_NOT_ALLOWED` if no route matches.
     """
     not_found = RegistryError(Code.NO_SUCH_ROUTE, "HTTP 404 Not Found")
     try:

@@ -1,7 +1,10 @@
-"""The handlers for subjects, versions and schemas. They only read the state.
+"""The HTTP handlers for subjects, versions and schemas.
 
-Old Java clients fail on a field that they do not know. A response therefore has the fields that
-were added later, such as `guid`, only if the client accepts new fields.
+No handler modifies the registry's state directly. A handler for a write returns the records to
+append.
+
+Old Java clients fail if a response has a field that they do not know. Newer fields, such as `guid`,
+are therefore included only if the request's headers show that the client accepts unknown fields.
 """
 
 from __future__ import annotations
@@ -21,7 +24,9 @@ from minikafka.registry.core.subjects import ALL_CONTEXTS, context_of
 
 
 class SchemaText(NamedTuple):
-    """A response whose body is a schema itself, instead of a JSON string that contains it."""
+    """A response whose body is the raw text of a schema, which must not be encoded as a JSON
+    string.
+    """
 
     text: str
 

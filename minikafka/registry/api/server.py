@@ -1,4 +1,7 @@
-"""The registry's HTTP server, which connects the routes with the store and the parsers."""
+"""The registry's HTTP server, which runs the handler for each request against the `Store`.
+
+Schemas are parsed and compared in a separate thread.
+"""
 
 from __future__ import annotations
 
@@ -39,18 +42,19 @@ _CHALLENGE: Final = {"WWW-Authenticate": 'Basic realm="minikafka", charset="UTF-
 
 
 class RegistryServer:
-    """A schema registry. Use it as an async context manager.
+    """The HTTP server of a schema registry. Use it as an async context manager.
 
-    It accepts requests at once, and they wait until the state is loaded.
+    The server accepts requests as soon as it starts, but they wait until it has loaded the schemas
+    from its topic.
 
     Args:
         listener: A bound socket, which the server closes.
-        options: Where the registry keeps its state.
-        passwords: The passwords by user for basic authentication, or None to serve anyone.
-        tls: The context for serving HTTPS, or None for HTTP.
+        options: The cluster and the topic in which the registry keeps its state.
+        passwords: Each user's password for basic authentication, or None for no authentication.
+        tls: The SSL context for serving HTTPS, or None for HTTP.
 
     Raises:
-        ConfigError: The client options are invalid.
+        ConfigError: The Kafka client options in `options` are invalid.
     """
 
     def __init__(
@@ -85,17 +89,20 @@ class RegistryServer:
         self._parser_thread.shutdown(wait=False, cancel_futures=True)
 
     async def load(self) -> None:
-        """Wait until the state is loaded, and the topic has been created or checked.
+        """Wait until the registry has loaded its state, and has created or checked its topic.
 
-        This waits for an unavailable cluster without a time limit. Raises ClientError if retrying
-        cannot help.
+        If the cluster is unavailable, this waits without a time limit. Raises ClientError for an
+        error that is not retriable.
         """
         opening = self._scope.spawn(self.store.open(), "open")
         done, _ = await asyncio.wait([opening, self._following], return_when="FIRST_COMPLETED")
         done.pop().result()
 
     async def wait(self) -> NoReturn:
-        """Wait until the calling task is cancelled, or raise the bug that stopped the registry."""
+        """Wait until the calling task is cancelled.
+
+        If the background task that reads the registry's topic crashes, raise its exception.
+        """
         await asyncio.shield(self._following)
         raise AssertionError("the store follows its topic until it is cancelled")
 
@@ -120,8 +127,10 @@ class RegistryServer:
         return response
 
     async def _run(self, route: Query | Command, call: Call) -> object:
-        """Run a handler, and run it again after each analysis of a schema that it turns out to
-        need.
+        """Run a route's handler and return its result.
+
+        If the handler raises AnalysisNeededError because it needs schemas parsed or compared, do
+        that work in the parser thread and then run the handler again.
         """
         loop = asyncio.get_running_loop()
         while True:

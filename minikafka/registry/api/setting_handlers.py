@@ -1,4 +1,8 @@
-"""The handlers for configs, modes and contexts. They only read the state."""
+"""The HTTP handlers for configs, modes and schema contexts.
+
+No handler modifies the registry's state directly. A handler for a write returns the records to
+append.
+"""
 
 from minikafka.registry.api import bodies
 from minikafka.registry.api.call import Call
@@ -10,7 +14,10 @@ from minikafka.registry.core.subjects import context_named
 
 
 def get_root(call: Call, state: RegistryState) -> Json:
-    """Answer a health check. Like every handler, this one runs only once the state is loaded."""
+    """Answer a health check with an empty object.
+
+    Like every handler, this runs only after the registry has loaded its state from its topic.
+    """
     return {}
 
 

@@ -1,5 +1,6 @@
-"""The registry's state and rules, without I/O.
+"""The schema registry's state and the logic for querying and changing it. This package does no I/O.
 
-A command reads the state and returns a `Decision`. The state changes only when the records of that
-decision are read back from the topic and replayed (ADR 2).
+An operation that changes something reads the state and returns a `Decision`, which lists the
+records to append to the registry's topic. The state changes only when those records are read back
+from the topic and replayed (ADR 2).
 """

@@ -1,7 +1,9 @@
-"""The work on schemas that is too slow for the event loop: printing and comparing them.
+"""Defines the schema operations that are too slow for the event loop, such as parsing and
+comparing.
 
-A decision must see one consistent state, so it cannot wait for a parser. It asks `Analyses` for a
-result instead. If the result is missing, the caller computes it in a thread and decides again.
+A request handler must see one consistent state, so it cannot await such an operation. Instead, it
+looks up the result in an `Analyses` object. If the result is not there yet, the server computes it
+in a thread and runs the handler again.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ _SMALLEST_ENTRY_CHARACTERS: Final = 1000
 
 
 class Parser:
-    """Parses schemas and keeps the most recently used ones. Only one thread may use it."""
+    """Parses schemas and caches the most recently used results. It is not thread-safe."""
 
     def __init__(self) -> None:
         self._parsed: OrderedDict[tuple[Source, bool, bool], ParsedSchema] = OrderedDict()
@@ -59,27 +61,40 @@ def _refusal(error: InvalidSchemaError) -> RegistryError:
 
 
 class Analysis(Protocol[T_co]):
-    """A hashable question about schemas. Its answer does not depend on the registry's state."""
+    """A slow computation on schemas, such as validating one schema or comparing two.
+
+    It is hashable, so that its result can be cached. The result does not depend on the registry's
+    state.
+    """
 
     def run(self, parser: Parser) -> T_co:
-        """Return the answer, or raise RegistryError to fail the request."""
+        """Compute and return the result. Raises RegistryError if the request should fail."""
 
 
 class AnalysisNeededError(Exception):
-    """A decision cannot continue until its `Analyses` have the result of `analysis`."""
+    """Raised when a request handler needs the result of `analysis`, which has not been computed
+    yet.
+
+    The server computes the result and then runs the handler again.
+    """
 
     def __init__(self, analysis: Analysis[object]) -> None:
         self.analysis = analysis
 
 
 class Analyses:
-    """The results that have been computed for one request."""
+    """A cache of the results of the slow schema computations (`Analysis` objects) for one
+    request.
+    """
 
     def __init__(self) -> None:
         self._results: dict[Analysis[object], Any] = {}
 
     def result(self, analysis: Analysis[T]) -> T:
-        """Return the result of an analysis. Raises AnalysisNeededError if it is missing."""
+        """Return the cached result of `analysis`.
+
+        Raises AnalysisNeededError if the result has not been computed yet.
+        """
         if analysis not in self._results:
             raise AnalysisNeededError(analysis)
         result: T = self._results[analysis]
@@ -91,10 +106,11 @@ class Analyses:
 
 @dataclass(frozen=True)
 class Print:
-    """Validates a schema, and returns the text that is stored for it and its flaw, if it has one.
+    """An analysis that validates a schema and formats it for storage.
 
-    A flaw is a mistake that other registries accept. Such a schema can be imported and found, but
-    not registered.
+    The result is the text to store, and an error message or None. The message describes a mistake
+    that other registries tolerate. A schema with such a mistake can be imported and looked up, but
+    cannot be registered as a new schema.
     """
 
     source: Source
@@ -111,7 +127,10 @@ class Print:
 
 @dataclass(frozen=True)
 class Reprint:
-    """Returns the texts that this registry would store for schemas, or None for invalid ones."""
+    """An analysis that formats several schemas the way this registry would store them.
+
+    The result has one text for each schema, or None in place of an invalid schema.
+    """
 
     sources: tuple[Source, ...]
 
@@ -127,7 +146,9 @@ class Reprint:
 
 @dataclass(frozen=True)
 class Format:
-    """Returns a schema in the form that a client requested with the parameter `format`."""
+    """An analysis that converts a schema to the representation that a client requested with the
+    query parameter `format`.
+    """
 
     source: Source
     format: str
@@ -141,10 +162,11 @@ class Format:
 
 @dataclass(frozen=True)
 class Compare:
-    """Returns the reasons why a schema violates a compatibility level.
+    """An analysis that checks a new schema against earlier versions at a compatibility level.
 
-    `earlier` holds version numbers with their schemas. The reasons concern the first one that is
-    incompatible.
+    `earlier` holds pairs of a version number and its schema. The result lists the reasons why the
+    first incompatible version in `earlier` fails the check. It is empty if all versions are
+    compatible.
     """
 
     level: str

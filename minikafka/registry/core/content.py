@@ -1,4 +1,6 @@
-"""What an id stands for: a schema with its references, its metadata and its rule set."""
+"""Defines the content that a schema id identifies: the schema's text, references, metadata and
+rules.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,10 @@ NUMBER_MAX: Final = 2**31 - 1
 
 
 class Reference(NamedTuple):
-    """A schema's dependency on a version of a subject, which the schema knows as `name`."""
+    """A reference from one schema to another, which is identified by `subject` and `version`.
+
+    `name` is the name that the referring schema uses for it, such as an import path.
+    """
 
     name: str
     subject: str
@@ -27,9 +32,10 @@ class Reference(NamedTuple):
 
 
 class Content(NamedTuple):
-    """The identity of a schema. Within a context, equal contents have the same id.
+    """The type, the text, the references, the metadata and the rule set of a schema.
 
-    `metadata` and `rule_set` hold the result of `canonical`, so that contents can be hashed.
+    Together they identify the schema: within a schema context, equal `Content` values get the same
+    id. `metadata` and `rule_set` are JSON strings from `canonical`, so that the tuple is hashable.
     """
 
     schema_type: str
@@ -40,12 +46,15 @@ class Content(NamedTuple):
 
     @property
     def bare(self) -> Content:
-        """This content without metadata and rules."""
+        """A copy of this schema content without its metadata and its rule set."""
         return Content(self.schema_type, self.text, self.references)
 
     @property
     def guid(self) -> str:
-        """The MD5 digest of this content as a UUID, which is the same in every context."""
+        """The schema's GUID, which is an MD5 digest of its content, formatted as a UUID.
+
+        Unlike the schema id, it is the same in every schema context.
+        """
         digest = md5(self.text.encode(), usedforsecurity=False)
         for name, subject, version in self.references:
             digest.update(f"{name}{subject}".encode() + version.to_bytes(4, signed=True))
@@ -56,13 +65,15 @@ class Content(NamedTuple):
 
     @property
     def properties(self) -> Json:
-        """The properties in the metadata."""
+        """The `properties` mapping of the schema's metadata, which is empty if there is none."""
         return expanded(self.metadata).get("properties") or {}
 
     def to_json(self) -> dict[str, Any]:
-        """Return the fields that describe this content in records and in responses.
+        """Return the JSON fields that describe this schema in the registry's topic and in HTTP
+        responses.
 
-        Empty fields and the type `AVRO` are left out, because old clients reject unknown fields.
+        Empty fields are omitted, and so is `schemaType` for Avro, because old clients reject fields
+        that they do not know.
         """
         fields = {
             "schemaType": "" if self.schema_type == AVRO else self.schema_type,
@@ -74,7 +85,11 @@ class Content(NamedTuple):
 
 
 def canonical(document: Json | None) -> str:
-    """Return one text for all spellings of some metadata or a rule set, or "" if it is empty."""
+    """Serialize metadata or a rule set as canonical JSON, so that equal documents give equal
+    strings.
+
+    Keys are sorted and empty top-level fields are dropped. An empty document gives "".
+    """
     kept = {name: value for name, value in (document or {}).items() if value}
     if not kept:
         return ""
@@ -82,6 +97,6 @@ def canonical(document: Json | None) -> str:
 
 
 def expanded(text: str) -> Json:
-    """Convert a result of `canonical` back to a document."""
+    """Parse a string that `canonical` returned back into a dictionary."""
     document: Json = json.loads(text) if text else {}
     return document

@@ -1,6 +1,7 @@
-"""Combines the metadata and rule sets of a request, of the previous version and of the config.
+"""Merges the metadata and the rule sets that apply to a new schema version.
 
-The registry only stores them. The serializers of the clients run the rules.
+They can come from the request, from the subject's previous version and from the subject's config.
+The registry only stores the rules. The clients' serializers execute them.
 """
 
 from typing import Any, Final
@@ -11,7 +12,10 @@ RULE_LISTS: Final = ("migrationRules", "domainRules", "encodingRules")
 
 
 def merge_metadata(*layers: Json | None) -> Json:
-    """Merge metadata. For a tag or a property, a later layer overrides the earlier ones."""
+    """Merge several metadata documents into one.
+
+    If a tag or a property occurs in more than one document, the last one wins.
+    """
     merged: dict[str, Any] = {}
     for layer in filter(None, layers):
         earlier, merged = merged, {**merged, **layer}
@@ -24,7 +28,10 @@ def merge_metadata(*layers: Json | None) -> Json:
 
 
 def merge_rule_sets(*layers: Json | None) -> Json:
-    """Merge rule sets. A rule replaces an earlier layer's rule that has the same name."""
+    """Merge several rule sets into one.
+
+    A rule replaces a rule with the same name from an earlier rule set.
+    """
     merged: dict[str, Any] = {}
     for layer in filter(None, layers):
         earlier, merged = merged, {**merged, **layer}

@@ -1,4 +1,7 @@
-"""Soft and permanent deletion. Only what has been soft-deleted can be deleted permanently."""
+"""Deletes schema versions, subjects and contexts.
+
+A version or a subject must be soft-deleted before it can be deleted permanently.
+"""
 
 from collections.abc import Sequence
 
@@ -38,7 +41,10 @@ def delete_version(
 
 
 def delete_subject(state: RegistryState, subject: str, *, permanent: bool) -> Decision[list[int]]:
-    """Delete a subject with its own config and mode, and return the deleted version numbers."""
+    """Delete a subject, including its subject-level config and mode.
+
+    The result is the list of deleted version numbers.
+    """
     every, live = queries.versions(state, subject, deleted=True), state.versions(subject)
     require_writable(state, subject)
     if permanent and live:
@@ -63,7 +69,10 @@ def delete_subject(state: RegistryState, subject: str, *, permanent: bool) -> De
 
 
 def delete_context(state: RegistryState, context: str) -> Decision[None]:
-    """Remove the config and the mode of a context that has no versions left."""
+    """Delete a schema context by removing its config and its mode.
+
+    Raises `CONTEXT_NOT_EMPTY` if the context still contains any schema version.
+    """
     scope = qualified("", context)
     if state.in_scope(scope):
         text = f"The context '{context}' is not empty. Delete its subjects permanently first."
@@ -79,10 +88,11 @@ def delete_context(state: RegistryState, context: str) -> Decision[None]:
 def _require_unreferenced(
     state: RegistryState, leaving: Sequence[Version], *, permanent: bool
 ) -> None:
-    """Raise `REFERENCE_EXISTS` if a version that stays refers to one of those that are `leaving`.
+    """Raise `REFERENCE_EXISTS` if another schema version refers to a version in `leaving`.
 
-    A soft-deleted schema can still be looked up by its id, so it keeps its references from being
-    deleted permanently.
+    `leaving` lists the versions that are about to be deleted, and references among them are
+    ignored. A reference from a soft-deleted schema prevents only a permanent deletion, because that
+    schema can still be looked up by its id.
     """
     keys = {(each.subject, each.version) for each in leaving}
     for each in leaving:

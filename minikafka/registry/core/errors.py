@@ -43,7 +43,11 @@ class Code(IntEnum):
 
 
 class RegistryError(Exception):
-    """A request failed. Clients match parts of the messages, so those parts are Confluent's."""
+    """An error that the registry returns to the client, with an error code and a message.
+
+    Clients search the messages for certain phrases, so those phrases are the same as in Confluent's
+    registry.
+    """
 
     def __init__(self, code: Code, message: str) -> None:
         super().__init__(message)

@@ -1,4 +1,6 @@
-"""Works out which content a request means, and which versions of its subject have that content."""
+"""Determines the schema content that a request would store, and finds the versions of the subject
+that already match the request.
+"""
 
 from typing import NamedTuple
 
@@ -27,9 +29,11 @@ class SchemaRequest(NamedTuple):
 
 
 class Proposal(NamedTuple):
-    """The content that a request would store, and the subject's versions that satisfy the request.
+    """The schema content that a request would store, and the existing versions that match the
+    request.
 
-    `matches` includes soft-deleted versions, and starts with the best match.
+    `matches` contains only versions of the requested subject, including soft-deleted ones. The best
+    match comes first.
     """
 
     content: Content
@@ -39,10 +43,14 @@ class Proposal(NamedTuple):
 def propose(
     state: RegistryState, analyses: Analyses, subject: str, request: SchemaRequest
 ) -> Proposal:
-    """Interpret a request for a subject. Raises `INVALID_SCHEMA` or `SCHEMA_TOO_LARGE`.
+    """Return the schema content that `request` would store under `subject`, and the existing
+    versions that match the request.
 
-    A request without metadata or rules inherits those of the latest version, and it matches
-    versions with any. A serializer that knows only the schema therefore never drops a rule.
+    If the request omits the metadata or the rule set, the omitted part is inherited from the
+    subject's latest version, and is ignored when versions are matched. A serializer that sends only
+    the schema therefore never removes a rule.
+
+    Raises `INVALID_SCHEMA` or `SCHEMA_TOO_LARGE` if the schema cannot be used.
     """
     config, latest = effective_config(state, subject), state.versions(subject)[-1:]
     if request.text is not None:
@@ -78,7 +86,12 @@ def propose(
 def _identify(
     state: RegistryState, analyses: Analyses, subject: str, sent: Content, *, normalize: bool
 ) -> tuple[Content, list[Version], str | None]:
-    """Return a schema as it is stored, the subject's versions that have it, and its flaw."""
+    """Look for the schema `sent` among the versions of `subject`.
+
+    Return a tuple of the schema in the form in which it is stored, the versions that already have
+    this schema, and an error message or None. The message describes a mistake in the schema that
+    only other registries tolerate.
+    """
 
     def stored(content: Content) -> list[Version]:
         found = state.with_schema(context_of(subject), content)

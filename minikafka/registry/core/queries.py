@@ -1,4 +1,7 @@
-"""Finds subjects, versions and schemas in the state, or raises the error that clients expect."""
+"""Looks up subjects, versions and schemas in the registry's state.
+
+If something is not found, the functions raise the same error as Confluent's registry.
+"""
 
 from collections.abc import Mapping
 
@@ -25,7 +28,10 @@ def schema_not_found(name: object = None) -> RegistryError:
 
 
 def subjects(state: RegistryState, prefix: str, *, deleted: bool = False) -> list[str]:
-    """Return the subjects with a prefix, with `deleted` also the soft-deleted ones."""
+    """Return the sorted names of the subjects that match `prefix`.
+
+    If `deleted` is true, soft-deleted subjects are included.
+    """
     return sorted(
         subject
         for subject, numbered in state.subjects.items()
@@ -35,7 +41,9 @@ def subjects(state: RegistryState, prefix: str, *, deleted: bool = False) -> lis
 
 
 def contexts(state: RegistryState) -> list[str]:
-    """Return the default context and every context that has a version."""
+    """Return the names of the default schema context and of every context that contains a
+    schema.
+    """
     return sorted({DEFAULT_CONTEXT, *map(context_of, state.subjects)})
 
 
@@ -69,11 +77,14 @@ def latest_with(
 
 
 def with_id(state: RegistryState, schema_id: int, subject: str = "") -> list[Version]:
-    """Return the versions that have an id in the context of `subject`, oldest record first.
+    """Return the schema versions whose id is `schema_id`, in the order in which they were written.
 
-    A deserializer derives the subject from the topic, without a context. If the default context
-    lacks the id, the subjects with that name in the other contexts are therefore searched too.
-    Raises `SCHEMA_NOT_FOUND`.
+    The id is looked up in the schema context of `subject`. If that is the default context and the
+    id is not found there, the other contexts are searched for a subject with the same name that has
+    this id. This is needed because deserializers derive the subject from the topic name, without a
+    context.
+
+    Raises `SCHEMA_NOT_FOUND` if no version has the id.
     """
     context, name = split(subject)
     if found := state.with_id(context, schema_id):
@@ -87,7 +98,10 @@ def with_id(state: RegistryState, schema_id: int, subject: str = "") -> list[Ver
 
 
 def with_guid(state: RegistryState, guid: str) -> list[Version]:
-    """Return the versions that have a GUID, in all contexts. Raises `SCHEMA_NOT_FOUND`."""
+    """Return the schema versions whose GUID is `guid`, from all schema contexts.
+
+    Raises `SCHEMA_NOT_FOUND` if there are none.
+    """
     found = state.with_guid(guid.lower())
     if not found:
         raise schema_not_found(guid)

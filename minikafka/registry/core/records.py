@@ -1,4 +1,6 @@
-"""The records of the registry's topic, and the decision of a command."""
+"""Defines the types of records in the registry's topic, and `Decision`, which lists the records
+that a write request appends.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +14,15 @@ T = TypeVar("T")
 
 
 class Version(NamedTuple):
-    """A version of a subject. As a record, it replaces an earlier version with the same number.
+    """One version of a subject, which is also the record that stores it in the registry's topic.
+
+    Replaying the record replaces any existing version with the same subject and version number.
 
     Attributes:
         is_deleted: Whether the version is soft-deleted. Its id can then still be looked up.
-        is_foreign: Whether another kind of registry wrote the record. That registry may print
-            schemas differently.
-        other_fields: The fields of the record that this registry does not write itself.
+        is_foreign: Whether a different registry implementation, such as Confluent's, wrote the
+            record. That registry may format the text of schemas differently.
+        other_fields: The fields of the stored record that this registry does not write itself.
     """
 
     subject: str
@@ -32,41 +36,53 @@ class Version(NamedTuple):
 
 
 class RemoveVersion(NamedTuple):
-    """Deletes a version permanently."""
+    """A record that permanently deletes one version of a subject."""
 
     subject: str
     version: int
 
 
 class DeleteSubject(NamedTuple):
-    """Soft-deletes the existing versions of a subject, up to and including `version`."""
+    """A record that soft-deletes the versions of a subject, up to and including `version`."""
 
     subject: str
     version: int
 
 
 class ClearSubject(NamedTuple):
-    """Deletes the soft-deleted versions of a subject or a context permanently."""
+    """A record that permanently deletes all soft-deleted versions of a subject or a schema
+    context.
+    """
 
     scope: str
 
 
 class SetConfig(NamedTuple):
-    """Replaces the config of a subject, a context or the registry. None removes it."""
+    """A record that replaces the config of a subject, a schema context or the whole registry.
+
+    If `config` is None, the config is removed.
+    """
 
     scope: str
     config: Json | None
 
 
 class SetMode(NamedTuple):
-    """Replaces the mode of a subject, a context or the registry. None removes it."""
+    """A record that sets the mode, such as `READONLY`, of a subject, a schema context or the whole
+    registry.
+
+    If `mode` is None, the mode is removed.
+    """
 
     scope: str
     mode: str | None
 
 
 class HighestIds(NamedTuple):
-    """Records the highest ids by context, which compaction would remove with their schemas."""
+    """A record that stores the highest schema id that has been used in each schema context.
+
+    Without it, an id could be reused after its schema has been deleted and compacted away.
+    """
 
     ids: Mapping[str, int]
 
@@ -75,7 +91,9 @@ Record = Version | RemoveVersion | DeleteSubject | ClearSubject | SetConfig | Se
 
 
 class Decision(NamedTuple, Generic[T]):
-    """The records that a command appends, and its result, which holds once they are committed."""
+    """The outcome of a write request: the records to append to the registry's topic, and the result
+    to return once they are committed.
+    """
 
     records: Sequence[Record]
     result: T

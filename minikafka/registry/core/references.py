@@ -1,4 +1,4 @@
-"""Resolves the references of a schema to the texts that its parser needs."""
+"""Resolves the references of a schema, and collects the referenced schemas for the parser."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -13,7 +13,7 @@ from minikafka.registry.formats.schema import Dependency
 
 
 class Source(NamedTuple):
-    """Everything that is needed to parse a schema."""
+    """The input for parsing a schema: its type, its text and the schemas that it depends on."""
 
     schema_type: str
     text: str
@@ -23,7 +23,11 @@ class Source(NamedTuple):
 def referenced(
     state: RegistryState, subject: str, reference: Reference, *, deleted: bool = True
 ) -> Version:
-    """Return the version that a schema of `subject` refers to. Raises `INVALID_SCHEMA`."""
+    """Return the schema version that `reference` points to.
+
+    `subject` is the subject of the referring schema, and supplies the schema context if the
+    reference names none. Raises `INVALID_SCHEMA` if the version does not exist.
+    """
     target = qualified(reference.subject, context_of(subject))
     if reference.version == LATEST:
         found = next(reversed(state.versions(target)), None)
@@ -41,16 +45,21 @@ def referenced(
 def pinned(
     state: RegistryState, subject: str, references: Iterable[Reference]
 ) -> tuple[Reference, ...]:
-    """Replace `LATEST` with a version number, so that the meaning of a schema never changes."""
+    """Return `references` with each `LATEST` replaced by the current version number.
+
+    This keeps a stored schema from changing when a subject that it refers to gets a new version.
+    """
     return tuple(
         each._replace(version=referenced(state, subject, each).version) for each in references
     )
 
 
 def source_of(state: RegistryState, subject: str, content: Content) -> Source:
-    """Return a schema with all of its dependencies, each after those that it depends on.
+    """Return the text of a schema together with all schemas that it depends on, directly or
+    indirectly.
 
-    Raises `INVALID_SCHEMA` or `SCHEMA_TOO_LARGE`.
+    Each dependency is listed after its own dependencies. Raises `INVALID_SCHEMA` for an invalid
+    reference, and `SCHEMA_TOO_LARGE` if there are too many dependencies.
     """
     dependencies: list[Dependency] = []
     seen: set[tuple[str, str, int]] = set()

@@ -26,7 +26,11 @@ def look_up(
     *,
     deleted: bool = False,
 ) -> Version:
-    """Return the subject's version with a schema. Raises `SCHEMA_NOT_FOUND` if it has none."""
+    """Return the version of `subject` that has the schema in `request`.
+
+    Raises `SUBJECT_NOT_FOUND` if the subject does not exist, and `SCHEMA_NOT_FOUND` if no version
+    matches.
+    """
     queries.versions(state, subject, deleted=deleted)
     for each in propose(state, analyses, subject, request._replace(id=None)).matches:
         if deleted or not each.is_deleted:
@@ -41,9 +45,11 @@ def check_compatibility(
     request: SchemaRequest,
     number: int | None = None,
 ) -> list[str]:
-    """Return the reasons why a schema is incompatible with one version of a subject, if any.
+    """Return the reasons why the schema in `request` is incompatible with version `number` of
+    `subject`.
 
-    Without a version `number`, the schema is checked as it would be for a registration.
+    The list is empty if the schema is compatible. If `number` is None, the schema is checked
+    against the same versions as when it is registered.
     """
     earlier = state.versions(subject)
     if number is not None and (earlier or number != LATEST):
@@ -57,9 +63,10 @@ def check_compatibility(
 def register(
     state: RegistryState, analyses: Analyses, subject: str, request: SchemaRequest
 ) -> Decision[Version]:
-    """Add a schema to a subject and return its version.
+    """Register a schema under a subject. The result is the subject's version that has the schema.
 
-    Nothing is written if the subject already has the schema, which succeeds in every mode.
+    If the subject already has the schema, nothing is written, and the call succeeds even in
+    read-only mode.
     """
     require_valid(subject)
     proposal = propose(state, analyses, subject, request)

@@ -1,4 +1,9 @@
-"""Configs and modes. A subject overrides its context, which overrides the global settings."""
+"""Reads and changes the registry's configs (such as the compatibility level) and modes (such as
+`READONLY`).
+
+Both can be set for a subject, a schema context or the whole registry, each of which is called a
+scope. A subject's settings override those of its context, which override the global settings.
+"""
 
 from typing import Any, Final
 
@@ -51,7 +56,12 @@ MODES: Final = (READWRITE, "READONLY", _READONLY_OVERRIDE, IMPORT)
 
 
 def effective_config(state: RegistryState, scope: str) -> Json:
-    """Return the config that applies to a scope. Each field is inherited separately."""
+    """Return the config that applies to `scope` (a subject, a schema context or the whole
+    registry).
+
+    A field that a subject does not set is inherited from its context, and then from the global
+    config. Only `alias` is never inherited.
+    """
     config: dict[str, Any] = {LEVEL: "BACKWARD"}
     for each in reversed(scopes_of(scope)):
         config.pop("alias", None)
@@ -60,9 +70,11 @@ def effective_config(state: RegistryState, scope: str) -> Json:
 
 
 def config_of(state: RegistryState, scope: str, *, inherited: bool = False) -> Json:
-    """Return a scope's own config with the level that applies to it, or its effective config.
+    """Return the config of `scope` (a subject, a schema context or the whole registry).
 
-    Raises `LEVEL_NOT_CONFIGURED` if the former is wanted and does not exist.
+    If `inherited` is true, inherited fields are included. Otherwise, the result has only the fields
+    that are set on `scope` itself, plus the effective compatibility level. In that case,
+    `LEVEL_NOT_CONFIGURED` is raised for a subject or a context that has no config of its own.
     """
     config = effective_config(state, scope)
     if not inherited and scope != GLOBAL:
@@ -80,7 +92,10 @@ def resolve_alias(state: RegistryState, subject: str) -> str:
 
 
 def update_config(state: RegistryState, scope: str, changes: Json) -> Decision[None]:
-    """Change some fields of a config. An empty value removes its field."""
+    """Apply `changes` to the config of `scope` (a subject, a schema context or the whole registry).
+
+    A field whose new value is empty is removed from the config.
+    """
     require_valid(scope, may_be_context=True)
     require_writable(state, scope)
     merged = {**state.configs.get(scope, {}), **changes}
@@ -89,7 +104,10 @@ def update_config(state: RegistryState, scope: str, changes: Json) -> Decision[N
 
 
 def delete_config(state: RegistryState, scope: str) -> Decision[Json]:
-    """Remove a scope's own config and return it."""
+    """Remove the config that is set on `scope` (a subject, a schema context or the whole registry).
+
+    The result is the config as it was before the removal.
+    """
     if scope != GLOBAL and scope not in state.configs:
         raise subject_not_found(scope)
     require_writable(state, scope)
@@ -103,7 +121,12 @@ def effective_mode(state: RegistryState, scope: str) -> str:
 
 
 def mode_of(state: RegistryState, scope: str, *, inherited: bool = False) -> str:
-    """Return a scope's own mode or its effective mode. Raises `MODE_NOT_CONFIGURED`."""
+    """Return the mode, such as `READONLY`, of `scope` (a subject, a schema context or the whole
+    registry).
+
+    If `inherited` is true, return the effective mode, which may be inherited. Otherwise, raise
+    `MODE_NOT_CONFIGURED` for a subject or a context that has no mode of its own.
+    """
     if inherited or scope == GLOBAL:
         return effective_mode(state, scope)
     if scope not in state.modes:
@@ -113,17 +136,22 @@ def mode_of(state: RegistryState, scope: str, *, inherited: bool = False) -> str
 
 
 def require_writable(state: RegistryState, scope: str) -> None:
-    """Raise `NOT_PERMITTED` if the mode forbids changes to a scope."""
+    """Raise `NOT_PERMITTED` if `scope` (a subject, a schema context or the whole registry) is in
+    read-only mode, whether that mode is its own or inherited.
+    """
     if effective_mode(state, scope) not in (READWRITE, IMPORT):
         name = "The registry" if scope == GLOBAL else f"Subject {scope}"
         raise RegistryError(Code.NOT_PERMITTED, f"{name} is in read-only mode")
 
 
 def set_mode(state: RegistryState, scope: str, mode: str, *, force: bool = False) -> Decision[None]:
-    """Set the mode of a scope.
+    """Set the mode, such as `READONLY`, of `scope` (a subject, a schema context or the whole
+    registry).
 
-    Without `force`, only a scope that has no live version may enter `IMPORT`. Its soft-deleted
-    versions are then removed, to make room for the ids and versions that will be imported.
+    Without `force`, switching to `IMPORT` is allowed only if all schema versions in `scope` have
+    been deleted. Soft-deleted versions are then removed permanently, so that they cannot conflict
+    with the imported ids and version numbers. For the whole registry, this covers only the default
+    context.
     """
     require_valid(scope, may_be_context=True)
     records: list[Record] = []
@@ -146,7 +174,11 @@ def set_mode(state: RegistryState, scope: str, mode: str, *, force: bool = False
 
 
 def delete_mode(state: RegistryState, scope: str) -> Decision[str]:
-    """Remove a scope's own mode and return it."""
+    """Remove the mode, such as `READONLY`, that is set on `scope` (a subject, a schema context or
+    the whole registry).
+
+    The result is the mode as it was before the removal.
+    """
     if scope != GLOBAL and scope not in state.modes:
         raise subject_not_found(scope)
     return Decision([SetMode(scope, None)] if scope in state.modes else [], mode_of(state, scope))

@@ -23,16 +23,18 @@ _Index = dict[Hashable, dict[tuple[str, int], Version]]
 
 
 class RegistryState:
-    """All versions, configs and modes. Only `replay` changes them.
+    """The registry's schema versions, configs and modes, held in memory. Only `replay` changes
+    them.
 
-    Schemas are held as text and are not parsed here. The methods return soft-deleted versions too,
+    Schemas are held as text and are not parsed here. The methods also return soft-deleted versions,
     unless they say otherwise.
 
     Attributes:
-        subjects: The versions of each subject by number. Every subject has at least one.
-        configs: The configs by scope, with the field names of their records.
-        modes: The modes by scope.
-        highest_ids: The highest id that each context has ever used. It never decreases.
+        subjects: The versions of each subject, by version number. Every subject has at least one.
+        configs: The config of each subject, schema context or the whole registry that has one. The
+            field names are the same as in the registry's topic.
+        modes: The mode, such as `READONLY`, with the same kinds of keys as `configs`.
+        highest_ids: The highest schema id that each context has ever used. It never decreases.
     """
 
     def __init__(self, highest_ids: Mapping[str, int] | None = None) -> None:
@@ -46,7 +48,10 @@ class RegistryState:
         self._by_reference: _Index = {}
 
     def versions(self, subject: str, *, deleted: bool = False) -> list[Version]:
-        """Return a subject's versions in ascending order, with `deleted` also soft-deleted ones."""
+        """Return the versions of a subject in ascending order.
+
+        Soft-deleted versions are included only if `deleted` is true.
+        """
         found = self.subjects.get(subject, {})
         return [found[n] for n in sorted(found) if deleted or not found[n].is_deleted]
 
@@ -54,7 +59,9 @@ class RegistryState:
         return self.subjects.get(subject, {}).get(number)
 
     def in_scope(self, scope: str) -> list[Version]:
-        """Return the versions of a subject, or those of all subjects of a context."""
+        """Return all schema versions in `scope`, which is either one subject or a whole schema
+        context.
+        """
         subjects = [each for each in self.subjects if is_in_scope(each, scope)]
         return [each for subject in subjects for each in self.versions(subject, deleted=True)]
 
@@ -65,14 +72,20 @@ class RegistryState:
         return list(self._by_guid.get(guid, {}).values())
 
     def with_schema(self, context: str, content: Content) -> list[Version]:
-        """Return the versions that have this content, apart from its metadata and rules."""
+        """Return the versions in `context` whose schema equals `content`, ignoring metadata and
+        rule sets.
+        """
         return list(self._by_schema.get((context, content.bare), {}).values())
 
     def referring_to(self, version: Version) -> list[Version]:
         return list(self._by_reference.get((version.subject, version.version), {}).values())
 
     def highest_ids_to_keep(self, records: Sequence[Record]) -> HighestIds:
-        """Return the highest ids that no version may show any longer after `records`."""
+        """Return a record that preserves the highest schema ids that might otherwise be forgotten.
+
+        A schema context is included if none of its versions has its highest id any more, or if
+        `records` replace or remove one of its versions.
+        """
         changed = {
             context_of(each.subject)
             for each in records
@@ -88,7 +101,11 @@ class RegistryState:
         )
 
     def replay(self, record: Record) -> None:
-        """Apply a record. After compaction, it may delete something that does not exist."""
+        """Apply a record from the registry's topic to the state.
+
+        A record may delete something that does not exist, because compaction may have removed the
+        record that created it.
+        """
         match record:
             case Version():
                 self._put(record)

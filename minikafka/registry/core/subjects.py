@@ -1,8 +1,8 @@
-"""The names of subjects and contexts.
+"""Parses and validates the names of subjects and schema contexts.
 
-A context is a group of subjects with ids of its own. The subject `orders` of the context `.eu` is
-called `:.eu:orders`, and `:.eu:` stands for that context as a whole. Subjects of the default
-context `.` have no prefix.
+A context is a group of subjects that has its own sequence of schema ids. The subject `orders` in
+the context `.eu` is written as `:.eu:orders`, and `:.eu:` stands for that context as a whole.
+Subjects in the default context, `.`, have no prefix.
 """
 
 import re
@@ -20,7 +20,7 @@ _CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 
 def split(subject: str) -> tuple[str, str]:
-    """Return the context of a subject and its name within that context."""
+    """Split a subject such as `:.eu:orders` into its schema context `.eu` and its name `orders`."""
     if not subject.startswith(":."):
         return DEFAULT_CONTEXT, subject
     context, _, name = subject[1:].partition(":")
@@ -32,29 +32,43 @@ def context_of(subject: str) -> str:
 
 
 def context_named(name: str) -> str:
-    """Return the context that a client means by `eu`, `.eu` or `:.eu:`."""
+    """Normalize the name of a schema context. For example, `eu`, `.eu` and `:.eu:` all become
+    `.eu`.
+    """
     return "." + name.strip(":").removeprefix(".")
 
 
 def qualified(subject: str, context: str = DEFAULT_CONTEXT) -> str:
-    """Return the name under which a subject is stored. `context` applies if it names none."""
+    """Return the full name under which a subject is stored, such as `:.eu:orders`.
+
+    If `subject` has no context prefix, it is placed in `context`. Names in the default context have
+    no prefix.
+    """
     if subject.startswith(":."):
         context, subject = split(subject)
     return subject if context == DEFAULT_CONTEXT else f":{context}:{subject}"
 
 
 def scopes_of(subject: str) -> list[str]:
-    """Return the scopes whose config and mode apply to a subject, the most specific one first."""
+    """Return the names under which a subject's config and mode are looked up, in order of
+    precedence: the subject itself, its schema context, and `GLOBAL`.
+    """
     return list(dict.fromkeys([subject, qualified("", context_of(subject)), GLOBAL]))
 
 
 def is_in_scope(subject: str, scope: str) -> bool:
-    """Return whether `scope` is the subject itself or the subject's context."""
+    """Return whether `scope` names either `subject` itself or the schema context that contains
+    it.
+    """
     return scope in (subject, qualified("", context_of(subject)))
 
 
 def has_prefix(subject: str, prefix: str) -> bool:
-    """Return whether a subject is in the context of `prefix` and starts with the rest of it."""
+    """Return whether a subject matches a prefix such as `:.eu:ord`.
+
+    To match that prefix, the subject must be in the schema context `.eu`, and its name must start
+    with `ord`. A prefix that starts with `:*:` applies to every context.
+    """
     context, name = split(subject)
     if prefix.startswith(ALL_CONTEXTS):
         return name.startswith(prefix.removeprefix(ALL_CONTEXTS))
@@ -63,7 +77,11 @@ def has_prefix(subject: str, prefix: str) -> bool:
 
 
 def require_valid(subject: str, *, may_be_context: bool = False) -> None:
-    """Raise `INVALID_SUBJECT` unless records may be written for this subject."""
+    """Raise `INVALID_SUBJECT` if `subject` is not a valid subject name.
+
+    If `may_be_context` is true, the name of a whole schema context or of the whole registry is
+    valid too.
+    """
     context, name = split(subject)
     if not _CONTEXT.fullmatch(context):
         reason = "a context consists of up to 255 letters, digits, dots, hyphens and underscores"

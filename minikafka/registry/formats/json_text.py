@@ -1,4 +1,6 @@
-"""Reads JSON of a limited depth, and prints it without spaces as Java's Jackson library does."""
+"""Parses JSON with a limit on its nesting depth, and prints compact JSON in the same way as Java's
+Jackson library.
+"""
 
 import json
 import math
@@ -25,7 +27,10 @@ _SHORT_ESCAPES: Final = {
 
 
 class Real(float):
-    """A number with a fraction or an exponent. `literal` keeps the digits that a float loses."""
+    """A JSON number that has a fraction or an exponent.
+
+    `literal` holds the number's original text, because converting it to a float can lose digits.
+    """
 
     literal: str
 
@@ -51,7 +56,11 @@ def load(text: str, *, allow_comments: bool = False) -> Any:
 
 
 def dump(value: Any, *, sort_keys: bool = False, real: Callable[[Real], str] | None = None) -> str:
-    """Print what `load` returned. `real` prints a `Real`, which by default keeps its spelling."""
+    """Serialize a value that `load` returned as compact JSON.
+
+    Numbers with a fraction or an exponent keep their original text, unless the function `real` is
+    given to format them.
+    """
 
     def printed(value: Any) -> str:
         if isinstance(value, str):

@@ -27,7 +27,10 @@ def check_name_length(full_name: str) -> None:
 
 
 class Budget:
-    """Counts the steps of one computation, so that its limit does not depend on a clock."""
+    """Limits the work of one computation by counting its steps and its recursion depth.
+
+    Unlike a timeout, this gives the same result on every machine.
+    """
 
     def __init__(self) -> None:
         self._step_count = 0
@@ -40,7 +43,10 @@ class Budget:
 
     @contextmanager
     def nested(self) -> Iterator[None]:
-        """Spend one step on a level of recursion."""
+        """Count one step, and one more level of recursion for the duration of the `with` block.
+
+        Raises `SchemaTooLargeError` if there are too many steps or levels.
+        """
         self.spend()
         if self._depth >= MAX_DEPTH:
             raise SchemaTooLargeError(f"Types are nested more than {MAX_DEPTH} levels deep.")
@@ -53,7 +59,10 @@ class Budget:
 
 @contextmanager
 def bounded_recursion() -> Iterator[None]:
-    """Report an exhausted stack as a limit, because libraries recurse without a `Budget`."""
+    """Convert a RecursionError in the `with` block to `SchemaTooLargeError`.
+
+    This is needed because third-party libraries do not limit their recursion depth with a `Budget`.
+    """
     try:
         yield
     except RecursionError:
@@ -61,7 +70,12 @@ def bounded_recursion() -> Iterator[None]:
 
 
 def bounded_reasons(compare: Callable[[], Iterable[str]]) -> list[str]:
-    """Return the first reasons of a comparison. One that exceeds a limit counts as incompatible."""
+    """Run `compare`, and return at most `MAX_REASON_COUNT` of the incompatibilities that it
+    reports.
+
+    If the comparison exceeds a limit on its work or depth, the schemas count as incompatible, with
+    the reason `TOO_COMPLEX`.
+    """
     try:
         with bounded_recursion():
             return [shortened(reason) for reason in islice(compare(), MAX_REASON_COUNT)]

@@ -1,4 +1,7 @@
-"""Parses a schema of any type. The libraries of a format are imported when it is first used."""
+"""Parses an Avro, Protobuf or JSON schema.
+
+The libraries for each format are imported only when that format is first used.
+"""
 
 from collections.abc import Sequence
 from importlib import import_module
@@ -30,15 +33,17 @@ def parse_schema(
     normalize: bool = False,
     strict: bool = True,
 ) -> ParsedSchema:
-    """Validate a schema and print it in the form that is stored.
+    """Parse and validate a schema. The result includes the text that the registry stores for it.
 
-    `dependencies` are all transitive references, each after those that it depends on. With
-    `normalize`, the printed form is sorted wherever the order has no meaning.
+    `dependencies` are all schemas that it refers to, directly or indirectly, each listed after its
+    own dependencies. With `normalize`, the stored text is sorted wherever the order has no meaning.
 
-    Pass `strict=False` for a schema that is already stored or is being imported. Other registries
-    accept mistakes that do not prevent a comparison, such as an invalid Avro name.
+    Pass `strict=False` for a schema that is already stored or is being imported. This tolerates
+    mistakes that other registries accept and that do not prevent a comparison, such as an invalid
+    Avro name.
 
-    Raises `InvalidSchemaError`, which is a `SchemaTooLargeError` if a limit is exceeded.
+    Raises `InvalidSchemaError` if the schema is invalid, or its subclass `SchemaTooLargeError` if a
+    limit is exceeded.
     """
     if schema_type not in _PACKAGES:
         raise InvalidSchemaError(

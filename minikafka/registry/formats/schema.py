@@ -16,12 +16,16 @@ class InvalidSchemaError(ValueError):
 
 
 class SchemaTooLargeError(InvalidSchemaError):
-    """A schema exceeds a limit on its size, its depth or the work that it causes."""
+    """A schema is too large, is nested too deeply, or takes too much work to process."""
 
 
 @dataclass(frozen=True)
 class Dependency:
-    """A referenced schema. `name` is Avro's full name, the import path or the `$ref`."""
+    """A schema that another schema refers to.
+
+    `name` is how the other schema refers to it: a full type name in Avro, an import path in
+    Protobuf, or a `$ref` in JSON Schema.
+    """
 
     name: str
     text: str
@@ -32,27 +36,35 @@ class ParsedSchema(Protocol):
 
     @property
     def schema_type(self) -> str:
-        """`AVRO`, `PROTOBUF` or `JSON`."""
+        """The format of the schema: `AVRO`, `PROTOBUF` or `JSON`."""
 
     @property
     def text(self) -> str:
-        """The printed form, which is stored and is the identity of the schema."""
+        """The schema's canonical text, which the registry stores and uses to recognize equal
+        schemas.
+        """
 
     def formatted(self, format: str) -> str:
-        """Return the schema in another form, or `text` if this type has no such form.
+        """Return the schema in the representation that `format` names.
 
-        Protobuf has the form `serialized`, and Avro has the form `resolved`.
+        Protobuf supports `serialized` (a descriptor in base64), and Avro supports `resolved` (with
+        referenced types inlined). For any other value, the ordinary `text` is returned.
         """
 
     def incompatibilities(self, writer: "ParsedSchema") -> list[str]:
         """Return the reasons why this schema cannot read data that was written with `writer`.
 
-        A writer of another type, and a comparison that exceeds a limit, also give a reason.
+        The schemas also count as incompatible if they have different schema types, or if they are
+        too complex to compare.
         """
 
 
 def shortened(message: str) -> str:
-    """Make a message that quotes a schema safe to send: short, and encodable as UTF-8."""
+    """Shorten a long error message and escape any characters that cannot be encoded as UTF-8.
+
+    Error messages need this before they are sent, because they may quote parts of a client's
+    schema.
+    """
     if len(message) > _MAX_MESSAGE_LENGTH:
         half = _MAX_MESSAGE_LENGTH // 2
         message = f"{message[:half]} ... {message[-half:]}"
@@ -68,7 +80,9 @@ def type_changed(reader: ParsedSchema, writer: ParsedSchema) -> str:
 
 @contextmanager
 def inside(dependency: Dependency) -> Iterator[None]:
-    """Name the dependency in the errors that are raised while it is parsed."""
+    """Add the name of `dependency` to any `InvalidSchemaError` that is raised in the `with`
+    block.
+    """
     try:
         yield
     except InvalidSchemaError as error:

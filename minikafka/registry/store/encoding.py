@@ -1,6 +1,7 @@
-"""Converts the registry's records to and from the JSON that Confluent's registry stores.
+"""Converts the registry's records to and from the JSON format that Confluent's registry stores.
 
-Compaction compares keys as bytes, so the order of their fields is part of the format.
+The fields of a record's key must always be written in the same order, because compaction compares
+keys as bytes.
 """
 
 from __future__ import annotations
@@ -85,9 +86,10 @@ def _bytes(document: Json) -> bytes:
 
 
 def decode(key: bytes | None, value: bytes | None, *, is_foreign: bool = False) -> Record | None:
-    """Return the record with this key and value, or None if it does not concern this registry.
+    """Decode the key and the value of a Kafka record from the registry's topic.
 
-    Raises ValueError if the record is malformed.
+    Return None for a kind of record that this registry does not use. Raises ValueError if the
+    record is malformed.
     """
     try:
         fields = _typed(json.loads((key or b"{}").decode()), dict)
@@ -144,7 +146,11 @@ def _version(subject: str, number: int, value: Json, *, is_foreign: bool) -> Ver
 
 
 def _stored_guid(fields: Json) -> str | None:
-    """Return the GUID that another registry gave to a schema, because records may contain it."""
+    """Return the GUID that another registry implementation stored with a schema, or None.
+
+    That GUID must be kept, because records that clients have already produced may identify their
+    schema by it.
+    """
     try:
         if isinstance(fields.get("guid"), str):
             return str(UUID(fields["guid"]))

@@ -1,8 +1,9 @@
-"""Reads and appends the batches of the registry's topic.
+"""Reads and appends the record batches of the registry's topic.
 
-All instances write as one idempotent producer, and each takes the next sequence number from the
-last batch that it has read. The leader appends only the batch that continues the sequence (KIP-98).
-An instance that has not read all earlier batches therefore cannot append (ADR 51).
+All registry instances write with the same producer id, as if they were one idempotent producer.
+Each instance derives the next sequence number from the last batch that it has read, and the
+partition leader appends a batch only if it has the next sequence number (KIP-98). An instance that
+has not read all earlier batches therefore cannot append (ADR 51).
 """
 
 from __future__ import annotations
@@ -49,22 +50,27 @@ KeyAndValue = tuple[bytes | None, bytes | None]
 
 
 class Batch(NamedTuple):
-    """The records of a batch. `sequence` is None if another kind of registry wrote them."""
+    """One record batch from the registry's topic.
+
+    `sequence` is its base sequence number, or None if a different registry implementation wrote it.
+    """
 
     sequence: int | None
     records: list[Record]
 
 
 class SchemaLog:
-    """The only partition of the registry's topic, and the position up to which it has been read.
+    """Reads and appends to the single partition of the registry's topic, and tracks the read
+    position.
 
-    Each method makes one attempt, and raises ClientError if that fails.
+    The methods do not retry. They raise ClientError if an attempt fails.
 
     Attributes:
         topic_id: The id of the topic that is being read, or None if the topic does not exist.
-        generation: A number that increases whenever the records read so far become void, for
+        generation: A number that increases whenever the records read so far become invalid, for
             example because the topic was deleted. Reading then starts again from the beginning.
-        sequence: The sequence number that follows the batches read so far.
+        sequence: The producer sequence number that the next batch must have, according to the
+            batches read so far.
     """
 
     def __init__(self, config: ClientConfig, topic: str) -> None:
@@ -80,14 +86,16 @@ class SchemaLog:
 
     @property
     def is_at_end(self) -> bool:
-        """Whether everything has been read that was committed when the last `read` began."""
+        """Whether all records that were committed when the last `read` began have been read."""
         return self.topic_id is None or (self._offset or 0) >= self._end_offset
 
     async def close(self) -> None:
         await self._cluster.close()
 
     async def reopen(self) -> None:
-        """Forget the cluster's metadata and the position, and start a new generation."""
+        """Reconnect to the cluster, and increment `generation` so that the topic is read again from
+        the beginning.
+        """
         previous, self._cluster = self._cluster, Cluster(self._cluster.config)
         await previous.close()
         self._rewind()
@@ -115,10 +123,12 @@ class SchemaLog:
         return batches
 
     async def append(self, sequence: int, records: Sequence[KeyAndValue]) -> None:
-        """Ask the leader to append a batch, unless the log already has one with this `sequence`.
+        """Send a batch with the given `sequence` number to the partition leader, which appends it
+        unless that number is already used.
 
-        The leader acknowledges a batch that it takes for a duplicate, and a batch may be appended
-        although this call fails. Only reading the log shows whose batch has the sequence number.
+        The outcome of this call does not show whether the batch was appended. The leader reports
+        success if it mistakes the batch for a duplicate of another instance's batch, and the batch
+        may be appended even if the call fails. The caller must read the log to find out.
         """
         now_ms = WallClock().now_ms()
         batch = build_batch(
@@ -147,7 +157,10 @@ class SchemaLog:
         self._is_located = False
 
     async def _locate(self) -> None:
-        """Look up the topic, its leader and the ends of its log."""
+        """Look up the topic's id, its partition leader and its end offset.
+
+        If reading has not started yet, also set the read position to the log start offset.
+        """
         await self._cluster.refresh([self.topic], _REQUEST_TIMEOUT_S, create=False)
         info = self._cluster.topics.get(self.topic)
         topic_id = None
@@ -191,7 +204,10 @@ class SchemaLog:
         raise Timeout(f"{self.topic}-0: the broker is throttling the registry because of a quota")
 
     def _advance(self, data: PartitionData) -> list[Batch]:
-        """Decode the fetched batches, and move the position past them if all are readable."""
+        """Decode and return the fetched batches, and advance the read position past them.
+
+        If any batch is unreadable, the position does not change.
+        """
         batches, offset, epoch, sequence = [], self._offset, self._last_epoch, self.sequence
         for header, records in _committed(data):
             offset, epoch = header.next_offset, header.partition_leader_epoch
@@ -219,7 +235,10 @@ class SchemaLog:
 
 
 def _committed(data: PartitionData) -> Iterator[tuple[BatchHeader, list[Record]]]:
-    """Yield the header and the records of each batch. Markers and aborted batches have none."""
+    """Yield the header and the records of each fetched batch.
+
+    For transaction markers and batches of aborted transactions, the list of records is empty.
+    """
     view = memoryview(data.records or b"")  # type: ignore[arg-type]  # Only brokers have Regions.
     aborted = AbortedTransactions(data.aborted_transactions or ())
     for at, header in walk(view):

@@ -1,4 +1,4 @@
-"""Keeps the state in memory up to date with the registry's topic."""
+"""Keeps the registry's in-memory state up to date by reading the registry's topic."""
 
 from __future__ import annotations
 
@@ -18,18 +18,23 @@ _LOG: Final = logging.getLogger("minikafka.registry")
 _POLL_S: Final = 0.5
 _FIRST_RETRY_S: Final = 0.01
 _REPORT_AFTER_S: Final = 2.0
-"""Shorter failures are normal when the leader changes."""
+"""How long reading must keep failing before a warning is logged. Shorter failures are normal when
+the leader changes.
+"""
 
 
 class Replica:
-    """A copy of the registry's state. Only the task that runs `follow` reads the topic.
+    """An in-memory copy of the registry's state, which is built by reading the registry's topic.
+
+    Only the task that runs `follow` reads the topic.
 
     Attributes:
         state: The result of replaying the records that have been read.
         is_loaded: Whether the topic has been read to its end at least once.
-        failure: The error that currently keeps the replica from reading, if any.
-        watched: The records of the batches whose sequence numbers a writer has entered here, or
-            None until such a batch has been read.
+        failure: The error that currently prevents reading the topic, if any.
+        watched: Lets a writer see which batch was appended with a given sequence number. The
+            writer adds that number with the value None, and the replica replaces None with the
+            batch's keys and values when it reads the batch.
     """
 
     def __init__(self, log: SchemaLog) -> None:
@@ -61,7 +66,10 @@ class Replica:
         await self.catch_up()
 
     async def follow(self) -> NoReturn:
-        """Read new records whenever a caller waits for them, and otherwise twice per second."""
+        """Keep reading new records from the registry's topic until the task is cancelled.
+
+        The topic is polled twice per second, and immediately whenever `catch_up` is called.
+        """
         now_s = asyncio.get_running_loop().time
         retry_s, succeeded_s = _FIRST_RETRY_S, now_s()
         while True:
@@ -85,13 +93,14 @@ class Replica:
                     await self._wanted.wait()
 
     def encode(self, records: Sequence[Record]) -> list[KeyAndValue]:
-        """Return the keys and values of the batch that appends `records` to the current state.
+        """Encode `records` as the keys and values of one batch for the registry's topic.
 
-        Another registry may have written a key with its fields in another order. That key gets a
-        tombstone, or its value would outlive the deletion of ours.
+        Another registry implementation may have written the same key with its JSON fields in a
+        different order. Compaction treats that as a different key and would keep its old value, so
+        the batch includes a tombstone for it.
 
-        The batch ends with the highest ids. That record also keeps compaction from removing the
-        last batch, from which a new instance learns the sequence number.
+        The batch ends with a `HighestIds` record. That record also keeps compaction from removing
+        the last batch, which a new instance needs in order to learn the next sequence number.
         """
         encoded: list[KeyAndValue] = []
         for record in (*records, self.state.highest_ids_to_keep(records)):

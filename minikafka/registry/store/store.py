@@ -1,4 +1,6 @@
-"""Runs queries and commands on the registry's state, and makes the commands' records durable."""
+"""Runs read and write requests against the registry's state, and appends the changes to its
+topic.
+"""
 
 from __future__ import annotations
 
@@ -35,10 +37,11 @@ _SEQUENCE_TAKEN: Final = (
 
 
 class Store:
-    """The registry's state and the topic behind it. A task must run `follow` while it is used.
+    """Runs queries and commands against the registry's state, which is stored in a Kafka topic.
 
-    Queries and commands are functions of the state. They may be called several times, and may fail
-    with RegistryError. The constructor raises ConfigError if the client options are invalid.
+    A background task must run `follow` for as long as the store is in use. A query or a command is
+    a function that takes the state as its argument. It may be called several times, and may raise
+    RegistryError. The constructor raises ConfigError if the Kafka client options are invalid.
     """
 
     def __init__(self, options: StoreOptions) -> None:
@@ -51,14 +54,17 @@ class Store:
         self._write_failure: ClientError | None = None
 
     async def follow(self) -> NoReturn:
-        """Keep the state up to date until the calling task is cancelled."""
+        """Keep the registry's in-memory state up to date with its topic until the task is
+        cancelled.
+        """
         await self._replica.follow()
 
     async def open(self) -> None:
-        """Load the state and prepare the topic, which the first write would do otherwise.
+        """Load the registry's state, create its topic if necessary, and check the topic's settings.
 
-        This waits for an unavailable cluster without a time limit. Raises ClientError if retrying
-        cannot help.
+        Without this call, the first write creates and checks the topic. If the cluster is
+        unavailable, this waits without a time limit. Raises ClientError for an error that is not
+        retriable.
         """
         await self._replica.catch_up()
         while not self._is_prepared:
@@ -66,7 +72,10 @@ class Store:
         self._write_failure = None
 
     async def reload(self) -> None:
-        """Read the topic again, after its log has been replaced under the same topic id."""
+        """Discard the in-memory state and read the registry's topic again from the beginning.
+
+        Call this if the topic's contents have been replaced while its topic id stayed the same.
+        """
         async with self._time_limit():
             await self._replica.reload()
 
@@ -74,11 +83,14 @@ class Store:
         await self._log.close()
 
     async def read(self, query: Callable[[RegistryState], T], *, is_immutable: bool = False) -> T:
-        """Return the result of a query, which reflects all changes that any instance has confirmed.
+        """Run `query` on the registry's state and return its result.
 
-        While the cluster is unavailable, a query that succeeds is answered from memory. The same
-        always holds if its result `is_immutable`. A failure is never based on an outdated state,
-        because clients do not retry after hearing that a schema does not exist.
+        The store normally catches up with the topic first, so the result includes every change that
+        any instance has confirmed. It skips that step if the cluster is unavailable, or if
+        `is_immutable` says that the result can never change.
+
+        If the query raises RegistryError on a state that may be outdated, the store must catch up
+        and run it again, because clients do not retry after an error such as "schema not found".
         """
         if self._replica.is_loaded:
             if not is_immutable and await self._catch_up_briefly():
@@ -91,10 +103,13 @@ class Store:
         return query(self._replica.state)
 
     async def write(self, command: Callable[[RegistryState], Decision[T]]) -> T:
-        """Decide a command, and return its result once its records are committed and replayed.
+        """Run `command` on the registry's state, and append the records that it returns to the
+        topic.
 
-        After `STORE_TIMEOUT`, the records may still be committed, but only if no other change gets
-        there first. They are therefore valid whenever they take effect.
+        Return the command's result once those records are committed and replayed. If this raises
+        `STORE_TIMEOUT`, the records may still be committed later, but only if no other change is
+        committed before them. They therefore never apply to a different state than the one that the
+        command saw.
         """
         decision = await self.read(command)
         if not decision.records:
@@ -117,7 +132,9 @@ class Store:
         return self._log.topic_id is not None and self._log.topic_id == self._checked_topic_id
 
     async def _prepare(self) -> None:
-        """Make one attempt to create and check the topic, and then read it."""
+        """Make one attempt to create the registry's topic if it is missing and to check its
+        settings. Then catch up with the topic.
+        """
         topic_id = self._log.topic_id
         try:
             await prepare_topic(self._options, exists=topic_id is not None)
@@ -128,9 +145,10 @@ class Store:
         await self._replica.catch_up()
 
     async def _append(self, records: Sequence[Record]) -> bool:
-        """Append records that were decided on the current state, and replay them.
+        """Append `records` to the registry's topic, and wait until they have been replayed.
 
-        Return False if the topic has changed first, so that they were not appended.
+        The records must have been computed from the current state. Return False if they were not
+        appended because the topic changed first, for example through another instance's write.
         """
         log, watched = self._log, self._replica.watched
         generation, sequence, batch = log.generation, log.sequence, self._replica.encode(records)
@@ -160,7 +178,9 @@ class Store:
         await asyncio.sleep(_RETRY_S)
 
     async def _catch_up_briefly(self) -> bool:
-        """Try to catch up with the topic, and return whether that succeeded in time."""
+        """Try for up to `_PATIENCE_S` seconds to read the registry's topic to its end, and return
+        whether that succeeded.
+        """
         if self._replica.failure is None:
             with suppress(TimeoutError, ClientError):
                 async with asyncio.timeout(_PATIENCE_S):
@@ -170,7 +190,9 @@ class Store:
 
     @asynccontextmanager
     async def _time_limit(self) -> AsyncIterator[None]:
-        """Limit the time of the `with` block, and convert the SDK's errors to RegistryError."""
+        """Apply a timeout to the `with` block, and convert timeouts and Kafka client errors to
+        RegistryError.
+        """
         topic = self._log.topic
         try:
             async with asyncio.timeout(TIMEOUT_S):

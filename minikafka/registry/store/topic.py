@@ -23,7 +23,7 @@ _BATCH_MAX_BYTES: Final = 8 << 20
 
 
 class StoreOptions(NamedTuple):
-    """Where a registry keeps its state.
+    """The options for the Kafka cluster and the topic in which a registry stores its state.
 
     Attributes:
         bootstrap: The addresses of some brokers.
@@ -40,11 +40,17 @@ class StoreOptions(NamedTuple):
 
 
 class UnsuitableTopicError(ClientError):
-    """The registry's topic exists, but its settings would lose schemas."""
+    """The registry's topic exists, but its partition count or its cleanup policy is unsuitable for
+    storing schemas.
+    """
 
 
 async def prepare_topic(options: StoreOptions, *, exists: bool) -> None:
-    """Create the topic unless it `exists`, and check its settings. Raises ClientError."""
+    """Create the registry's topic if `exists` is false, and then check the topic's settings.
+
+    Raises UnsuitableTopicError if the settings are wrong, and another ClientError if a request
+    fails.
+    """
     async with Admin(options.bootstrap, **options.client) as admin:
         if not exists:
             await _create(admin, options)

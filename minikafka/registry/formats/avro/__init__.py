@@ -1,1 +1,1 @@
-"""Parses, prints and compares Avro schemas, with the results of Java Avro 1.12."""
+"""Parses, prints and compares Avro schemas, giving the same results as Avro 1.12 for Java."""

@@ -1,4 +1,7 @@
-"""Checks that the default of an Avro field has the field's type, which the library does not do."""
+"""Checks that the default value of each Avro field matches the field's type.
+
+The `avro` library does not check this.
+"""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, Final

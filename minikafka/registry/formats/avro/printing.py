@@ -13,7 +13,11 @@ _KEYWORDS: Final = frozenset({*PRIMITIVE_TYPES, *NAMED_TYPES, *ELEMENT_KEYS, "un
 
 
 def print_schema(root: Node, inlined: Mapping[str, Node]) -> str:
-    """Print a type. Each named type in `inlined` is defined where it is first used."""
+    """Return the JSON text of the Avro schema `root`.
+
+    `inlined` maps type names to their definitions. The first reference to each of those types is
+    replaced by its definition.
+    """
     defined: set[str] = set()
 
     def relative(node: Node, namespace: str) -> Node:

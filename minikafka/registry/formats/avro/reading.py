@@ -1,7 +1,9 @@
-"""Rewrites an Avro schema so that every name is a full name and the keys are in Java's order.
+"""Parses an Avro schema into JSON in which all names are fully qualified and the keys are in the
+order that Java's Avro library prints.
 
-Apache's Python library loses properties and the null namespace, so the printed form cannot be
-derived from its objects. This module also makes the checks that Java has and the library lacks.
+The Python `avro` library loses custom properties and the null namespace, so the text to store
+cannot be generated from its objects. This module also performs the validation that the Java library
+does and the Python library omits.
 """
 
 import re
@@ -17,7 +19,9 @@ Node = Any
 """A type in JSON form: a name, a list for a union, or a dictionary."""
 
 MAX_FIELD_COUNT: Final = 10_000
-"""The library needs quadratic time for the fields of a record."""
+"""The limit for the fields of one record, because the `avro` library takes quadratic time for
+them.
+"""
 
 RECORD_TYPES: Final = ("record", "error")
 NAMED_TYPES: Final = (*RECORD_TYPES, "enum", "fixed")
@@ -36,14 +40,21 @@ def namespace_of(full_name: str) -> str:
 
 
 def type_name(node: Node) -> str:
-    """Return the name by which a union tells its branches apart."""
+    """Return the full name of a named Avro type, or else the kind of type, such as `array` or
+    `int`.
+
+    The branches of a union must differ in this name.
+    """
     if isinstance(node, dict):
         return str(node.get("name", node["type"]))
     return "union" if isinstance(node, list) else str(node)
 
 
 class SchemaReader:
-    """Reads one schema, and adds its named types to the `definitions` of its dependencies."""
+    """Parses one Avro schema, and adds the named types that it defines to `definitions`.
+
+    `definitions` initially holds the types from the schemas that this one refers to.
+    """
 
     def __init__(self, definitions: dict[str, Node], *, normalize: bool, strict: bool) -> None:
         self._definitions = definitions
@@ -182,7 +193,9 @@ def _doc(source: dict[str, Any]) -> dict[str, str]:
 
 
 def _default(value: Any, node: Node) -> Any:
-    """Convert a quoted number that is the default of a float or a double, as Java does."""
+    """Return the default value of a field. If the field is a float or a double and the default is a
+    number in quotes, convert it to a number, as Java's Avro library does.
+    """
     is_quoted = isinstance(value, str) and re.fullmatch(r"-?\d{1,99}(\.\d*)?([eE]-?\d\d?)?", value)
     return json_text.Real(value) if is_quoted and type_name(node) in ("float", "double") else value
 

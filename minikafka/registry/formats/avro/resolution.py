@@ -1,4 +1,7 @@
-"""Checks Avro's schema resolution rules with Apache's library, and explains its results."""
+"""Checks whether a reader's Avro schema can read a writer's data, and explains any incompatibility.
+
+The check itself uses the schema resolution rules in Apache's `avro` library.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, cast
@@ -19,19 +22,27 @@ from minikafka.registry.formats.limits import MAX_REASON_COUNT, Budget
 from minikafka.registry.formats.schema import InvalidSchemaError, shortened
 
 _ROOT: Final = "<root>."
-"""The library cannot express the null namespace inside another one, so every name gets a prefix."""
+"""A prefix for every name, because the `avro` library cannot represent a type without a namespace
+inside a type that has one.
+"""
 _FIELD_KEYS: Final = ("name", "default", "order", "aliases")
 
 
 class SchemaBuilder:
-    """Builds the library's objects for the dependencies of a schema, and then for the schema."""
+    """Converts parsed schemas to `Schema` objects of the `avro` library.
+
+    Call `build` for each dependency first, and then for the schema that refers to them.
+    """
 
     def __init__(self) -> None:
         self._names = Names(validate_names=False)
         self._defined: set[str] = set()
 
     def build(self, node: Node) -> Schema:
-        """Raises `InvalidSchemaError` if the library refuses the schema."""
+        """Convert a parsed schema to a `Schema` object of the `avro` library.
+
+        Raises `InvalidSchemaError` if that library rejects the schema.
+        """
         try:
             # The library resolves a name only inside another type, such as an array.
             array = {"type": "array", "items": self._structure(node)}
@@ -47,7 +58,11 @@ class SchemaBuilder:
         return cast("Schema", parsed.get_prop("items"))
 
     def _structure(self, node: Node) -> Node:
-        """Keep only what resolution depends on. The library would warn about logical types."""
+        """Return a copy of a schema with only the attributes that affect Avro's schema resolution.
+
+        Logical types are among the attributes that are dropped, because the `avro` library would
+        emit warnings about them.
+        """
         if isinstance(node, list):
             return [self._structure(branch) for branch in node]
         if isinstance(node, str):
@@ -75,7 +90,11 @@ class SchemaBuilder:
 
 
 def _symbols(enum: Node) -> Node:
-    """Encode the symbols, because the library always requires them to be ASCII, unlike Java."""
+    """Validate an enum, and return its definition with the symbols encoded in hexadecimal.
+
+    The Python `avro` library accepts only ASCII symbols, whereas the Java library also accepts
+    other letters.
+    """
     symbols, name = enum["symbols"], enum["name"]
     if len(set(symbols)) < len(symbols):
         raise InvalidSchemaError(f"The enum {name!r} has a duplicate symbol.")
@@ -96,11 +115,17 @@ def resolution_failures(reader: Schema, writer: Schema) -> list[str]:
 
 
 class _Reason(str):
-    """A complete explanation, as opposed to the fragments that the library reports."""
+    """A string that fully explains an incompatibility.
+
+    This type distinguishes such explanations from the short messages that the `avro` library
+    produces.
+    """
 
 
 class _Checker(ReaderWriterCompatibilityChecker):
-    """Adds a limit on the work, and reasons that name the field, to the library's checker."""
+    """Extends the `avro` library's compatibility checker with a limit on the amount of work, and
+    with error messages that name the incompatible field.
+    """
 
     def __init__(self) -> None:
         super().__init__()  # type: ignore[no-untyped-call]  # the library is partly untyped
@@ -116,7 +141,10 @@ class _Checker(ReaderWriterCompatibilityChecker):
         reference_token: str = "",
         location: list[str] | None = None,
     ) -> SchemaCompatibilityResult:
-        """Compare each pair once. The library's own cache has hashes that collide."""
+        """Return whether and why two types are incompatible, and cache the result for this pair.
+
+        This replaces the `avro` library's own cache, which suffers from hash collisions.
+        """
         pair = (id(reader), id(writer))
         if pair not in self._results:
             # A recursive type is assumed to be compatible while it is being compared.
@@ -148,7 +176,11 @@ class _Checker(ReaderWriterCompatibilityChecker):
     def check_reader_writer_record_fields(
         self, reader: RecordSchema, writer: RecordSchema, location: list[str]
     ) -> SchemaCompatibilityResult:
-        """Match the fields by name or alias. The library's method needs quadratic time."""
+        """Compare each field of the reader's record with the writer's field of the same name or
+        alias.
+
+        This overrides the `avro` library's method, which takes quadratic time.
+        """
         written = writer.fields_dict
         self._budget.spend(len(written))
         reasons: list[str] = []

@@ -1,1 +1,3 @@
-"""Parses, prints and compares JSON schemas of the drafts 4 to 2020-12."""
+"""Parses, prints and compares JSON schemas. Drafts 4 through 2020-12 of the standard are
+supported.
+"""

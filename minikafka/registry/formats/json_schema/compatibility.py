@@ -1,7 +1,8 @@
 """Decides whether a reader's JSON schema accepts every value that a writer's schema allows.
 
-The comparison follows the structure of the schemas. Where that gives no proof, the result is
-"incompatible". This module handles recursion and combinations, and `keywords` handles the rest.
+The schemas are compared structurally. If that cannot prove them compatible, they are reported as
+incompatible. This module handles recursive schemas, `allOf`, `anyOf` and `oneOf`. The `keywords`
+module handles all other keywords.
 """
 
 from collections.abc import Iterable, Sequence
@@ -35,7 +36,11 @@ class Comparison:
         self._patterns: dict[str, Pattern | None] = {}
 
     def reasons(self, reader: Node, writer: Node) -> Sequence[str]:
-        """Return the reasons why the reader may refuse a value of the writer."""
+        """Return the reasons why the reader's schema may reject a value that the writer's schema
+        allows.
+
+        The result is empty if the schemas are compatible.
+        """
         self.budget.spend()
         pair = reader, writer = self._unwrapped(reader), self._unwrapped(writer)
         if reader is ANYTHING or writer is NOTHING or pair in self._assumed:
@@ -54,7 +59,11 @@ class Comparison:
         return self._failures[pair]
 
     def matches(self, pattern: str, name: str) -> bool:
-        """Search a name in linear time. A pattern that needs backtracking matches nothing."""
+        """Return whether the regular expression `pattern` matches any part of a property name.
+
+        Matching takes linear time. A pattern that the matcher does not support, such as one that
+        needs backtracking, never matches.
+        """
         if pattern not in self._patterns:
             self.budget.spend(500 + len(pattern))
             try:
@@ -89,7 +98,10 @@ class Comparison:
         return KeywordRules(self, reader, writer).reasons()
 
     def _compare_with_union(self, reader: Node, writer: Combination) -> Iterable[str]:
-        """Compare with a writer's `anyOf` or `oneOf`. Every branch must be accepted."""
+        """Return the incompatibilities when the writer's schema is an `anyOf` or a `oneOf`.
+
+        The reader's schema must accept every branch of the writer's schema.
+        """
         if isinstance(reader, Constraints) or (reader.keyword, writer.keyword) != (
             "oneOf",
             "anyOf",
@@ -103,7 +115,11 @@ class Comparison:
         return [reason("COMBINED_TYPE_CHANGED", problem, reader)]
 
     def _compare_with_all(self, reader: Node, writer: Combination) -> Sequence[str]:
-        """Compare with a writer's `allOf`. One part, or all parts together, must be accepted."""
+        """Return the incompatibilities when the writer's schema is an `allOf`.
+
+        The schemas are compatible if the reader's schema accepts any one part of the `allOf`, or
+        accepts all parts merged into one schema.
+        """
         if any(not self.reasons(reader, part) for part in writer.parts):
             return ()
         if isinstance(reader, Combination) and self._has_matching_branch(reader, writer):
@@ -115,7 +131,11 @@ class Comparison:
         return self.reasons(reader, self._merged[writer])
 
     def _compare_union(self, reader: Combination, writer: Constraints) -> Sequence[str]:
-        """Compare a reader's union. The writer's types or values may go to different branches."""
+        """Return the incompatibilities when the reader's schema is an `anyOf` or a `oneOf`.
+
+        If no single branch accepts the writer's schema, each type or enum value that the writer
+        allows may be accepted by a different branch.
+        """
         if self._has_matching_branch(reader, writer):
             return ()
         if writer not in self._alternatives:

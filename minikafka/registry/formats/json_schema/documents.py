@@ -24,7 +24,11 @@ _MAX_URI_LENGTH: Final = 2000
 
 @dataclass(frozen=True, eq=False)
 class Subschema:
-    """A schema object in its context. `resource` is the object in which `#` is resolved."""
+    """One schema object within a JSON Schema document, with its draft, its location and its base
+    URI.
+
+    `resource` is the enclosing schema against which a `$ref` that starts with `#` is resolved.
+    """
 
     keywords: dict[str, Any]
     draft: int
@@ -45,7 +49,10 @@ class Documents:
         self._anchors: dict[tuple[int, str], Any] = {}
 
     def add(self, name: str, root: Any, *, strict: bool) -> list[Subschema]:
-        """Validate a document and return its schemas. A `$ref` can use `name` or its `$id`."""
+        """Validate and add a JSON Schema document, and return all schema objects that it contains.
+
+        A `$ref` can then refer to the document by `name` or by the document's `$id`.
+        """
         known_count = len(self._subschemas)
         uri = name.partition("#")[0].removeprefix("./")
         self._roots.append(root)
@@ -59,7 +66,7 @@ class Documents:
         return self._subschemas[id(value)]
 
     def target(self, reference: str, source: Subschema) -> Any:
-        """Return the schema that a `$ref` names, or None if it is in none of the documents."""
+        """Return the schema that a `$ref` points to, or None if no added document contains it."""
         uri, _, fragment = reference.partition("#")
         if uri:
             absolute = _joined(source.base_uri, uri)

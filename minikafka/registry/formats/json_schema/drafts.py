@@ -1,4 +1,6 @@
-"""Knows the keywords of each JSON Schema draft, and validates them against its meta-schema."""
+"""Determines which keywords each JSON Schema draft supports, and validates a schema's keywords
+against the meta-schema of its draft.
+"""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -29,11 +31,15 @@ _COMPANIONS: Final = {
     "minContains": "unevaluatedItems",
     "maxContains": "unevaluatedItems",
 }
-"""Keywords that the library does not list, each with a listed one that the same drafts have."""
+"""Maps each keyword that the `jsonschema` library does not list to a listed keyword that exists in
+the same drafts.
+"""
 _ANY_STRING: Final = ("title", "description", "$ref", "$id", "pattern", "format")
 _STEPS_PER_VALIDATION: Final = 100
 _WRONG_IN_EVERY_DIALECT: Final = ("missing ", "unexpected )", "trailing backslash")
-"""The parser knows RE2, so its other errors include valid ECMAScript, such as a lookahead."""
+"""The errors that make a pattern invalid. The parser implements RE2, so it also reports other
+errors for valid ECMAScript patterns, such as a lookahead.
+"""
 
 _ONE_SCHEMA: Final = (
     *("additionalProperties", "unevaluatedProperties", "propertyNames", "not", "if", "then"),
@@ -74,10 +80,12 @@ def subschemas(keywords: Mapping[str, Any], draft: int) -> Iterator[tuple[str, A
 
 
 class KeywordValidator:
-    """Validates one schema object at a time, without the schemas inside it.
+    """Validates the keywords of one schema object at a time, without descending into nested
+    schemas.
 
-    Given a whole document, the library needs a dozen stack frames for each level, and quadratic
-    time to find duplicates in a list of objects.
+    Passing a whole document to the `jsonschema` library would be too expensive. It uses a dozen
+    stack frames for each level of nesting, and takes quadratic time to find duplicates in a list of
+    objects.
     """
 
     def __init__(self, budget: Budget) -> None:
@@ -87,7 +95,10 @@ class KeywordValidator:
     def valid_keywords(
         self, schema: Mapping[str, Any], draft: int, location: str, *, strict: bool
     ) -> dict[str, Any]:
-        """Return the keywords that are valid. With `strict`, raise an error if one is not."""
+        """Return a copy of `schema` without its invalid keywords.
+
+        If `strict` is true, an invalid keyword raises `InvalidSchemaError` instead.
+        """
         known = (k for k in schema if has_effect(k, draft) or k in _ANNOTATIONS)
         outline = {keyword: _outline(keyword, schema[keyword]) for keyword in known}
         key = (draft, json_text.dump(outline))
@@ -120,7 +131,11 @@ class KeywordValidator:
 
 
 def _outline(keyword: str, value: Any) -> Any:
-    """Reduce a value to what its validity depends on, so that most schemas share an outline."""
+    """Return a simplified form of a keyword's value that keeps only what validation depends on.
+
+    For example, every `title` string becomes "". Most schemas then look alike, so their validation
+    results can be cached.
+    """
     if keyword == "const" or (keyword in _ANY_STRING and isinstance(value, str)):
         return ""
     if keyword.startswith(("min", "max", "exclusive")) and type(value) is int and value > 0:

@@ -26,7 +26,9 @@ _NO_ITEMS: Final = Items((), None)
 
 
 class Comparer(Protocol):
-    """What the rules need in order to compare the schemas inside a keyword."""
+    """The interface through which `KeywordRules` compares nested schemas, such as those of
+    properties.
+    """
 
     budget: Budget
 
@@ -40,7 +42,9 @@ def reason(kind: str, problem: str, node: Node) -> str:
 
 
 class KeywordRules:
-    """Finds what the writer's constraints allow and the reader's do not."""
+    """Compares two schemas keyword by keyword, and reports where the writer's schema allows values
+    that the reader's schema rejects.
+    """
 
     def __init__(self, comparer: Comparer, reader: Constraints, writer: Constraints) -> None:
         self._comparer = comparer
@@ -149,7 +153,7 @@ class KeywordRules:
                 yield from reasons
 
     def _schema_of(self, name: str, node: Constraints) -> Node:
-        """Return the schema that the value of a property must match."""
+        """Return the schema that `node` requires for the value of the property `name`."""
         parts = [node.properties[name]] if name in node.properties else []
         parts += [s for p, s in node.pattern_properties.items() if self._comparer.matches(p, name)]
         if len(parts) > 1:

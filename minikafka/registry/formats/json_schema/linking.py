@@ -1,4 +1,4 @@
-"""Builds the nodes of a JSON schema from its validated documents."""
+"""Converts validated JSON Schema documents to a graph of `Node` objects, resolving every `$ref`."""
 
 import math
 from collections.abc import Mapping
@@ -32,7 +32,11 @@ _TYPE_NAMES: Final = {type(None): "null", bool: "boolean", str: "string", list: 
 
 
 class Linker:
-    """Creates each node empty and fills it later, so that a chain of references needs no stack."""
+    """Builds the graph of `Node` objects for a JSON schema.
+
+    Each node is first created empty and is filled in later from a work list, so a long chain of
+    `$ref`s causes no deep recursion.
+    """
 
     def __init__(self, documents: Documents, budget: Budget, *, strict: bool) -> None:
         self._documents = documents
@@ -43,7 +47,11 @@ class Linker:
         self._unevaluated: list[tuple[Combination, Constraints]] = []
 
     def link(self, root: Any, definitions: list[Subschema]) -> Node:
-        """Return the node of `root`. The `definitions` are checked even if nothing uses them."""
+        """Build the graph for the schema `root`, and return its root node.
+
+        The subschemas in `definitions` are also built, so that their errors are found even if
+        nothing refers to them.
+        """
         node = self._node(root)
         for subschema in definitions:
             self._declare(subschema)
@@ -143,7 +151,12 @@ class Linker:
         return Items(nodes, None if rest is None else self._node(rest))
 
     def _declare_evaluated_properties(self, whole: Combination, own: Constraints) -> None:
-        """Make `unevaluatedProperties` an `additionalProperties` that knows the combined parts."""
+        """Prepare `own` so that its `unevaluatedProperties` can be treated as
+        `additionalProperties`.
+
+        To that end, the properties that any `allOf`, `anyOf` or `oneOf` branch of `whole` declares
+        are also declared in `own`, where they accept any value.
+        """
         properties: dict[str, Node] = {}
         patterns: dict[str, Node] = {}
         for part in reachable(whole, _COMBINATIONS, self._budget):
@@ -155,7 +168,12 @@ class Linker:
         own.pattern_properties = {**patterns, **own.pattern_properties}
 
     def _refuse_endless_loops(self) -> None:
-        """Refuse a schema that includes itself without descending into a property or an item."""
+        """Raise `InvalidSchemaError` if a schema refers to itself in a way that validation would
+        never finish.
+
+        That is the case for a cycle of `$ref`, `allOf`, `anyOf` or `oneOf` that does not pass
+        through a property or an array item.
+        """
         wholes = list(self._nodes.values())
         wholes += [part for each in wholes for part in each.parts if isinstance(part, Combination)]
         graph: dict[Node, Any] = {each: each.parts for each in wholes}

@@ -14,7 +14,11 @@ TYPES: Final = frozenset({"null", "boolean", "integer", "number", "string", "arr
 
 
 class Bound(NamedTuple):
-    """A lower bound. An upper bound is negated, so that the greater one is always the stricter."""
+    """A numeric limit of a JSON schema, such as `minimum` or `maxLength`.
+
+    The value of an upper limit is stored negated, so that a greater `Bound` is always the stricter
+    one.
+    """
 
     value: float
     is_exclusive: bool
@@ -40,7 +44,10 @@ class Condition(NamedTuple):
 
 @dataclass(eq=False, repr=False)
 class Constraints:
-    """The keywords of a schema that combine no other schemas. None means no constraint."""
+    """The validation keywords of one JSON schema, other than `$ref`, `allOf`, `anyOf` and `oneOf`.
+
+    A field that is None imposes no constraint.
+    """
 
     location: str
     types: frozenset[str] = TYPES
@@ -65,7 +72,9 @@ class Constraints:
 
     @property
     def size(self) -> int:
-        """The number of steps that a pass over these constraints costs."""
+        """The estimated cost of processing these constraints once, in the steps that `Budget`
+        counts.
+        """
         names = len(self.properties) + len(self.pattern_properties) + len(self.dependent_schemas)
         strings = len(self.values or ()) + len(self.required)
         strings += sum(map(len, self.dependent_required.values()))
@@ -74,7 +83,10 @@ class Constraints:
 
 @dataclass(eq=False, repr=False)
 class Combination:
-    """`allOf`, `anyOf` or `oneOf`. A schema with a `$ref` is an `allOf` of its target."""
+    """A schema that combines other schemas with `allOf`, `anyOf` or `oneOf`.
+
+    A `$ref` is represented as an `allOf` that contains the referenced schema.
+    """
 
     location: str
     keyword: str
@@ -90,7 +102,11 @@ _FIELD_NAMES: Final = tuple(each.name for each in fields(Constraints))
 
 
 def reachable(node: Node, keywords: Iterable[str], budget: Budget) -> Iterator[Node]:
-    """Yield a node and, through combinations with one of the keywords, its parts."""
+    """Yield `node` and, recursively, the parts of every `Combination` whose keyword is in
+    `keywords`.
+
+    For example, with `["allOf"]` this flattens nested `allOf` schemas.
+    """
     found, seen = [node], {node}
     for each in found:
         yield each
@@ -101,9 +117,10 @@ def reachable(node: Node, keywords: Iterable[str], budget: Budget) -> Iterator[N
 
 
 def merged(parts: Sequence[Constraints], budget: Budget) -> Constraints:
-    """Return constraints that every value meets which meets all `parts`.
+    """Merge `parts` into one `Constraints` object that approximates their `allOf`.
 
-    Where two parts use the same keyword, the result may allow more than the parts do together.
+    The result accepts every value that all parts accept. If two parts use the same keyword, the
+    result may also accept other values.
     """
     result = Constraints(parts[0].location if parts else "#")
     for part in parts:
@@ -134,7 +151,10 @@ def _both(first: Node | None, second: Node) -> Node:
 
 
 def alternatives(node: Constraints) -> list[Constraints]:
-    """Split constraints into one node for each of their values, or else for each of their types."""
+    """Split `node` into one alternative for each of its `enum` or `const` values.
+
+    If it has neither keyword, split it into one alternative for each type that it allows.
+    """
     if node.values is not None:
         return [
             replace(node, values={value: kind}, types=frozenset({kind}))

@@ -33,7 +33,10 @@ class _Message(NamedTuple):
 
 
 class _Field(NamedTuple):
-    """What the rules need to know about a field. `kind` is a scalar type, `message`, and so on."""
+    """The attributes of a Protobuf field that affect compatibility.
+
+    `kind` is the name of a scalar type, or one of `enum`, `message`, `group` and `map`.
+    """
 
     name: str
     kind: str
@@ -45,7 +48,11 @@ class _Field(NamedTuple):
 def differences(
     reader: Sequence[FileDescriptorProto], writer: Sequence[FileDescriptorProto]
 ) -> Iterator[str]:
-    """Yield the breaking changes. Each schema is the last of its files, after its imports."""
+    """Yield the reasons why the reader's Protobuf schema cannot read the writer's data.
+
+    Each argument lists the descriptors of the imported files, followed by the schema's own
+    descriptor.
+    """
     if reader[-1].package != writer[-1].package:
         yield (
             f"PACKAGE_CHANGED: The reader's package is '{reader[-1].package}', "
@@ -119,7 +126,11 @@ class _Comparison:
 def _oneof_differences(
     reader: dict[int, _Field], writer: dict[int, _Field]
 ) -> Iterator[tuple[str, str]]:
-    """Find values that the reader would lose, because it keeps only one field of a oneof."""
+    """Yield the incompatibilities between the oneofs of two messages.
+
+    A reader keeps only one field of each oneof, so it loses data if the writer can set several of
+    those fields together.
+    """
     read, written = _oneofs(reader), _oneofs(writer)
     for oneof, numbers in read.items():
         moved = [writer[n] for n in sorted(numbers) if n in writer and writer[n].oneof != oneof]

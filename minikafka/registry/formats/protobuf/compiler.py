@@ -1,7 +1,8 @@
-"""Compiles a schema and its references into descriptors with protoc.
+"""Compiles a Protobuf schema and its references into descriptors with protoc.
 
-protoc gets no import directory. Each name that may be imported is mapped to one file, which is
-built in or has a number as its name, so neither an import nor a reference can reach another file.
+To keep a schema from reading arbitrary files, protoc is given no import directory. Instead, each
+importable name is mapped to exactly one file, which is either a built-in `.proto` file or a
+numbered temporary file.
 """
 
 import binascii
@@ -49,7 +50,9 @@ The option is replaced by a reservation of this field number, and restored in th
 
 
 def compile_schema(text: str, dependencies: Sequence[Dependency]) -> list[FileDescriptorProto]:
-    """Return the descriptors of all imported files, followed by that of the schema itself."""
+    """Compile a Protobuf schema. Return the descriptors of all files that it imports, followed by
+    its own descriptor.
+    """
     sources: dict[str, str | FileDescriptorProto] = {}
     for dependency in dependencies:
         with inside(dependency):
@@ -140,7 +143,10 @@ def _run_protoc(
 
 
 def _errors(messages: Path, names: Mapping[str, str]) -> str:
-    """Return protoc's first errors, with the names of references instead of file names."""
+    """Return the first few error messages from protoc's output, as one string.
+
+    The paths of temporary files are replaced by the names under which the schema imports them.
+    """
     errors: list[str] = []
     with messages.open(encoding="utf-8", errors="replace") as lines:
         for line in lines:

@@ -1,6 +1,7 @@
-"""Lists the names that Protobuf files define, and chooses how to spell a reference to one.
+"""Collects the names that Protobuf files define, and chooses the shortest way to refer to each
+name.
 
-Full names start with a dot, as they do in descriptors.
+Fully qualified names start with a dot, as they do in descriptors.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -24,7 +25,9 @@ def package_scope(file: FileDescriptorProto) -> str:
 
 
 def messages_in(file: FileDescriptorProto) -> Iterator[tuple[str, DescriptorProto]]:
-    """Yield every message of a file with its full name, including the nested ones."""
+    """Yield the full name and the descriptor of every message in a file, including nested
+    messages.
+    """
 
     def walk(
         scope: str, messages: Iterable[DescriptorProto]
@@ -41,12 +44,18 @@ def scalar_name(field: FieldDescriptorProto) -> str:
 
 
 def in_oneof(field: FieldDescriptorProto) -> bool:
-    """Return whether the author put the field into a oneof. proto3's `optional` also makes one."""
+    """Return whether a field is declared inside a `oneof`.
+
+    The synthetic oneof that protoc generates for a proto3 `optional` field does not count.
+    """
     return field.HasField("oneof_index") and not field.proto3_optional
 
 
 class Symbols:
-    """The names that are defined in a schema, which is the last of `files`, and in its imports."""
+    """The symbol table of a Protobuf schema and its imports.
+
+    `files` lists the descriptors of the imported files, followed by the schema's own descriptor.
+    """
 
     def __init__(self, files: Sequence[FileDescriptorProto]) -> None:
         self._package = package_scope(files[-1])
@@ -73,9 +82,11 @@ class Symbols:
             self._members.update(f"{scope}.{value.name}" for value in enum.value)
 
     def spelling(self, full_name: str, scope: str, *, is_field_type: bool = False) -> str:
-        """Return the shortest name that protoc resolves to `full_name` inside `scope`.
+        """Return the shortest name that protoc resolves to `full_name` when it is used inside
+        `scope`.
 
-        A package is either left out or written in full, as authors of schemas do.
+        The package name is either omitted or written in full, but never shortened, as is usual in
+        handwritten schemas.
         """
         for outer in _enclosing(scope):
             if full_name.startswith(f"{outer}.") and (
@@ -87,7 +98,11 @@ class Symbols:
         return full_name
 
     def _found_in(self, name: str, scope: str, is_field_type: bool) -> str | None:
-        """Return the innermost scope that defines the first part of a name."""
+        """Search `scope` and its enclosing scopes for the first component of the dotted `name`.
+
+        Return the innermost scope that defines it, or None if there is none or the component is a
+        keyword.
+        """
         first, dot, _ = name.partition(".")
         if first in _KEYWORDS:
             return None

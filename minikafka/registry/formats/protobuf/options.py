@@ -14,14 +14,21 @@ from minikafka.registry.formats.schema import InvalidSchemaError
 
 
 def quoted(value: str | bytes) -> str:
-    """Return a string literal. A descriptor's string is `bytes` if it is not valid UTF-8."""
+    """Return `value` as a quoted and escaped Protobuf string literal.
+
+    `value` may be `bytes`, because descriptors return bytes for a string that is not valid UTF-8.
+    """
     # The stubs of CEscape allow only bytes, but it keeps the letters of a `str` readable.
     escaped = text_encoding.CEscape(cast("bytes", value), as_utf8=isinstance(value, str))
     return f'"{escaped}"'
 
 
 class OptionPrinter:
-    """Decodes custom options with a private pool, so that the process's own types play no part."""
+    """Formats the options of Protobuf declarations as text.
+
+    Custom options are decoded with a separate descriptor pool, so Protobuf types that are loaded
+    elsewhere in this process do not affect the result.
+    """
 
     def __init__(self, files: Sequence[FileDescriptorProto], symbols: Symbols) -> None:
         self._files = files

@@ -1,6 +1,8 @@
-"""Prints a Protobuf descriptor as text in one fixed layout, which is the schema's identity.
+"""Prints a Protobuf descriptor as `.proto` text in a canonical layout.
 
-Messages are never reordered, because a record names its message by position.
+The registry compares this text to decide whether two schemas are the same. Messages are never
+reordered, because a serialized Kafka record identifies its message type by its position in the
+file.
 """
 
 import re
@@ -39,21 +41,32 @@ _N = TypeVar("_N", bound=_Numbered)
 
 
 class _Scope(NamedTuple):
-    """A file or a message. `inline` has its map entries and groups, which fields declare."""
+    """A file or a message in which declarations are being printed.
+
+    `inline` holds the nested message types that are declared implicitly by a map field or a group
+    field, and are therefore not printed as separate messages.
+    """
 
     name: str
     inline: Mapping[str, DescriptorProto]
 
 
 class _Member(NamedTuple):
-    """A printed field, oneof or `extend` block, and the number of messages that it declares."""
+    """The printed lines of a field, a oneof or an `extend` block.
+
+    `inline_count` is the number of message types that its map fields and group fields declare
+    implicitly.
+    """
 
     lines: list[str]
     inline_count: int
 
 
 def print_file(files: Sequence[FileDescriptorProto], *, normalize: bool) -> str:
-    """Print the last of `files`. The others are its imports."""
+    """Return the `.proto` text of the last descriptor in `files`.
+
+    The other descriptors are the files that it imports.
+    """
     return "\n".join(_Printer(files, normalize).file()) + "\n"
 
 
@@ -125,10 +138,12 @@ class _Printer:
     def _interleaved(
         self, groups: Iterable[list[_Member]], messages: Iterable[DescriptorProto], scope: _Scope
     ) -> list[list[str]]:
-        """Return a section for each group of members, and a last one for the messages.
+        """Return the lines of each list in `groups` as one section, followed by a section with the
+        nested messages that have not been printed yet.
 
-        A map or a group occupies a position among the messages, so the messages that precede it
-        in the descriptor are printed before it.
+        A map field or a group field implicitly declares a nested message, which has a position
+        among `messages`. To preserve that order, the messages that precede it in the descriptor are
+        printed before the field.
         """
         pending = deque(messages)
 
@@ -280,5 +295,5 @@ def _member_block(head: str, members: Sequence[_Member], options: Sequence[str] 
 
 
 def _sections(*sections: Sequence[str]) -> list[str]:
-    """Join the sections that are not empty with blank lines."""
+    """Concatenate the non-empty sections, separated by blank lines."""
     return [line for section in sections if section for line in ("", *section)][1:]

@@ -1,8 +1,9 @@
 """Runs protoc in a child process, which executes this file as a script.
 
-protoc writes its messages to file descriptor 2, holds the GIL, and aborts when one of its internal
-checks fails. The registry's own process can afford none of these. The child serves one request
-after another and exits when its input is closed. Each request and response is a line of JSON.
+protoc cannot run in the registry's own process, because it writes directly to standard error, holds
+the GIL, and aborts the process when an internal check fails. The child handles one request at a
+time and exits when its standard input is closed. Each request and each response is one line of
+JSON.
 """
 
 import atexit
@@ -28,17 +29,20 @@ MESSAGES_FILE: Final = "messages.txt"
 
 
 class ProtocProcess:
-    """Starts the child on first use, and again after it has died. Threads may share it."""
+    """Manages the child process that runs protoc. It is thread-safe.
+
+    The process is started on first use, and is restarted if it has died.
+    """
 
     def __init__(self) -> None:
         self._child: subprocess.Popen[bytes] | None = None
         self._lock = allocate_lock()
 
     def run(self, directory: Path, arguments: Sequence[str]) -> int | None:
-        """Run protoc in a directory, where it leaves its messages in `MESSAGES_FILE`.
+        """Run protoc in `directory`, and save its diagnostics there in the file `MESSAGES_FILE`.
 
-        Returns protoc's exit status, or None if it crashed or exceeded a limit. Raises `OSError`
-        if the child cannot be started.
+        Return protoc's exit status, or None if it crashed or exceeded its time or memory limit.
+        Raises `OSError` if the child process cannot be started.
         """
         with self._lock:
             if self._child is None or self._child.poll() is not None:
@@ -63,7 +67,10 @@ class ProtocProcess:
 
 @cache
 def shared_process() -> ProtocProcess:
-    """Return the one child of this interpreter. Its start costs as much as dozens of schemas."""
+    """Return the `ProtocProcess` that all callers in this interpreter share.
+
+    It is shared because starting the child process takes as long as compiling dozens of schemas.
+    """
     process = ProtocProcess()
     atexit.register(process.close)
     return process
