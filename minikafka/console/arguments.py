@@ -46,7 +46,7 @@ class Arguments:
         return self._given.get(name) not in (None, "")
 
     def includes(self, name: str) -> bool:
-        """Return whether the HTTP request has an argument, even an empty one."""
+        """Return whether the HTTP request includes the argument `name`, even if it is empty."""
         return name in self._given
 
     def is_true(self, name: str) -> bool:
@@ -81,10 +81,10 @@ class Arguments:
         return self.number(name, least, most) if self.has(name) else default
 
     def timestamp_ms(self, name: str) -> int:
-        """Return a time argument in milliseconds since the epoch.
+        """Return the HTTP request's argument `name` as a timestamp in milliseconds since the epoch.
 
-        A number with nine or ten digits is taken as seconds, as `date +%s` prints them. As
-        milliseconds, it would be a time in 1970.
+        A number with nine or ten digits, such as the output of `date +%s`, is interpreted as
+        seconds. Interpreted as milliseconds, such a number would be a time in 1970.
         """
         number = self.number(name, 0, 2**62)
         return number * 1000 if number in _SECONDS else number
@@ -106,7 +106,9 @@ class Arguments:
         return [(key.strip(), value) for key, _, value in parts]
 
     def places(self, name: str) -> list[tuple[int, int]]:
-        """Parse an argument of the form `partition:offset,…` into pairs."""
+        """Parse an HTTP request argument of the form `partition:offset,…` into a list of
+        (partition, offset) pairs.
+        """
         parts = [each.partition(":") for each in self.text(name, "").split(",") if each]
         return [(whole_number(name, p, most=INT32_MAX), whole_number(name, o)) for p, _, o in parts]
 
@@ -122,12 +124,17 @@ class Arguments:
 
     @property
     def sort_field(self) -> str:
-        """The field that the `sort` argument names, or an empty string."""
+        """The name of the field by which the HTTP request wants a list sorted, or an empty string
+        if the request has no `sort` argument.
+        """
         return self.text("sort", "").removeprefix("-")
 
     def in_order(self, rows: Iterable[T], keys: Mapping[str, Callable[[T], Any]]) -> list[T]:
-        """Sort rows by the field that the `sort` argument names, or downwards if a minus sign
-        precedes the name. Rows for which the field's key is None come last in both directions.
+        """Sort rows by the field named in the HTTP request's `sort` argument. The order is
+        descending if the name starts with a minus sign.
+
+        `keys` maps each field name to a function that returns a row's sort key. Rows whose sort key
+        is None always come last.
         """
         if not self.has("sort"):
             return list(rows)
@@ -158,7 +165,7 @@ def whole_number(name: str, text: str, least: int = 0, most: int = INT64_MAX) ->
 
 
 def places_text(offsets: Mapping[int, int]) -> str:
-    """Write an offset for each partition in the form that `Arguments.places` parses."""
+    """Format a mapping from partitions to offsets as `partition:offset,…`."""
     return ",".join(f"{partition}:{offset}" for partition, offset in offsets.items())
 
 

@@ -154,8 +154,8 @@ class Console:
         return web.json_response(result)
 
     async def _about(self, session: Session, _: Arguments) -> Json:
-        """Return the console's version and capabilities and any outage of the cluster, and refresh
-        the recorded history of the cluster's events and rates.
+        """Return the console's version, its capabilities and any current outage of the cluster.
+        Also update the console's history of cluster events and rates.
 
         Every open browser page polls this route, regardless of which view it shows.
         """

@@ -1,6 +1,7 @@
-"""Kafka's scripts, such as `kafka-topics`, with Kafka's options, output and exit statuses.
+"""Python implementations of Kafka's scripts, such as `kafka-topics`, with the same options, output
+and exit statuses.
 
-Each script is a module with a function `run(words)`. It translates options into calls of the SDK
-and of `operations`, and prints the result in the format of Kafka's tool. See docs/scripts.md and
-ADR 58.
+Each script is a module with a function `run(words)`, which takes the command-line arguments. The
+function calls the SDK and `minikafka.operations`, and prints the result in the same format as
+Kafka's tool. See docs/scripts.md and ADR 58.
 """

@@ -1,4 +1,6 @@
-"""Runs `python -m minikafka.scripts NAME ARGUMENTS`, which the written scripts call."""
+"""The entry point for `python -m minikafka.scripts NAME ARGUMENTS`. The launcher scripts that
+`minikafka scripts` writes, such as `kafka-topics.sh`, run this command.
+"""
 
 import gc
 import sys

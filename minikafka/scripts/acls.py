@@ -1,4 +1,6 @@
-"""`kafka-acls`, which lists, adds and removes ACLs. `minikafka acls` interprets the options."""
+"""Implements `kafka-acls`, which lists, adds and removes ACLs. It reuses the code of
+`minikafka acls` to convert command-line options to ACLs.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +72,7 @@ async def _execute(options: Options, action: str) -> int:
 
 
 def _selection(options: Options) -> Namespace:
-    """Translate the options into those of `minikafka acls`."""
+    """Convert the options of `kafka-acls` to the equivalent options of `minikafka acls`."""
     pattern = (options.get("resource-pattern-type") or "literal").upper()
     if pattern not in PatternType.__members__:
         raise UsageError(f"Unknown resource-pattern-type: {pattern.lower()}")

@@ -1,4 +1,6 @@
-"""The scripts' admin client, which adds the details that only Kafka's output formats need."""
+"""The admin client for scripts such as `kafka-topics`. It extends the SDK's admin client to fetch
+details that are needed only to reproduce the output of Kafka's tools.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +43,9 @@ class ScriptAdmin(Admin):
     """An admin client that also reports coordinators, epochs and eligible leader replicas."""
 
     async def eligible_leaders(self, topics: Sequence[str]) -> EligibleLeaders:
-        """Return each partition's ELR and last known ELR, or nothing before Kafka 3.8 (KIP-966)."""
+        """Return each partition's eligible leader replicas (ELR) and last known ELR (KIP-966). The
+        result is empty if the brokers are older than Kafka 3.8.
+        """
         found: EligibleLeaders = {}
 
         def read(answer: DescribeTopicPartitionsResponse) -> Cursor | None:
@@ -70,7 +74,9 @@ class ScriptAdmin(Admin):
         return self._cluster.nodes.get(node_id, Node(node_id, "", -1))
 
     async def group_epochs(self, group_id: str) -> DescribedGroup | None:
-        """Return a KIP-848 group with its epochs and targets, or None for a classic group."""
+        """Describe a consumer group that uses the KIP-848 protocol, including its epochs and target
+        assignments. Return None for a classic group or a group that does not exist.
+        """
         try:
             answer = await self._ask_coordinator(
                 group_id,
@@ -106,9 +112,11 @@ class ScriptAdmin(Admin):
 async def connected_admin(
     options: Options, timeout_ms: float | None = None
 ) -> AsyncIterator[ScriptAdmin]:
-    """Connect as `--bootstrap-server`, `--bootstrap-controller` and `--command-config` specify.
+    """Yield an admin client that is connected according to the options `--bootstrap-server`,
+    `--bootstrap-controller` and `--command-config`.
 
-    `timeout_ms` replaces `default.api.timeout.ms` as the limit for connecting and for each call.
+    If `timeout_ms` is given, it overrides `default.api.timeout.ms` as the time limit for connecting
+    and for each call.
     """
     to_controllers = "bootstrap-controller" in options
     if to_controllers and "bootstrap-server" in options:

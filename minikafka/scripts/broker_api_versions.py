@@ -1,6 +1,8 @@
-"""`kafka-broker-api-versions`, which prints the APIs of each broker and is a common health check.
+"""Implements `kafka-broker-api-versions`, which prints the API versions of each broker and is often
+used as a health check.
 
-It uses the SDK's `Cluster` instead of an admin client, which would wait for a broker to appear.
+The script must fail quickly if no broker is running. It therefore uses the SDK's low-level
+`Cluster` class instead of an admin client, which would keep retrying.
 """
 
 from __future__ import annotations
@@ -39,7 +41,9 @@ def run(words: Sequence[str]) -> int:
 
 
 async def print_api_versions(options: Options) -> int:
-    """Print the APIs of every broker. Raises ToolError at once if no bootstrap server responds."""
+    """Print the API versions that each broker supports. If no bootstrap server responds, raise
+    ToolError without retrying.
+    """
     bootstrap = options.require("bootstrap-server")
     arguments = client_arguments(options.get("command-config"))
     arguments.setdefault("request_timeout_ms", _REQUEST_TIMEOUT_MS)

@@ -152,7 +152,9 @@ async def _describe(admin: ScriptAdmin, kind: str, name: str | None, *, everythi
 
 
 async def _require_topic(admin: ScriptAdmin, kind: str, name: str | None) -> None:
-    """Fail at once for a missing topic, whose configs the SDK would wait for."""
+    """Raise `UNKNOWN_TOPIC_OR_PARTITION` if the entity is a topic that does not exist. Without this
+    check, the SDK would retry the config request until its timeout.
+    """
     if kind == "topics" and name:
         found = (await admin.describe_topics([name]))[name]
         if isinstance(found, BrokerError) and found.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
@@ -160,7 +162,9 @@ async def _require_topic(admin: ScriptAdmin, kind: str, name: str | None) -> Non
 
 
 async def _names(admin: ScriptAdmin, kind: str) -> list[str]:
-    """Return the names of the entities of a type. An empty name is the default of all brokers."""
+    """Return the names of all entities of one `--entity-type`, such as `topics`. For brokers, the
+    list includes an empty name, which stands for the cluster-wide default configs.
+    """
     if kind == "topics":
         return await admin.list_topics(internal=True)
     if kind.startswith("broker"):

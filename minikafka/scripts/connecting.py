@@ -1,4 +1,6 @@
-"""Builds a client's arguments from a script's options, and waits for the cluster as Java does."""
+"""Converts a script's options to arguments for an SDK client, and retries the first connection
+until a timeout, as Kafka's Java tools do.
+"""
 
 from __future__ import annotations
 
@@ -29,9 +31,11 @@ class _Client(Protocol):
 def client_arguments(
     file: str | None, table: Table = ADMIN, properties: Mapping[str, str] | None = None
 ) -> Arguments:
-    """Return the SDK's arguments for a properties file and for properties that override it.
+    """Convert the client settings in a properties file to SDK arguments. The settings in
+    `properties` override those in the file.
 
-    Java's clients accept any property, so one that the SDK lacks causes only a warning.
+    An unsupported setting in `properties` causes a warning instead of an error, because Kafka's
+    Java clients also accept unknown settings.
     """
     words = []
     for key, value in (properties or {}).items():
@@ -54,7 +58,9 @@ def client_arguments(
 
 
 def file_properties(path: str | None) -> dict[str, str]:
-    """Return the properties in a file, or none without a file. Raises UsageError or OSError."""
+    """Read a properties file, or return an empty dictionary if `path` is None. Raises OSError if
+    the file cannot be read, and UsageError if its content is invalid.
+    """
     try:
         return {} if path is None else read_properties(path)
     except TextFileError as error:
@@ -62,15 +68,16 @@ def file_properties(path: str | None) -> dict[str, str]:
 
 
 def with_time_limit(arguments: Arguments, limit_ms: float) -> Arguments:
-    """Return arguments with which one call of a client's `start` takes at most `limit_ms`."""
+    """Return a copy of a client's arguments in which `connect_timeout_ms` is at most `limit_ms`."""
     attempt_ms = min(arguments.get("connect_timeout_ms", _CONNECT_TIMEOUT_MS), max(limit_ms, 1))
     return arguments | {"connect_timeout_ms": attempt_ms}
 
 
 async def start_within(client: _Client, limit_ms: float) -> None:
-    """Start a client, and try again until a broker responds or `limit_ms` has passed.
+    """Start a client, retrying until a broker responds or `limit_ms` has passed.
 
-    Init containers rely on this: they call `kafka-topics --list` to wait for the broker.
+    Kubernetes init containers rely on these retries when they run `kafka-topics --list` to wait for
+    a broker to start.
     """
     loop = asyncio.get_running_loop()
     deadline = loop.time() + limit_ms / 1000

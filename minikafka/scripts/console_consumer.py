@@ -77,12 +77,16 @@ def run(words: Sequence[str]) -> int:
 
 
 async def _run(options: Options) -> int:
-    """Create the client inside `run_async`, which reports an invalid setting as a usage error."""
+    """Create the consumer and run it. Creating it in this coroutine lets the caller, `run_async`,
+    report an invalid client setting as a usage error.
+    """
     return await _Consumption(options).run()
 
 
 class _Consumption:
-    """One run of the consumer. As in Kafka, a failure to read ends it with the status 0."""
+    """The state of one run of `kafka-console-consumer`. If consuming fails, the script logs the
+    error but exits with status 0, as Kafka's tool does.
+    """
 
     def __init__(self, options: Options) -> None:
         self._options = options
@@ -152,7 +156,9 @@ class _Consumption:
                 committed_at = now()
 
     def _print(self, batch: Batch) -> None:
-        """Print a batch, and move the position back to the first record that was not printed."""
+        """Print the records of a batch. If printing stops early, for example at `--max-messages`,
+        seek back to the first remaining record so that the remaining records are not committed.
+        """
         lines, end, position = [], batch.next_offset, batch.first_offset
         failure = None
         try:
@@ -178,7 +184,9 @@ class _Consumption:
             raise failure
 
     async def _commit(self, partitions: list[TopicPartition]) -> None:
-        """Commit the positions, also in partitions without new records, as Java's consumer does."""
+        """Commit the consumer's current position in each of the partitions. Like the Java consumer,
+        this includes partitions from which no new record was read.
+        """
         if not self._commits or not partitions:
             return
         consumer = self._consumer
@@ -191,7 +199,9 @@ class _Consumption:
             log_error(error, "Offset commit failed: ")
 
     async def _forget(self, partitions: list[TopicPartition]) -> None:
-        """Do not commit lost partitions, because they may already have another owner."""
+        """Do nothing when the consumer loses partitions. Their offsets must not be committed,
+        because another member may already own the partitions.
+        """
 
 
 def _check(options: Options) -> None:

@@ -69,15 +69,18 @@ def run(words: Sequence[str]) -> int:
 
 
 async def _run(options: Options) -> int:
-    """Create the client inside `run_async`, which reports an invalid setting as a usage error."""
+    """Create the producer and run it. Creating it in this coroutine lets the caller, `run_async`,
+    report an invalid client setting as a usage error.
+    """
     return await _Production(options).run()
 
 
 class _Production:
-    """One run of the producer.
+    """The state of one run of `kafka-console-producer`. The producer connects when the first input
+    line arrives.
 
-    As in Kafka, a record that cannot be delivered is only logged, unless `--sync` is given. The
-    producer connects when the first line arrives.
+    As in Kafka's tool, a failure to deliver a record is logged but does not stop the script, unless
+    `--sync` is given.
     """
 
     def __init__(self, options: Options) -> None:

@@ -1,4 +1,6 @@
-"""`cub`, the tool with which containers of Confluent's images wait for brokers."""
+"""Implements `cub`, the utility that Confluent's Docker images use to wait until the brokers are
+ready.
+"""
 
 from __future__ import annotations
 

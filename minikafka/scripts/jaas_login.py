@@ -1,4 +1,6 @@
-"""Reads a client's login from the JAAS file that `KAFKA_OPTS` names, as Kafka's tools do."""
+"""Reads a client's SASL credentials from the JAAS file named in `KAFKA_OPTS`, as Kafka's tools
+do.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,9 @@ from minikafka.server.settings.keys.sasl import system_properties
 
 
 def jaas_login(environment: Mapping[str, str]) -> dict[str, str]:
-    """Return the SDK's arguments for the user in the file's `KafkaClient` section, if any."""
+    """Return the SASL user name and password from the `KafkaClient` section of the JAAS file, as
+    SDK arguments. Return an empty dictionary if there is no such section.
+    """
     try:
         entries = JaasFile(system_properties(environment)).section("KafkaClient")
     except SecurityConfigError as error:

@@ -1,4 +1,6 @@
-"""The parts of the tools' output that come from Java: names of exceptions and the order of maps."""
+"""Imitates the Java behavior that is visible in the output of Kafka's tools, such as the names of
+exception classes and the iteration order of a `HashMap`.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +23,16 @@ _IRREGULAR_NAMES: Final = {
 
 
 def message_of(error: Exception) -> str:
-    """Return the broker's own message for an error, or else the client's."""
+    """Return an error's message: the text that the broker sent if the error came from a broker, or
+    else the SDK's text.
+    """
     return error.message if isinstance(error, BrokerError) else with_setting_names(str(error))
 
 
 def exception_text(error: Exception) -> str:
-    """Format an error as Java prints the exception, because scripts search for those names."""
+    """Format an error like the equivalent Java exception, with its full class name. Users' shell
+    scripts often search the output for these class names.
+    """
     if isinstance(error, BrokerError):
         code = error.code.name
         stem = code.removesuffix("_FAILED").removesuffix("_EXCEPTION").removesuffix("_ERROR")
@@ -41,7 +47,9 @@ def exception_text(error: Exception) -> str:
 
 
 def log_error(error: Exception, context: str = "") -> None:
-    """Print one line on stderr where Kafka's tool logs an exception with its stack trace."""
+    """Print an error as one line on stderr. The scripts call this where Kafka's tools would log an
+    exception with its stack trace.
+    """
     print(printable(f"ERROR {context}{exception_text(error)}"), file=sys.stderr)
 
 

@@ -19,7 +19,9 @@ _SEPARATORS: Final = {
 
 
 class LineError(ToolError):
-    """Raised for a malformed line or for contradictory separators."""
+    """Raised if an input line is malformed, or if the configured separators are invalid or conflict
+    with each other.
+    """
 
     def __init__(self, text: str) -> None:
         super().__init__(f"org.apache.kafka.common.KafkaException: {text}")
@@ -52,7 +54,9 @@ class LineReader:
             raise LineError("headers.separator is not a valid regular expression") from None
 
     def parse(self, line: str) -> Line:
-        """Parse the next line. Raises LineError for a missing separator, unless `ignore.error`."""
+        """Parse an input line into a key, a value and headers. Raises LineError if an expected
+        separator is missing, unless the property `ignore.error` is true.
+        """
         self._number += 1
         headers, key, rest = None, None, line
         if self._has_headers:

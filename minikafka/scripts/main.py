@@ -15,7 +15,10 @@ from minikafka.runtime.system import is_broken_stdout
 
 
 def main(words: Sequence[str]) -> int:
-    """Run the script that the first word names. As in Kafka, every failure has the status 1."""
+    """Run the script named by the first command-line argument, such as `kafka-topics`, and return
+    its exit status. If the script raises an error, the status is 1 even for a usage error, as in
+    Kafka.
+    """
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):
             stream.reconfigure(encoding="utf-8", errors="surrogateescape", newline="\n")
@@ -39,7 +42,9 @@ def main(words: Sequence[str]) -> int:
 
 
 def _script(words: Sequence[str]) -> tuple[str, list[str]]:
-    """Return the script and its arguments. For `kafka-run-class`, the class selects the script."""
+    """Split the command line into the script's name and its arguments. For `kafka-run-class`,
+    return the name of the script that corresponds to the given Java class.
+    """
     name, *arguments = words or [""]
     if name not in SCRIPTS:
         raise ToolError(f"the first argument must be one of {', '.join(SCRIPTS)}")

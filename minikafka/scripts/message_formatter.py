@@ -57,7 +57,9 @@ _DESERIALIZERS: Final[Mapping[str, Callable[[bytes], bytes]]] = {
 
 
 class MessageFormatter:
-    """Prints the columns that the `print.*` properties select."""
+    """Formats a record as a line of output. The `print.*` properties, such as `print.key`, select
+    which parts of the record are included.
+    """
 
     def __init__(self, properties: Mapping[str, str]) -> None:
         def mark(name: str, default: str) -> bytes:
@@ -75,7 +77,9 @@ class MessageFormatter:
         }
 
     def format(self, record: Record, batch: Batch) -> bytes:
-        """Return the line for a record. Raises UnreadableRecord."""
+        """Return the line of output for a record. Raises UnreadableRecord if a deserializer cannot
+        read the record's key, value or headers.
+        """
         cells = [self._cell(name, record, batch) for name in self._columns]
         return self._between_columns.join(cells) + self._end
 

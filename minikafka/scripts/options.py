@@ -1,7 +1,8 @@
-"""Parses a command line as JOpt Simple does, the library that most of Kafka's tools use.
+"""Parses a command line in the same way as JOpt Simple, the library that most of Kafka's tools use.
 
-`argparse` cannot do this: an option may start with one dash, its value may start with a dash, and
-words that belong to no option are ignored.
+`argparse` is unsuitable because JOpt Simple has different rules: a long option may start with a
+single dash, an option's value may start with a dash, and arguments that belong to no option are
+ignored.
 """
 
 from __future__ import annotations
@@ -26,11 +27,11 @@ _ZOOKEEPER_OPTIONS: Final = ("zookeeper", "authorizer-properties")
 
 
 class Syntax(NamedTuple):
-    """The options of a script.
+    """The definition of the command-line options that a script accepts.
 
-    A key of `options` is `name` for a flag, `name VALUE` if the option needs a value, and
-    `name [VALUE]` if the value is optional. `old_names` maps the names that Kafka has deprecated or
-    removed to the current ones.
+    `options` maps each option to its help text. The key is `name` for a flag, `name VALUE` if the
+    option needs a value, and `name [VALUE]` if the value is optional. `old_names` maps option names
+    that Kafka has deprecated or removed to their current names.
     """
 
     purpose: str
@@ -38,7 +39,9 @@ class Syntax(NamedTuple):
     old_names: Mapping[str, str] = {}
 
     def parse(self, words: Sequence[str]) -> Options:
-        """Parse the words. Raises UsageError, or SystemExit after `--help` or `--version`."""
+        """Parse the command-line arguments. Raises UsageError if they are invalid. Raises
+        SystemExit after printing the help or the version.
+        """
         found = Options(self._scan(words))
         if not words or "help" in found:
             self._print_help()
@@ -77,7 +80,9 @@ class Syntax(NamedTuple):
 
 
 class Options:
-    """The options of one call, without their dashes. Invalid options raise UsageError."""
+    """The parsed command-line options of a script, looked up by name without the leading dashes.
+    The methods raise UsageError if an option is missing or invalid.
+    """
 
     def __init__(self, given: Sequence[tuple[str, str]]) -> None:
         self.given = given
@@ -112,11 +117,15 @@ class Options:
         return int(value)
 
     def properties(self, name: str) -> dict[str, str]:
-        """Return the `key=value` arguments of an option. A key alone has an empty value."""
+        """Return the `key=value` arguments of a repeatable option as a dictionary. An argument
+        without `=` is a key with an empty value.
+        """
         return dict(each.partition("=")[::2] for each in self.values(name))
 
     def action(self, actions: Iterable[str]) -> str:
-        """Return the one of `actions` that was given."""
+        """Return which of the options in `actions`, such as `list` or `create`, is on the command
+        line. Raises UsageError unless exactly one of them is given.
+        """
         names = list(actions)
         chosen = [name for name in names if name in self]
         if len(chosen) != 1:
@@ -125,7 +134,9 @@ class Options:
         return chosen[0]
 
     def forbid(self, name: str, *others: str) -> None:
-        """Reject the option `name` together with any of the other options."""
+        """Raise UsageError if the option `name` is given together with any of the options in
+        `others`.
+        """
         for other in others:
             if other != name and name in self and other in self:
                 raise UsageError(f'Option "[{name}]" can\'t be used with option "[{other}]"')
@@ -136,7 +147,9 @@ def is_integer(text: str) -> bool:
 
 
 def topic_pattern(text: str) -> re.Pattern[str]:
-    """Compile a `--topic` pattern, in which commas also separate alternatives."""
+    """Compile the regular expression given with `--topic`. A comma is treated like `|`, so the user
+    can list several topics.
+    """
     try:
         return re.compile(text.replace(",", "|").replace(" ", "").strip("\"'"))
     except (re.error, RecursionError, OverflowError):

@@ -1,4 +1,6 @@
-"""The part of `kafka-configs` for users, clients and addresses: quotas and SCRAM credentials."""
+"""Implements `kafka-configs` for the entity types `users`, `clients` and `ips`, whose configs are
+quotas and SCRAM credentials.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""`kafka-storage`. `minikafka storage` already has its options and its output."""
+"""Implements `kafka-storage` by running `minikafka storage`, which has the same options and
+output.
+"""
 
 from __future__ import annotations
 

@@ -33,7 +33,9 @@ _OPTIONAL_DATA: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.UNSUP
 async def print_descriptions(
     admin: ScriptAdmin, topics: Sequence[TopicDescription], options: Options
 ) -> None:
-    """Print a line for each topic and partition, or only the lines that the options select."""
+    """Print the output of `kafka-topics --describe`: one line for each topic and one for each
+    partition. Options such as `--unavailable-partitions` restrict which lines are printed.
+    """
     filters = {name for name in PARTITION_FILTERS if name in options}
     only_overrides = "topics-with-overrides" in options
     moves = await _reassignments(admin)
@@ -56,7 +58,9 @@ async def print_descriptions(
 
 
 def passed_filters(state: PartitionInfo, move: Reassignment | None, min_isr: int) -> set[str]:
-    """Return the options among `PARTITION_FILTERS` that select a partition."""
+    """Return the names of the `kafka-topics` filter options, such as `under-replicated-partitions`,
+    that match a partition in its current state.
+    """
     in_sync, has_no_leader = len(state.isr), state.leader < 0
     results = (
         in_sync < _factor(state, move),
@@ -85,7 +89,9 @@ def _overrides(configs: Mapping[str, ConfigEntry]) -> str:
 
 
 def _factor(state: PartitionInfo, move: Reassignment | None) -> int:
-    """Return the replication factor, which excludes the replicas that a move is still adding."""
+    """Return a partition's replication factor, not counting replicas that a reassignment is still
+    adding.
+    """
     return len(set(state.replicas).difference(move.adding if move else ()))
 
 

@@ -66,7 +66,9 @@ def add_admin_connection(parser: ArgumentParser) -> None:
 
 
 def add_schema_registry(parser: ArgumentParser, purpose: str) -> None:
-    """Add the `--schema-registry` option, whose help text starts with `purpose`."""
+    """Add the `--schema-registry` option to a parser. `purpose` is the first sentence of the
+    option's help text.
+    """
     parser.add_argument(
         "--schema-registry",
         metavar="URL",
@@ -77,7 +79,7 @@ def add_schema_registry(parser: ArgumentParser, purpose: str) -> None:
 
 
 def schema_version(text: str) -> int | Literal["latest"]:
-    """Parse an argument that selects a version of a subject."""
+    """Parse a command-line argument that is a schema version: a positive number or `latest`."""
     if text == "latest":
         return "latest"
     if not text.isdecimal() or int(text) < 1:

@@ -61,7 +61,9 @@ def admin_arguments(arguments: Arguments) -> Arguments:
 
 
 def pop_registry_arguments(arguments: Arguments) -> Arguments:
-    """Remove the arguments that come from the `REGISTRY` settings, and return them."""
+    """Remove the schema registry client's arguments from `arguments`, and return them without their
+    `registry.` prefix.
+    """
     names = [name for name in arguments if name.startswith("registry.")]
     return {name.removeprefix("registry."): arguments.pop(name) for name in names}
 
@@ -96,10 +98,10 @@ def _from_file(path: str, table: _Table) -> tuple[Arguments, dict[str, str]]:
 
 
 def _without_quotes(settings: Mapping[str, str]) -> dict[str, str]:
-    """Remove the quotes that a file has around its values.
+    """Return the settings of a properties file without the quotes around their values.
 
-    A password may really begin and end with a quote, and Java keeps those. A password therefore
-    loses its quotes only if the file also quotes a value that is not a password.
+    Quotes around a password may be part of the password, because Java does not remove them. They
+    are therefore removed only if the file also quotes some value that is not a password.
     """
     values = {key: value.strip() for key, value in settings.items()}
     inner = {key: found[2] for key, value in values.items() if (found := _QUOTED.fullmatch(value))}
@@ -115,7 +117,11 @@ def client_arguments(words: Iterable[str], table: _Table) -> Arguments:
 
 
 def _parse_words(words: Iterable[str], table: _Table) -> tuple[Arguments, dict[str, str]]:
-    """Return the SDK arguments for the keys in `table`, and the security settings as text."""
+    """Parse the `key=value` settings given with `-X`, and return two dictionaries.
+
+    The first holds the SDK keyword arguments, converted as `table` specifies. The second holds the
+    TLS and SASL settings, which are not converted yet.
+    """
     found: Arguments = {}
     security = {}
     for word in words:

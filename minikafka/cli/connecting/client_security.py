@@ -43,7 +43,8 @@ def is_security_key(key: str) -> bool:
 def security_arguments(*sources: Mapping[str, str]) -> dict[str, Any]:
     """Convert TLS and SASL settings to SDK arguments. Raises UsageError for invalid settings.
 
-    A later source overrides an earlier one, even if it has another client's name for a setting.
+    Each of `sources` is a mapping of settings, and later mappings override earlier ones. That also
+    applies if one mapping uses the Java client's name for a setting and another uses librdkafka's.
     """
     arguments: dict[str, Any] = {}
     tls: dict[str, str] = {}

@@ -1,7 +1,7 @@
 """Reads the key stores, trust stores and other TLS settings that only the Java client has (ADR 54).
 
-The SDK reads PEM files. Everything else goes through the code with which a node reads the same
-settings, and reaches the SDK as certificates or as a ready `SSLContext`.
+The SDK itself reads only PEM files. This module loads stores in other formats with the broker's
+code, and passes the result to the SDK as certificates or as a configured `SSLContext`.
 """
 
 from __future__ import annotations
@@ -61,7 +61,9 @@ def tls_arguments(settings: Mapping[str, str]) -> dict[str, Any]:
 
 
 def _is_pem(location: str | None) -> bool:
-    """Return whether a store is a PEM file or a directory of PEM files."""
+    """Return whether the location of a key store or trust store is one that the SDK can read
+    itself: a PEM file, or a directory or pipe, which is assumed to contain PEM data.
+    """
     if location is None:
         return False
     path = Path(location)

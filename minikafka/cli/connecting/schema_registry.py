@@ -1,4 +1,6 @@
-"""Creates a command's schema registry client, and words its errors for the command's user."""
+"""Creates the schema registry client for a command, and rewrites the client's error messages to use
+the setting names that the user knows.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,9 @@ if TYPE_CHECKING:
 
 @contextmanager
 def registry_extra() -> Iterator[None]:
-    """Raise ToolError, naming the extra to install, if an import in the block lacks a package."""
+    """Convert a ModuleNotFoundError inside the `with` block to a ToolError. The error's message
+    names the optional dependency to install.
+    """
     try:
         yield
     except ModuleNotFoundError as error:
@@ -29,18 +33,22 @@ def registry_extra() -> Iterator[None]:
 
 
 def names_registry(options: Namespace) -> bool:
-    """Return whether the command line itself contains a registry's URL.
+    """Return whether a schema registry's URL was given on the command line, with
+    `--schema-registry` or `-X schema.registry.url`.
 
-    A URL in a properties file does not count, because the same file serves topics without schemas.
+    A URL in a properties file is ignored here, because users also pass that file when they work
+    with topics that have no schemas.
     """
     is_set = any(word.startswith("schema.registry.url=") for word in options.configs)
     return is_set or options.schema_registry is not None
 
 
 def new_registry(options: Namespace, arguments: Arguments) -> SchemaRegistry:
-    """Return a client for `--schema-registry` and the arguments from the `REGISTRY` settings.
+    """Create a schema registry client from the `--schema-registry` option and from `arguments`,
+    which holds the registry settings given with `-X` or in a properties file.
 
-    Raises UsageError for an invalid setting, and ToolError if the client's extra is missing.
+    Raises UsageError for an invalid setting, and ToolError if the client's optional dependencies
+    are not installed.
     """
     with registry_extra():
         from minikafka_client.schema_registry import SchemaRegistry
@@ -68,7 +76,9 @@ def new_registry(options: Namespace, arguments: Arguments) -> SchemaRegistry:
 
 
 def explained(error: ClientError) -> str:
-    """Return an error's message with the names of settings in place of the SDK's arguments."""
+    """Return the message of a schema registry client's error, with each SDK argument name replaced
+    by the setting that the user types, such as `basic.auth.user.info` for `basic_auth`.
+    """
     keys: dict[str, str] = {}
     for key, (name, _) in REGISTRY.items():
         keys.setdefault(name.removeprefix("registry."), key)

@@ -49,8 +49,8 @@ async def select_topics(survey: Survey, words: Sequence[str], *, regex: bool) ->
 
 
 async def missing_topics(survey: Survey, names: Sequence[str]) -> list[str]:
-    """Return the names that no topic has, after giving the brokers a second to learn of a topic
-    that was just created.
+    """Return the topics in `names` that do not exist. Retry for up to a second, because the brokers
+    may not yet know a topic that was just created.
     """
     missing = list(names)
 
@@ -63,7 +63,7 @@ async def missing_topics(survey: Survey, names: Sequence[str]) -> list[str]:
 
 
 async def unknown_topics(survey: Survey, names: Sequence[str]) -> list[str]:
-    """Return the names for which a broker currently knows no topic."""
+    """Return the topics in `names` that a broker reports as nonexistent, without retrying."""
     topics = await survey.admin.describe_topics(names, timeout_ms=survey.timeout_ms)
     return [
         name
@@ -73,7 +73,9 @@ async def unknown_topics(survey: Survey, names: Sequence[str]) -> list[str]:
 
 
 async def require_topics(survey: Survey, names: Sequence[str]) -> None:
-    """Raise ToolError if a topic does not exist. The SDK would retry until its timeout."""
+    """Raise ToolError if any of the topics does not exist. Without this check, the SDK would keep
+    retrying the missing topic until its timeout.
+    """
     if missing := await missing_topics(survey, names):
         raise ToolError(f"the topic {missing[0]} does not exist (UNKNOWN_TOPIC_OR_PARTITION)")
 

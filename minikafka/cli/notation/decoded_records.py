@@ -1,10 +1,11 @@
-"""The JSON lines that `consume --json` writes and `produce --json` reads with a schema registry.
+"""The format of the JSON lines that `consume --json` writes and `produce --json` reads when they
+use a schema registry.
 
     {…, "key": "k", "keySchema": null, "value": {"id": 7}, "valueSchema": {"id": 3}}
 
-A decoded key or value is a JSON document, and its schema is named beside it. If the schema is null,
-the key or value has the same form as without a registry. Documents are handled as text, because
-parsing them would round their numbers.
+A decoded key or value appears as a JSON document, and `keySchema` or `valueSchema` identifies its
+schema. If that field is null, the key or value is written as it would be without a registry. The
+documents are kept as text, because parsing them would round their numbers.
 """
 
 from __future__ import annotations
@@ -22,7 +23,9 @@ FIELDS: Final[tuple[Field, ...]] = ("key", "value")
 
 
 class Document(NamedTuple):
-    """A key or value as JSON text, with its schema id and Protobuf message if they are known."""
+    """A record's key or value as JSON text, with its schema id and the name of its Protobuf message
+    type if they are known.
+    """
 
     text: str
     schema_id: int | UUID | None = None
@@ -30,12 +33,16 @@ class Document(NamedTuple):
 
 
 def header_name(field: Field) -> str:
-    """Return the name of the header that may hold a schema id in place of the data's prefix."""
+    """Return the name of the record header that can carry the schema id of a key or value.
+    Producers use this header as an alternative to putting the id in front of the data.
+    """
     return f"__{field}_schema_id"
 
 
 def decoded_json(record: ConsumerRecord, documents: Mapping[Field, Document]) -> str:
-    """Format a record as one line of JSON, with `documents` in place of its key or value."""
+    """Format a record as one line of JSON. `documents` holds the decoded key, the decoded value or
+    both, which are written instead of the raw bytes.
+    """
     members = {
         "topic": _json(record.topic),
         "partition": _json(record.partition),
@@ -51,9 +58,10 @@ def decoded_json(record: ConsumerRecord, documents: Mapping[Field, Document]) ->
 
 
 class DecodedLine:
-    """One input line of `produce --json`. Its methods raise ValueError if the line is invalid.
+    """One input line of `produce --json`. The methods raise ValueError if the line is invalid.
 
-    `unlabelled` lists the fields that the line contains without saying whether they have a schema.
+    `unlabelled` contains "key" if the line has a non-null key but no `keySchema` field, and
+    likewise "value" if it has a non-null value but no `valueSchema` field.
     """
 
     def __init__(self, data: bytes) -> None:
@@ -67,13 +75,17 @@ class DecodedLine:
         ]
 
     def envelope(self) -> Line:
-        """Return the record without its key and value."""
+        """Return the record that this line describes, but with a null key and a null value."""
         return self._without(FIELDS)
 
     def split(self, encoded: Collection[Field]) -> tuple[Line, dict[Field, Document | None]]:
-        """Return the record without its documents, and the document of each field that it has.
+        """Separate the key and value that must be encoded with a schema from the rest of the
+        record.
 
-        Of the unlabelled fields, those in `encoded` are documents. None stands for plain bytes.
+        Return the record without them, and a dictionary that maps "key" and "value" to the JSON
+        documents to encode. A key or value that is sent as plain bytes stays in the record and maps
+        to None. If the line has no `keySchema` or `valueSchema` field, the key or value is encoded
+        only if `encoded` lists it.
         """
         documents: dict[Field, Document | None] = {}
         for field in FIELDS:

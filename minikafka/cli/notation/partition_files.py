@@ -48,9 +48,11 @@ def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
 
 
 def _plan(text: str) -> str:
-    """Return the plan from the saved output of `kafka-reassign-partitions`, or else all the text.
+    """Extract the JSON reassignment plan from the saved output of `kafka-reassign-partitions`.
 
-    That tool prints the current assignment before its proposal, each below a title.
+    That tool prints the current and the proposed assignment, each below a heading. Return the
+    proposed assignment if it is present, or else the current one. If `text` has neither heading,
+    return it unchanged.
     """
     for title in _PLAN_TITLES:
         if found := re.search(rf"^{title}\s*(?=\{{)", text, re.MULTILINE):

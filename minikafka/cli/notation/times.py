@@ -15,16 +15,18 @@ _TIMESTAMP: Final = r"([0-9]{9,})(?:\.([0-9]+))?"
 
 
 def time_ms(text: str, option: str) -> int:
-    """Parse a numeric timestamp or a date into milliseconds since the epoch.
+    """Parse a timestamp, a date or a relative time into milliseconds since the epoch.
 
-    A number that is too short to be a time in seconds or a date such as 20260131 is in
-    milliseconds, so that 0 selects the oldest record. Raises UsageError for invalid text.
+    A number with up to seven digits is taken as milliseconds, so `0` selects the oldest record. All
+    other text is parsed by `date_ms`. Raises UsageError for invalid text.
     """
     return int(text) if re.fullmatch(r"[0-9]{1,7}", text) else date_ms(text, option)
 
 
 def _timestamp_ms(whole: str, fraction: str | None, option: str) -> int:
-    """Convert a timestamp whose unit follows from its number of digits."""
+    """Convert a Unix timestamp to milliseconds. A timestamp with up to 10 digits is in seconds, and
+    one with 12 or 13 digits is in milliseconds. Raises UsageError for any other length.
+    """
     if len(whole) <= 10:
         return int(whole + (fraction or "").ljust(3, "0")[:3])
     if len(whole) in (12, 13):

@@ -1,7 +1,8 @@
-"""Decodes keys, values and headers to text. Display, search, filters and editing all use this text.
+"""Decodes record keys, values and headers to text. The console uses the same text to display,
+search, filter and edit a record.
 
-Data that does not match the requested format falls back to text or hex, with a note that explains
-why.
+Data that does not match the requested format is decoded as plain text or hex instead, with a note
+that explains why.
 """
 
 from __future__ import annotations
@@ -41,10 +42,12 @@ _OBJECT_OR_ARRAY: Final = re.compile(r"[ \t\r\n]*+[{\[]")
 
 
 class Decoded(NamedTuple):
-    """The text of a key, value or header, and the name of the format that produced it.
+    """A decoded key, value or header: its text, and the name of the format that was used to decode
+    it.
 
-    Text that looks like JSON has the format "JSON" without being validated, which keeps a search
-    fast. Hex text covers only the first `HEX_MAX_BYTES`. `codec` is set if a schema was used.
+    Text that looks like JSON is labelled "JSON" without being validated, so that searches stay
+    fast. In the hex format, the text covers at most `HEX_MAX_BYTES` of the data. `codec` is set
+    only if the data was decoded with a schema.
     """
 
     text: str
@@ -55,7 +58,10 @@ class Decoded(NamedTuple):
 
 
 class Decoder:
-    """Decodes the records of one topic for one HTTP request. Call `prepare` before `part`."""
+    """Decodes the records of one topic for one HTTP request.
+
+    Call `prepare` to fetch the records' schemas, and then `part` to decode each key or value.
+    """
 
     def __init__(
         self,
@@ -75,7 +81,7 @@ class Decoder:
         return self._registry.problem if self._registry else ""
 
     async def prepare(self, records: Sequence[Record]) -> None:
-        """Fetch the schemas that the records need."""
+        """Fetch the schemas that are needed to decode the records from the schema registry."""
         for part in PARTS:
             if self._registry and self.formats[part] in ("", "registry"):
                 await self._registry.prepare(records, part)
@@ -108,7 +114,9 @@ class Decoder:
 
 
 def decode(data: bytes, wanted: str) -> Decoded:
-    """Decode data that has no schema in the display format `wanted`."""
+    """Decode bytes for display without using a schema. `wanted` names the display format, such as
+    "json" or "hex". If `wanted` is empty, the format is detected from the data.
+    """
     note = ""
     if wanted in NUMBERS:
         if len(data) == struct.calcsize(layout := NUMBERS[wanted]):
@@ -128,7 +136,9 @@ def decode(data: bytes, wanted: str) -> Decoded:
 
 
 def as_text_or_hex(data: bytes) -> Decoded:
-    """Decode data that looked like JSON but is not."""
+    """Decode data as plain text, or as hex if it is binary. This is the fallback for data that
+    looked like JSON but turned out to be invalid.
+    """
     return decode(data, "hex" if _CONTROL_BYTES.search(data) else "text")
 
 

@@ -19,7 +19,11 @@ PARTS: Final[tuple[Part, ...]] = ("key", "value")
 
 
 class Entry(NamedTuple):
-    """A record with its partition, its batch's header, and its `StoredBatch.kind`."""
+    """A record, together with its partition and the header of its batch.
+
+    `kind` is "record" for an ordinary record, "aborted" for a record of an aborted transaction,
+    "undecided" if the transaction's outcome is not known yet, or "marker" for a control record.
+    """
 
     topic_partition: TopicPartition
     record: Record

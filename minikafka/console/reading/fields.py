@@ -1,6 +1,5 @@
-"""Parses paths such as `customer.id`, and finds their values in a record.
-
-Filters and columns use these paths.
+"""Parses field paths such as `customer.id`, and looks up their values in a record. The console uses
+these paths to filter records and to show fields as table columns.
 """
 
 from __future__ import annotations
@@ -33,7 +32,12 @@ _JSON: Final = json.JSONDecoder(parse_int=Number, parse_float=Number, parse_cons
 
 
 class Path(NamedTuple):
-    """A place in a record. For a header, the only step is the header's name."""
+    """The path to a field of a record, such as `value.customer.id`.
+
+    `root` says whether the field is in the key, the value or a header. `steps` holds the member
+    names and array indexes that lead to the field. For a header, `steps` holds only the header's
+    name.
+    """
 
     text: str
     root: Part | Literal["header"]
@@ -41,10 +45,11 @@ class Path(NamedTuple):
 
 
 def read_path(text: str, start: int) -> tuple[Path, int]:
-    """Parse the path at `text[start:]`, and return it with the position after it.
+    """Parse the field path, such as `customer.id`, that begins at index `start` of `text`. Return
+    the path and the index at which it ends.
 
-    A path that does not start with `key`, `value` or `header.` refers to the value. Raises
-    RequestError if there is no path.
+    A path that does not start with `key`, `value` or `header.` refers to a field of the record's
+    value. Raises RequestError if no path begins at `start`.
     """
     steps: list[str | int] = []
     end = start
@@ -64,7 +69,9 @@ def read_path(text: str, start: int) -> tuple[Path, int]:
 
 
 def parse_columns(text: str) -> list[Path]:
-    """Parse paths that are separated by commas or spaces. Raises RequestError if one is invalid."""
+    """Parse a list of field paths such as `customer.id, total`, separated by commas or spaces.
+    Raises RequestError if a path is invalid.
+    """
     paths: list[Path] = []
     while text := text.lstrip(", \t"):
         path, end = read_path(text, 0)
@@ -76,7 +83,9 @@ def parse_columns(text: str) -> list[Path]:
 
 
 def unquote(text: str) -> str:
-    """Return the content of a JSON string, or of a string in single quotes."""
+    """Remove the quotes from a string literal. Escapes are decoded as in JSON, unless the literal
+    is in single quotes.
+    """
     try:
         return text[1:-1] if text[0] == "'" else str(json.loads(text))
     except ValueError:
@@ -84,14 +93,15 @@ def unquote(text: str) -> str:
 
 
 def position_in(text: str, start: int) -> str:
-    """Describe where a syntax error is, as the end of a sentence."""
+    """Return a phrase such as `at “= 5”` that tells the user where in `text` a syntax error is."""
     return f"at “{text[start:][:30]}”" if text[start:].strip() else f"after “{text.strip()[-30:]}”"
 
 
 class Fields:
-    """Finds the values of paths in one record. The key and the value are parsed at most once.
+    """Looks up field paths such as `customer.id` in one record. The record's key and value are each
+    parsed at most once.
 
-    `is_too_large` becomes true if a path leads into data that is too large to parse.
+    `is_too_large` becomes true if a lookup needed a key or value that is too large to parse.
     """
 
     __slots__ = ("_decoded", "_decoder", "_documents", "_record", "is_too_large")
@@ -104,8 +114,8 @@ class Fields:
         self.is_too_large = False
 
     def at(self, path: Path) -> list[Any]:
-        """Return all values at a path. There are several if a header is repeated, or if the path
-        leads through an array without an index.
+        """Return all values that the record has at a field path. There can be several if a header
+        is repeated, or if the path passes through a JSON array without selecting an index.
         """
         if path.root == "header":
             found = (data for name, data in self._record.headers if name == path.steps[0])
@@ -147,14 +157,16 @@ class Fields:
 
 
 def items(values: list[Any]) -> list[Any]:
-    """Replace each array among `values` with its items."""
+    """Flatten `values` by one level: replace each list in it with that list's items."""
     if list not in map(type, values):
         return values
     return [item for each in values for item in (each if type(each) is list else (each,))]
 
 
 def summary(value: Any, depth: int = 2) -> str:
-    """Write a parsed value as JSON on one line, leaving out deep levels and all but a few items."""
+    """Format a parsed JSON value as a one-line preview. The preview shows only `depth` levels of
+    nesting, and only the first few items of each array or object.
+    """
     if not isinstance(value, dict | list):
         if isinstance(value, Number):
             return value[:_CHARACTERS_SHOWN]

@@ -42,10 +42,12 @@ _CONDITIONS_MAX: Final = 20
 
 
 class Condition:
-    """One comparison of a field with a constant. It holds if it holds for any value of the field.
+    """One comparison in a record filter, such as `customer.id = 5`.
 
-    An operand without quotes is compared as a number if both sides are numbers. That includes
-    numbers in strings, which is how headers, decimals and Protobuf's 64-bit integers appear.
+    If the field has several values, one matching value is enough, except that `!=` requires all of
+    them to differ. An unquoted number in the filter is compared numerically, even with a number
+    inside a string. That is needed because headers, decimals and Protobuf's 64-bit integers are
+    decoded to strings.
     """
 
     def __init__(
@@ -96,7 +98,8 @@ class Condition:
 
 
 class Filter:
-    """A parsed filter, in which `and` binds more tightly than `or`.
+    """A parsed record filter, which consists of comparisons joined by `and` and `or`. The operator
+    `and` takes precedence over `or`.
 
     The constructor raises RequestError for a syntax error.
     """
@@ -146,7 +149,9 @@ def _read_condition(text: str, start: int) -> tuple[Condition, int]:
 
 
 def _may_hide(document: str, text: str) -> bool:
-    """Return whether escapes in a JSON document may be hiding `text`."""
+    """Return whether a JSON document may contain `text` in escaped form, in which case a plain
+    substring search would miss it.
+    """
     if "\\" not in document:
         return False
     return not text.isalnum() or text in unescaped(document).replace(".", "")

@@ -1,4 +1,6 @@
-"""Formats records for the page: it indents JSON, truncates long text and fills in the columns."""
+"""Formats records for display in the web console. It indents JSON, truncates long text and extracts
+the fields that the user chose to show as columns.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,8 @@ _MARKERS: Final[dict[int, str]] = {
 class Presenter:
     """Formats records for the response to one HTTP request.
 
-    Each key and value is truncated to `characters`, and the headers to `header_count`.
+    Each key and value is truncated to a length of `characters`, and at most `header_count` headers
+    are included for each record.
     """
 
     def __init__(
@@ -43,7 +46,9 @@ class Presenter:
         self._columns = columns
 
     def describe(self, entry: Entry) -> Json:
-        """Format a record for which the decoder has been prepared."""
+        """Return the JSON object that the web console displays for a record. The caller must first
+        pass the record to `Decoder.prepare`, which fetches its schemas.
+        """
         record, batch = entry.record, entry.batch
         described: Json = {
             "partition": entry.topic_partition.partition,
@@ -75,7 +80,9 @@ class Presenter:
 
 
 def show(decoded: Decoded | None, data: bytes | None, characters: int, wanted: str) -> Json | None:
-    """Return the JSON object that presents a key, value or header, or None if it is null."""
+    """Return the JSON object that the web console displays for a decoded key, value or header.
+    Return None if the key, value or header is null.
+    """
     if decoded is None or data is None:
         return None
     if decoded.format == "JSON" and not _is_json(decoded.text):
@@ -103,7 +110,9 @@ def _is_json(text: str) -> bool:
 
 
 def _cell(fields: Fields, path: Path) -> str | None:
-    """Return the text of a record's field for its column, or None if the record lacks the field."""
+    """Return the text of the table cell that shows a record's field at `path`, or None if the
+    record has no such field.
+    """
     if not (values := fields.at(path)):
         return None
     text = summary(values[0] if len(values) == 1 else values)

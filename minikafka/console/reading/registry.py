@@ -20,10 +20,12 @@ ID_HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
 
 
 class RegistryReader:
-    """Fetches schemas before records are decoded, so that the decoding itself does not wait.
+    """Fetches schemas from the schema registry in advance, so that decoding a record never waits
+    for the network.
 
-    Failed lookups are remembered, so that a request waits only once for an unreachable registry.
-    `problem` describes a failure after which valid records could not be decoded.
+    Failed lookups are remembered, so one HTTP request waits at most once for an unreachable
+    registry. `problem` holds the message of any failure, such as a registry outage, that may have
+    kept valid records from being decoded.
     """
 
     def __init__(self, codecs: SchemaCodecs, topic: str) -> None:
@@ -49,7 +51,9 @@ class RegistryReader:
                 self.problem = "Too many values start with an unknown schema id."
 
     def codec(self, head: bytes, part: Part) -> Codec:
-        """Return the codec for a schema id prefix. Raises ValueError if its lookup failed."""
+        """Return the codec for the schema whose id is encoded in the bytes `head`. Raises
+        ValueError if `prepare` could not fetch that schema.
+        """
         found = self._found.get((part, head), self._outage or "The schema id is unknown.")
         if isinstance(found, str):
             raise ValueError(found)
@@ -68,7 +72,11 @@ class RegistryReader:
 
 
 def split_prefix(record: Record, part: Part) -> tuple[bytes, bytes]:
-    """Return the schema id prefix and the payload of a key or value. The prefix may be empty."""
+    """Split a record's key or value into the bytes that encode its schema id and the payload.
+
+    The schema id comes from a record header or from the start of the data. If there is no schema
+    id, the first result is empty.
+    """
     data = record.key if part == "key" else record.value
     if data is None:
         return b"", b""

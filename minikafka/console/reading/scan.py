@@ -55,7 +55,9 @@ class OffsetRange:
 
 
 class _Found(NamedTuple):
-    """A selected record. Only its truncated description is kept, which bounds the memory."""
+    """A record that matches the user's search and filter. To limit memory use, only the truncated
+    form that the console displays is kept.
+    """
 
     offset: int
     timestamp: int
@@ -78,12 +80,12 @@ class _Reader:
 
 
 class Scan:
-    """Reads one page of records from offset ranges in several partitions, keeping only the
-    selected records.
+    """Reads one page of the records that match the user's search and filter, from an offset range
+    in each of several partitions.
 
-    Each range shrinks to exclude the records that were returned or did not match. If a partition
-    cannot be fetched, the failure is recorded in `survey.gaps`, and the partition's unread offsets
-    stay in its range.
+    The scan shrinks each range in place to the offsets that remain for later pages. If fetching
+    from a partition fails, the failure is recorded in `survey.gaps`, and the partition's unread
+    offsets stay in its range.
     """
 
     def __init__(
@@ -113,7 +115,7 @@ class Scan:
 
     async def run(self, longest_s: float) -> list[Json]:
         """Fetch and return one page of records, with long keys and values truncated. The page may
-        be incomplete if fetching exceeds the byte limit for one page or takes `longest_s`.
+        be incomplete if the scan reaches its byte limit or runs for more than `longest_s` seconds.
         """
         page: list[Json] = []
         self._until_s = self._now_s() + longest_s
@@ -138,8 +140,11 @@ class Scan:
         return page
 
     def _is_spent(self) -> bool:
-        """Return whether the page's limits are used up. The time limit does not apply while a
-        backward read is still finding its width, so that even a slow scan makes progress.
+        """Return whether the scan has reached the byte limit or the time limit for one page.
+
+        When reading backwards, the scan discards fetches that cover too large an offset range. The
+        time limit applies only after the first fetch that is not discarded, so that even a slow
+        scan makes progress.
         """
         is_late = self._has_result and self._now_s() > self._until_s
         return is_late or self._read_bytes > _PAGE_BYTES
@@ -152,7 +157,8 @@ class Scan:
         offset_range.advance(reached, is_forward=self._is_forward)
 
     async def _fill(self, reader: _Reader) -> None:
-        """Send one fetch request for a partition, and buffer the selected records.
+        """Send one fetch request for a partition, and buffer the records that match the user's
+        search and filter.
 
         If the fetch fails, record the failure and stop reading the partition.
         """
@@ -183,8 +189,8 @@ class Scan:
             await self._take(reader, inside[::-1], beyond)
 
     async def _take(self, reader: _Reader, batches: list[StoredBatch], beyond: int) -> None:
-        """Add the selected records of the fetched batches to a partition's buffer, until the buffer
-        is full or the search runs out of time.
+        """Add the records in `batches` that match the user's search and filter to a partition's
+        buffer. Stop early if the buffer is full or the search runs out of time.
 
         If all batches are processed, the next fetch continues at offset `beyond`.
         """
@@ -202,7 +208,8 @@ class Scan:
         unread.advance(beyond, is_forward=is_forward)
 
     async def _stops_in(self, reader: _Reader, batch: StoredBatch) -> bool:
-        """Add the selected records of a batch to a partition's buffer.
+        """Add the records in one batch that match the user's search and filter to a partition's
+        buffer.
 
         Return True if the buffer became full or the search ran out of time within the batch. The
         next fetch then continues after the last record that was examined.

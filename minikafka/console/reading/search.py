@@ -1,4 +1,6 @@
-"""Finds text in a record as the console displays it, without formatting every record."""
+"""Searches for text in records. The search matches the text that the console displays, but avoids
+the cost of formatting every record for display.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +20,11 @@ _SEPARATORS: Final = re.compile(r"[\s{}\[\],:]+")
 
 
 class TextSearch:
-    """A search that ignores case and the amount of white space.
+    """A text search that ignores case and treats any run of white space as one space.
 
-    In JSON, it also ignores white space next to punctuation, and it matches escaped characters. The
-    stored and the displayed form of a document therefore both match.
+    In JSON, the search also ignores white space next to punctuation, and it finds characters that
+    are written as escape sequences. The user can therefore search for a JSON document either as it
+    is stored or as the console displays it.
     """
 
     def __init__(self, text: str) -> None:
@@ -44,7 +47,7 @@ class TextSearch:
         return False
 
     def is_in_record(self, decoder: Decoder, record: Record) -> bool:
-        """Return whether the key, the value or a header contains the text."""
+        """Return whether a record's key, value or headers contain the search text."""
         if self._is_in_data(decoder.part(record, "value"), record.value):
             return True
         if self._cannot_be_in_key_or_headers(decoder, record):
@@ -60,9 +63,11 @@ class TextSearch:
         return False
 
     def _cannot_be_in_key_or_headers(self, decoder: Decoder, record: Record) -> bool:
-        """Rule out the key and the headers without decoding them, which costs more than the value.
+        """Return True if the raw bytes of a record's key and headers show that they cannot contain
+        the search text.
 
-        ADR 55 gives the gain.
+        This check speeds up a search, because it avoids decoding the key and the headers of most
+        records. ADR 55 has the measurements.
         """
         if decoder.formats["key"] or decoder.formats["headers"]:
             return False
@@ -81,13 +86,15 @@ class TextSearch:
 
 
 def _header_line(name: str, decoded: Decoded | None) -> str:
-    """Return a header as the page shows it, as a member of a JSON object."""
+    """Format a record header as `"name": value`, which is how the console displays it."""
     value = decoded.text if decoded and decoded.is_json else json.dumps(decoded and decoded.text)
     return f"{json.dumps(name)}: {value}"
 
 
 def _collapsed(text: str) -> str:
-    """Replace each run of white space with one space. Splitting would need far more memory."""
+    """Replace each run of white space with one space. This avoids `str.split`, whose list of words
+    would need far more memory for a large text.
+    """
     text = text.replace("\n", " ").replace("\r", " ").replace("\t", " ")
     while "  " in text:
         text = text.replace("  ", " ")

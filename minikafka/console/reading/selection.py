@@ -1,4 +1,4 @@
-"""Combines a search and a filter into the test that a scan applies to each record."""
+"""Decides which records the console shows, by combining the user's text search and field filter."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from minikafka.records.record import Record
 
 
 class Selection:
-    """The records that the user wants to see. Both `search` and `condition` may be empty.
+    """Decides whether a record matches the user's text search (`search`) and filter expression
+    (`condition`). Either may be empty, in which case it matches every record.
 
-    The constructor raises RequestError if the filter is invalid.
+    The constructor raises RequestError if the filter expression is invalid.
     """
 
     def __init__(self, decoder: Decoder, search: str, condition: str) -> None:

@@ -21,8 +21,8 @@ _NOT_DEFAULT: Final = (
 
 
 async def single(session: Session, arguments: Arguments) -> Json:
-    """Return a broker's state. Its log directories and configs are null if it does not report
-    them, which only the broker itself can do.
+    """Return a broker's state, log directories and configs. Only the broker itself can report its
+    log directories and configs, so they are null if it does not respond.
     """
     node, topology = arguments.number("id", most=INT32_MAX), await session.topology()
     broker = next((b for b in describe_brokers(session, topology) if b["id"] == node), None)

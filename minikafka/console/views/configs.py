@@ -1,4 +1,4 @@
-"""Describes the configs of a topic or a broker for the page."""
+"""Formats the configs of a topic or a broker for display in the web console."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ _SOURCES: Final = {
 
 
 def config_rows(entries: Mapping[str, ConfigEntry], *own: ConfigSource) -> list[Json]:
-    """Return the configs by name, but with those whose source is one of `own` first.
+    """Return one table row for each config, sorted by name. Configs whose source is listed in
+    `own`, such as a topic's overrides, come before all others.
 
-    `fallback` is the value that a config would have without its present source.
+    A row's `fallback` field shows the value that would apply if the current setting were removed.
     """
     return [
         {

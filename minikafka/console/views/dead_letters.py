@@ -1,4 +1,6 @@
-"""Request handlers that list the dead letters in a topic and send them back."""
+"""Request handlers that list the records in a dead-letter topic and resend them to their original
+topics.
+"""
 
 from __future__ import annotations
 
@@ -42,10 +44,12 @@ _TIMEOUT_S: Final = 15
 
 
 async def listing(session: Session, arguments: Arguments) -> Json:
-    """Return the dead letters that match `origin`, `group` and `cause`, by partition and offset.
+    """Return one page of the dead letters in a topic, ordered by partition and offset. The
+    arguments `origin`, `group` and `cause` filter by original topic, consumer group and error.
 
-    A page ends after two seconds even if it is not full. Pass its `next` field as the `cursor`
-    argument to continue. `others` counts the records that were skipped for having no origin.
+    The handler stops reading after two seconds, even if the page is not full. To continue, pass the
+    response's `next` field as the `cursor` argument. The field `others` is the number of records
+    that were skipped because they do not name an original topic.
     """
     topic = (await session.topology()).topic(arguments.text("name"))
     partition, offset = next(iter(arguments.places("cursor")), (0, 0))
@@ -78,9 +82,12 @@ async def listing(session: Session, arguments: Arguments) -> Json:
 
 
 async def plan(session: Session, arguments: Arguments) -> Json:
-    """Count the dead letters that `resend` would send to each topic, without sending any.
+    """Preview `resend`: count the dead letters that it would send to each topic, without sending
+    any.
 
-    The arguments are those of `resend`, except that `before` is returned instead of given.
+    This handler takes the same arguments as `resend`, except for `before`. Unless `places` lists
+    individual dead letters, the response's `before` field holds the current end offsets of the
+    dead-letter topic, which the caller then passes to `resend`.
     """
     topic, before = (await session.topology()).topic(arguments.text("name")), {}
     survey = await session.survey()
@@ -107,13 +114,16 @@ async def plan(session: Session, arguments: Arguments) -> Json:
 
 
 async def resend(session: Session, arguments: Arguments) -> Json:
-    """Send dead letters to their original topics, or to the topic `to`.
+    """Resend dead letters to their original topics, or to the topic named by the `to` argument.
 
-    `places` lists the dead letters. Without it, all that match the criteria of `listing` are sent,
-    up to the offsets `before`, so dead letters that arrived after the preview are left out.
+    The `places` argument lists the dead letters as `partition:offset` pairs. If it is absent, the
+    handler sends all dead letters that match the arguments `origin`, `group` and `cause` and that
+    precede the offsets in `before`. Those offsets come from the preview (`plan`), so dead letters
+    that arrived after the preview are not sent.
 
-    A failure while sending is part of the result instead of an error. The user must learn how many
-    records were sent, because repeating the request would send them again.
+    If sending fails, the handler still returns a normal response, with the error in its `failure`
+    field. The user needs to see how many records were sent, because repeating the request would
+    send them again.
     """
     topic, selection = arguments.text("name"), _chosen(arguments, dict(arguments.places("before")))
     failure = None

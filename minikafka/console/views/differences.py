@@ -14,9 +14,11 @@ Line = tuple[Literal["same", "removed", "added", "skipped"], str]
 
 
 def differences(old: list[str], new: list[str]) -> list[Line]:
-    """Return the removed and added lines with some context, or nothing if the texts are equal.
+    """Return a line-by-line diff of two texts: the removed and added lines, with a few unchanged
+    lines around them. Return an empty list if the texts are equal.
 
-    If the first and the last change are very far apart, all lines between them count as replaced.
+    To limit the running time, if the first and the last change are very far apart, all lines
+    between them are reported as removed and added.
     """
     if old == new:
         return []
@@ -42,7 +44,10 @@ def _common_count(old: list[str], new: list[str]) -> int:
 
 
 def _unchanged(texts: list[str], first: int, last: int) -> list[Line]:
-    """Keep the `first` and the `last` few lines, and replace the others with their number."""
+    """Shorten a run of unchanged lines in a diff. `first` and `last` are the numbers of lines to
+    keep at its start and end. The lines in between are replaced with a note such as "12 unchanged
+    lines".
+    """
     lines: list[Line] = [("same", each) for each in texts]
     if (skipped := len(lines) - first - last) > 1:
         lines[first : first + skipped] = [("skipped", f"{skipped:,} unchanged lines")]

@@ -21,9 +21,10 @@ _EDITED_HEADERS: Final = 100
 
 
 async def draft(session: Session, arguments: Arguments) -> Json:
-    """Return a record's key, value and headers in the form in which `record/resend` accepts them.
+    """Return a record's key, value and headers for the console's edit form, in the format that the
+    route `record/resend` accepts.
 
-    Each of the three is null if it is too large to be edited.
+    The key, the value or the list of headers is null if it is too large to be edited.
     """
     record = (await named_entry(session, arguments)).record
     decoder = decoder_for(session, arguments)
@@ -32,8 +33,8 @@ async def draft(session: Session, arguments: Arguments) -> Json:
 
 
 async def schema(session: Session, arguments: Arguments) -> Json:
-    """Describe the schema with which `record/write` would encode the key or the value, as the
-    `part` argument selects.
+    """Describe the schema that the route `record/write` would use to encode a record's key or
+    value. The `part` argument is either `key` or `value`.
     """
     part: Part = "key" if arguments.choice("part", PARTS) == "key" else "value"
     codec = await chosen_codec(session, arguments, arguments.text("name"), part)
@@ -63,7 +64,9 @@ def _part(decoder: Decoder, record: Record, part: Part) -> Json | None:
 
 
 def _encoding(codec: Codec, payload: bytes, text: str) -> Json:
-    """Return the message type of a payload, and a warning if editing it would lose data."""
+    """Return the Protobuf message type of a schema-encoded key or value, if it has one. The result
+    also includes a warning if editing and re-encoding the data would fail or could lose fields.
+    """
     try:
         message = codec.message_of(payload)
         again = codec.from_json(text, message)

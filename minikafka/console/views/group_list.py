@@ -24,7 +24,9 @@ _FIGURES: Final = ("members", "topics", "lag", "lost", "cause")
 
 
 class _Summary(NamedTuple):
-    """The figures of one group. Only these are cached, however many partitions the group has."""
+    """The member count, topics and lag that the group list shows for one group. The console caches
+    this summary instead of the per-partition data, which can be large.
+    """
 
     members: int
     topics: list[str]
@@ -56,9 +58,10 @@ def listing_query(session: Session) -> Query[tuple[list[GroupListing], list[str]
 async def listing(session: Session, arguments: Arguments) -> Json:
     """Return one page of the list of groups, in the order that the `sort` argument selects.
 
-    A row's `figures` are null if they are unknown, or if `isPending` says that they have not
-    arrived yet. `isComplete` is false if some groups could not be listed. In that case, `total` is
-    null instead of zero.
+    Each row's `figures` field holds the group's member count, topics and lag. The field is null if
+    this data is unavailable or still loading, and `isPending` is true while it is loading.
+    `isComplete` is false if some groups could not be listed. If no group was found in that case,
+    `total` is null instead of zero.
     """
     groups, paging, query = await _listed(session, arguments)
     found = await session.cache.get_briefly(query)
@@ -84,8 +87,11 @@ async def lags(session: Session, arguments: Arguments) -> list[tuple[str, str | 
 async def _listed(
     session: Session, arguments: Arguments
 ) -> tuple[Sequence[GroupListing], Json, Query[_Summaries]]:
-    """Return the requested page, and a query that covers its groups. The query covers all groups
-    only if one of its figures sorts the list.
+    """Return the groups on the requested page, the paging information, and a query that fetches the
+    summaries of those groups.
+
+    If the list is sorted by a field of the summaries, such as the lag, the query fetches the
+    summaries of all groups instead.
     """
     groups, missing = await session.cache.get(listing_query(session))
     keys: dict[str, Callable[[GroupListing], Any]] = {
@@ -158,10 +164,14 @@ def known_lag(group: GroupLag) -> int | None:
 
 
 def is_partial(group: GroupLag) -> bool:
-    """Return whether a group's totals leave out a partition whose offsets are unknown."""
+    """Return whether a group's total lag is incomplete because the end offset of one of its
+    partitions is unknown.
+    """
     return any(each.end_offset is None for each in group.partitions)
 
 
 def cost_s(group: GroupLag) -> float:
-    """Return how long a description of the group should be cached, given its size."""
+    """Return the number of seconds for which to cache a group's description. A group with more
+    partitions and members is more expensive to describe, so it is cached for longer.
+    """
     return (len(group.partitions) + len(group.group.members)) / _PARTITIONS_A_SECOND

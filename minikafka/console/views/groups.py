@@ -84,7 +84,9 @@ async def single(session: Session, arguments: Arguments) -> Json:
 async def _observe(
     session: Session, name: str, history: GroupHistory
 ) -> tuple[GroupLag, list[Cause], list[str]]:
-    """Describe a group, add the result to its history, and explain its lag."""
+    """Fetch a group's current state and offsets, and add them to the group's history. Return the
+    group, the likely causes of its lag, and messages about any data that could not be fetched.
+    """
     survey = await session.survey()
     for found in await group_lags(survey, [name]):
         now_ms, every_s, trend = session.now_ms(), cost_s(found), None
@@ -102,7 +104,9 @@ async def _observe(
 
 
 async def _blocked(session: Session, survey: Survey, group: GroupLag) -> set[TopicPartition]:
-    """Return the partitions in which a member waits at the first offset of an open transaction."""
+    """Return the partitions in which a member of the group appears to be blocked by an open
+    transaction, because the group's committed offset has reached the last stable offset.
+    """
     behind = {p.topic_partition: p.offset for p in group.partitions if p.lag and p.member_id}
     if not behind:
         return set()

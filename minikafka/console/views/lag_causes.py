@@ -24,14 +24,18 @@ _Points = Sequence[tuple[int, float | None]]
 
 
 class Cause(NamedTuple):
-    """A reason for lag, as a few words for a list and as sentences for the group's page."""
+    """One reason why a consumer group lags. `title` is a short label for the list of groups, and
+    `text` is the full explanation for the group's own page.
+    """
 
     title: str
     text: str
 
 
 class Trend(NamedTuple):
-    """By how many offsets a group's commits and its lag have grown in the last `seconds`."""
+    """The recent progress of a consumer group. Over the last `seconds` seconds, the sum of its
+    committed offsets grew by `committed`, and its total lag grew by `lag`.
+    """
 
     seconds: float
     committed: float
@@ -39,10 +43,11 @@ class Trend(NamedTuple):
 
 
 def trend_of(commits: _Points, lags: _Points) -> Trend | None:
-    """Compare the newest sample with the oldest one of the last minute, or return None if there is
-    too little history. A gap or a reset of the offsets starts the history again.
+    """Return how much a group's committed offsets and lag have changed in about the last minute, or
+    None if there are too few samples.
 
-    Both series must have been sampled at the same times.
+    `commits` and `lags` are time series that must have been sampled at the same times. Samples from
+    before an unknown value or a backward reset of the offsets are ignored.
     """
     window: list[tuple[int, float, float]] = []
     for (at_ms, committed), (_, lag) in zip(reversed(commits), reversed(lags), strict=False):
@@ -60,9 +65,9 @@ def trend_of(commits: _Points, lags: _Points) -> Trend | None:
 def lag_causes(
     group: GroupLag, trend: Trend | None = None, blocked: Collection[TopicPartition] = ()
 ) -> Iterator[Cause]:
-    """Yield the reasons for a group's lag, the most decisive one first.
+    """Yield the likely reasons for a consumer group's lag, starting with the most important one.
 
-    `blocked` holds the partitions in which the group has reached an open transaction.
+    `blocked` holds the partitions in which the group is waiting for an open transaction to end.
     """
     behind = [each for each in group.partitions if each.lag]
     if not behind:

@@ -41,14 +41,18 @@ _ORDERS: Final = ("", "newest", "oldest", "follow")
 
 
 async def page(session: Session, arguments: Arguments) -> Json:
-    """Return one page of a topic's records that match the `search` and `filter` arguments, with
-    the fields that `columns` names. The newest records come first, unless `order` is `oldest`.
+    """Return one page of a topic's records that match the `search` and `filter` arguments. The
+    `columns` argument names record fields to show as table columns. The newest records come first,
+    unless `order` is `oldest`.
 
-    To get the following page, pass the `next` field of a response as the `cursor` argument. To get
-    only newer or only older records, pass the `ends` field as the argument `after` or `before`. All
-    have the form `partition:offset,…`. The fields `passed`, `left` and `newer` are the numbers of
-    offsets (not records) that have been scanned, that remain, and that `before` excludes. A search
-    returns after about `stepMs`, even if it has found nothing.
+    To get the following page, pass the response's `next` field as the `cursor` argument. The
+    response's `ends` field holds the partitions' end offsets. Pass it as the `after` argument to
+    get only records written since that response, or as `before` to exclude those records. All of
+    these values have the form `partition:offset,…`.
+
+    Three response fields count offsets, not records: `passed` counts those already scanned, `left`
+    those still to scan, and `newer` those excluded by `before`. A search returns after about
+    `stepMs` milliseconds, even if it has found nothing.
     """
     decoder = decoder_for(session, arguments)
     selection = Selection(decoder, arguments.text("search", ""), arguments.text("filter", ""))
@@ -96,7 +100,9 @@ async def page(session: Session, arguments: Arguments) -> Json:
 async def _stored_ranges(
     survey: Survey, topology: Topology, topic_partitions: list[TopicPartition]
 ) -> dict[TopicPartition, OffsetRange]:
-    """Return the readable offsets of each partition, and record a gap for the unknown ones."""
+    """Return each partition's range of offsets from the log start offset to the high watermark. A
+    partition whose leader does not respond is omitted, and the failure is recorded in `survey`.
+    """
     starts = await leader_offsets(survey, topology, topic_partitions, LogMark.LOG_START)
     ends = await leader_offsets(survey, topology, topic_partitions, LogMark.HIGH_WATERMARK)
     ranges = {
@@ -155,7 +161,9 @@ def _chosen(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPa
 
 
 def decoder_for(session: Session, arguments: Arguments) -> Decoder:
-    """Return a decoder for the topic and the display formats that the HTTP request names."""
+    """Return a record decoder for the topic named in the HTTP request. The decoder uses the display
+    formats that the request selects for keys, values and headers.
+    """
     formats = (arguments.choice(name, FORMATS, "") for name in ("keyAs", "valueAs", "headersAs"))
     return Decoder(arguments.text("name"), session.codecs, *formats)
 
@@ -177,8 +185,9 @@ async def _entry(session: Session, topic_partition: TopicPartition, offset: int)
 
 
 async def single(session: Session, arguments: Arguments) -> Json:
-    """Return one record, truncating only keys and values that are too large for a browser to
-    show. The argument `whole` raises that limit, for text that is copied instead of shown.
+    """Return one record. Its key and value are truncated only if they are too large for a browser
+    to display. The argument `whole` selects a higher limit, which is used when the user copies the
+    text.
     """
     decoder, entry = decoder_for(session, arguments), await named_entry(session, arguments)
     if entry.kind != "marker":

@@ -29,9 +29,11 @@ _Latest = tuple[Mapping[str, Json], list[str]]
 
 
 async def listing(session: Session, arguments: Arguments) -> Json:
-    """Return one page of subjects, each with its latest version and its compatibility level.
+    """Return one page of the schema registry's subjects, each with its latest version and its
+    compatibility level.
 
-    A row's `latest` is null if it is unknown, or if `isPending` says that it has not arrived yet.
+    A row's `latest` field is null if this data is unavailable or still loading. The response's
+    `isPending` field is true while the data is loading.
     """
     registry = _registry(session)
     subjects = await session.cache.get(
@@ -74,9 +76,10 @@ def _latest_query(registry: SchemaRegistry, subjects: tuple[str, ...]) -> Query[
 
 
 async def single(session: Session, arguments: Arguments) -> Json:
-    """Return a version of the subject `name`, and its differences from the version `against`.
+    """Return one version of a subject's schema, and a diff against another version.
 
-    The defaults are the latest version and the one that precedes it.
+    The argument `name` is the subject. `version` defaults to the latest version, and `against`
+    defaults to the version before `version`.
     """
     registry, subject = _registry(session), _subject(arguments)
     try:
@@ -103,10 +106,11 @@ async def single(session: Session, arguments: Arguments) -> Json:
 
 
 async def check(session: Session, arguments: Arguments) -> Json:
-    """Return the reasons why the registry would reject `text` as a new version of the subject
-    `name`. Nothing is registered.
+    """Check whether the schema in the `text` argument is compatible with the subject `name`, and
+    return the reasons why the registry would reject it. Nothing is registered.
 
-    The candidate has the type and the references of the subject's version `version`.
+    The schema is assumed to have the same type and references as the existing version that the
+    `version` argument selects, by default the latest.
     """
     subject, text, registry = _subject(arguments), arguments.text("text"), _registry(session)
     number = arguments.number_or("version", None, 1, INT32_MAX)
@@ -155,7 +159,9 @@ def _identity(found: RegisteredSchema) -> Json:
 
 
 def _text(schema: Schema) -> str:
-    """Return a schema's text, indented if it is JSON. A long text may be incomplete."""
+    """Return a schema's text for display, indented if it is JSON. Very long JSON may be
+    truncated.
+    """
     try:
         check_json(schema.text)
     except ValueError:
@@ -164,7 +170,9 @@ def _text(schema: Schema) -> str:
 
 
 def _lines(schema: Schema) -> list[str]:
-    """Return the lines to compare. Two versions may differ only in their references."""
+    """Return a schema as a list of lines for a diff. The list ends with one line for each reference
+    to another schema, because two versions may differ in nothing but those references.
+    """
     references = schema.references[:_ITEMS_SHOWN]
     return _text(schema)[:_SHOWN_CHARACTERS].splitlines() + [
         f"reference {name}: {subject}, version {version}" for name, subject, version in references

@@ -97,10 +97,11 @@ def _confirmed_topic(arguments: Arguments, action: str) -> str:
 
 
 def ordinary_topic(name: str, action: str) -> str:
-    """Return a topic's name. Raises RequestError if it is one of `PROTECTED_TOPICS`.
+    """Return `name` unchanged, or raise RequestError if it is a protected topic such as
+    `__consumer_offsets` or `_schemas`. `action` is the verb for the error message.
 
-    Brokers allow these topics to be deleted or expanded, but the state that is stored in them is
-    then lost.
+    Brokers allow such a topic to be deleted or given more partitions, but the state that is stored
+    in it would then be lost.
     """
     if name in PROTECTED_TOPICS:
         raise RequestError(

@@ -20,7 +20,9 @@ _POLICY_KEYS: Final = ("cleanup.policy", "retention.ms", "retention.bytes")
 
 
 class _Policy(NamedTuple):
-    """The configs that decide how long a topic keeps records. A limit of -1 is no limit."""
+    """The configs that determine how long a topic keeps records. A retention value of -1 means
+    unlimited.
+    """
 
     cleanup: str
     retention_ms: int
@@ -28,7 +30,9 @@ class _Policy(NamedTuple):
 
     @property
     def retention(self) -> tuple[float, ...]:
-        """The limits that take effect, in a form that sorts longer retention last."""
+        """A sort key that orders topics from the shortest retention to the longest. Retention
+        counts as infinite if it is unlimited or if the cleanup policy does not include `delete`.
+        """
         limits = self[1:] if "delete" in self.cleanup else (-1, -1)
         return tuple(float("inf") if limit < 0 else limit for limit in limits)
 
@@ -40,8 +44,9 @@ _Policies = tuple[Mapping[str, _Policy], list[str]]
 async def listing(session: Session, arguments: Arguments) -> Json:
     """Return one page of the list of topics, in the order that the `sort` argument selects.
 
-    Figures that take requests to the brokers are null until they have arrived. `pending` names the
-    ones that are still on their way, so any other null is unknown.
+    Record counts, sizes and cleanup policies need additional requests to the brokers, and are null
+    while those requests are running. The response's `pending` field names the columns that are
+    still loading. A null in any other column means that the value is unavailable.
     """
     topology = await session.topology()
     topics, paging = await _listed(session, topology, arguments)
@@ -83,7 +88,9 @@ async def sizes(session: Session, arguments: Arguments) -> list[tuple[str, str |
 async def _listed(
     session: Session, topology: Topology, arguments: Arguments
 ) -> tuple[Sequence[TopicDescription], Json]:
-    """Return the requested page. Only the figure that sorts the list is fetched for all topics."""
+    """Return the topics on the requested page, and the paging information. If the list is sorted by
+    a column such as the size, that column is first fetched for all topics.
+    """
     figures: Mapping[str, Any] = {}
     everything, field = tuple(topology.topics), arguments.sort_field
     if field == "records":

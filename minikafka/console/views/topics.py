@@ -81,7 +81,9 @@ async def partitions(session: Session, arguments: Arguments) -> Json:
 def _rate_query(
     session: Session, topic_partitions: list[TopicPartition], rate: Rate[TopicPartition]
 ) -> Query[None]:
-    """Return a cacheable query that adds a point to the chart of the records that are written."""
+    """Return a cacheable query that samples the partitions' high watermarks and adds them to
+    `rate`, which supplies the chart of records written per second.
+    """
 
     async def ask() -> None:
         topology = await session.topology()

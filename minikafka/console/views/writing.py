@@ -49,9 +49,10 @@ async def write(session: Session, arguments: Arguments) -> Json:
 async def resend(session: Session, arguments: Arguments) -> Json:
     """Produce a copy of an existing record to the topic named by the `to` argument.
 
-    The key, the value and the headers are copied byte for byte, unless the request replaces them
-    with the arguments of `write`. A copy with the same key in the same topic goes to the same
-    partition, unless `toPartition` is given. Raises RequestError for a transaction marker.
+    The key, the value and the headers are copied byte for byte, unless the HTTP request supplies
+    new ones, using the same arguments as for `write`. If the topic and the key are unchanged, the
+    copy goes to the original record's partition, unless `toPartition` is given. Raises RequestError
+    if the record is a transaction marker.
     """
     entry, topic = await named_entry(session, arguments), arguments.text("to")
     if entry.kind == "marker":
@@ -77,10 +78,12 @@ async def resend(session: Session, arguments: Arguments) -> Json:
 
 
 async def chosen_codec(session: Session, arguments: Arguments, topic: str, part: Part) -> Codec:
-    """Return the codec that the argument `keySchema` or `valueSchema` names.
+    """Return the codec for the schema that the HTTP request selects with its `keySchema` or
+    `valueSchema` argument.
 
-    The argument is a schema's id or GUID, or a subject whose latest version is used. The default is
-    the topic's own subject. Raises RequestError if there is no such schema.
+    The argument is a schema id, a schema GUID, or a subject whose latest version is used. The
+    default is the subject `TOPIC-key` or `TOPIC-value`. Raises RequestError if there is no such
+    schema.
     """
     if session.codecs is None:
         raise RequestError("Start the console with --schema-registry to write with a schema.")
@@ -111,7 +114,9 @@ def _schema_id(name: str) -> int | UUID | None:
 async def _with_part(
     session: Session, arguments: Arguments, topic: str, record: Record, part: Part
 ) -> Record:
-    """Return `record` with the key or the value that the request specifies."""
+    """Return a copy of `record` whose key or value, as `part` selects, is replaced with the data
+    that the user entered in the HTTP request.
+    """
     if arguments.text(f"{part}As", "") != "registry":
         data = _bytes(arguments, part, part)
     else:
@@ -167,10 +172,12 @@ def _bytes(arguments: Arguments, name: str, label: str) -> bytes | None:
 async def _check_schemas(
     session: Session, arguments: Arguments, topic: str, record: Record, parts: tuple[Part, ...]
 ) -> Json:
-    """Look for data without a schema id in a topic that has a schema, which would stop consumers.
+    """Check whether a record's key or value lacks a schema id although the topic has a registered
+    schema. Consumers that expect the schema would fail on such a record.
 
-    If `checkSchema` is true, raise RequestError for such data. If it is absent, or if the registry
-    cannot be queried, return a warning for the response. If it is false, do nothing.
+    If the HTTP request's `checkSchema` argument is true, raise RequestError for such a record. If
+    the argument is absent, return a warning to include in the response. If it is false, skip the
+    check. If the schema registry cannot be queried, return a warning that says so.
     """
     is_strict = arguments.is_true("checkSchema")
     if session.registry is None or (arguments.includes("checkSchema") and not is_strict):

@@ -129,7 +129,9 @@ def _of_a_partition(old: Topology, new: Topology, name: TopicPartition) -> Itera
 
 
 def _absence(old: Topology, new: Topology, now: PartitionInfo, broker: int) -> str | None:
-    """Return why a broker no longer serves a partition, or None if it appears to be able to."""
+    """Return a sentence that explains why a broker can no longer serve its replica of a partition.
+    Return None if the broker still appears able to serve it.
+    """
     if broker not in now.replicas:
         return f"A reassignment removed the replica from broker {broker}."
     if broker not in new.live:

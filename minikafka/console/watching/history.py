@@ -73,10 +73,10 @@ class Series:
 
 
 class Rate(Generic[K]):
-    """A time series of the combined per-second growth of a set of counters.
+    """A time series of how fast the sum of several counters grows, per second.
 
-    A counter that is missing from a sample or None contributes nothing. If all counters are None,
-    the rate is unknown.
+    A counter is ignored if it is missing from a sample or its value is None. If all counters are
+    None, the rate is recorded as unknown.
     """
 
     def __init__(self) -> None:

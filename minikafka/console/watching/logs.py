@@ -21,10 +21,11 @@ queries for end offsets. See ADR 46.
 
 
 class Sizes(NamedTuple):
-    """Log sizes in bytes by replica, by topic and by broker. Unreported sizes are omitted, and so
-    is a topic that has a partition for which no replica reported a size.
+    """Log sizes in bytes by replica, by topic and by broker. A replica is identified by a (broker
+    id, partition) pair.
 
-    A replica is identified by a (broker id, partition) pair.
+    Sizes that no broker reported are omitted. A topic is omitted if the size of any of its
+    partitions is unknown.
     """
 
     of_replicas: Mapping[tuple[int, TopicPartition], int]

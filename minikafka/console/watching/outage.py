@@ -21,21 +21,24 @@ _STORED_IN: Final = {
 
 
 class Failure(NamedTuple):
-    """One part of an outage, as two sentences: what has failed, and what does not work."""
+    """One problem during a cluster outage. `problem` is a sentence that says what has failed, and
+    `effect` is a sentence that says what no longer works as a result.
+    """
 
     problem: str
     effect: str
 
 
 def unreachable(error: ClientError) -> list[Failure]:
-    """Describe the outage in which the console gets no metadata from any broker."""
+    """Return the failure to display when the console cannot fetch metadata from any broker."""
     problem = "No broker responds." if error.retriable else "The cluster rejects the console."
     reason = str(error).rstrip(".")
     return [Failure(problem, f"Its state is unknown, and any data shown is old ({reason}).")]
 
 
 def failures_of(topology: Topology) -> list[Failure]:
-    """Return what does not work, with causes before their effects.
+    """Return the cluster's current failures. Causes, such as brokers that are down, come before
+    their effects, such as partitions without a leader.
 
     The list is empty if there is a controller and every partition has a leader that responds, even
     if some brokers are down.

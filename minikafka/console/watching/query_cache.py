@@ -68,9 +68,10 @@ class QueryCache:
 
     async def get(self, query: Query[T]) -> T:
         """Return the cached result of a cluster query, refreshing the result first if it has
-        expired. If the refresh is slow and the older result is recent, return the older result.
+        expired.
 
-        Raises the query's ClientError or RequestError if it failed.
+        If the refresh is slow and the expired result is still fairly recent, return the expired
+        result instead of waiting. If the query failed, raise its ClientError or RequestError.
         """
         entry = self._renewed(query)
         assert entry.task is not None, "_renewed() must have started the query"
@@ -101,7 +102,9 @@ class QueryCache:
         return value
 
     def follow(self, query: Query[T]) -> Query[T]:
-        """Include a query in `refresh_followed` until newer ones replace it, and return it."""
+        """Add a query to those that `refresh_followed` keeps up to date, and return the query. Only
+        the eight most recently added queries are kept.
+        """
         self._followed.pop(query.key, None)
         self._followed[query.key] = query
         if len(self._followed) > _FOLLOWED:
@@ -109,7 +112,9 @@ class QueryCache:
         return query
 
     def refresh_followed(self) -> None:
-        """Start a background refresh of the followed queries whose results have expired."""
+        """Start a background refresh of each query that was registered with `follow` and whose
+        cached result has expired.
+        """
         for query in self._followed.values():
             self._renewed(query)
 

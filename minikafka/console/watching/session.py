@@ -204,7 +204,9 @@ def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
 
 
 def known_total(count: int, missing: Sequence[str]) -> int | None:
-    """Return the length of a list, or None if it is empty and parts of it could not be fetched."""
+    """Return `count` as the total to show for a list, or None if the total is unknown. It is
+    unknown if no items were found and `missing` reports that some requests failed.
+    """
     return None if missing and not count else count
 
 

@@ -45,15 +45,20 @@ class Topology:
 
     @property
     def has_lost_quorum(self) -> bool:
-        """Whether no controller responds. A refused request does not count."""
+        """Whether the metadata quorum appears to have no active controller, because describing the
+        quorum failed with a retriable error. A permanent error, such as a denied authorization,
+        does not count.
+        """
         return self.quorum_error is not None and self.quorum_error.retriable
 
     @cached_property
     def topics(self) -> dict[str, TopicDescription]:
-        """The topics as clients experience them: a leader that does not respond is no leader.
+        """The topics, corrected for unresponsive brokers. A partition whose leader does not respond
+        is shown without a leader.
 
-        Only a controller can update the metadata, so without one, the reported leaders and ISRs
-        include dead brokers indefinitely.
+        If there is no controller, unresponsive brokers are also removed from the ISRs. Only a
+        controller can update the metadata, so the metadata would keep listing dead brokers
+        indefinitely.
         """
         if not self.unresponsive:
             return self.reported_topics
@@ -80,8 +85,9 @@ class Topology:
 
     @cached_property
     def stalled(self) -> list[TopicPartition]:
-        """The partitions that have a leader but cannot commit records. Without a controller, a
-        leader cannot remove a dead follower from the ISR, and keeps waiting for it.
+        """The partitions that have a leader but cannot commit records, because a follower in the
+        ISR does not respond. Without a controller, the leader cannot remove that follower from the
+        ISR, and keeps waiting for it.
         """
         return [
             name
@@ -127,13 +133,15 @@ def is_under_replicated(partition: PartitionInfo) -> bool:
 async def read_topology(
     admin: Admin, prober: Admin, calls: BrokerCalls, last: Topology | None
 ) -> Topology:
-    """Fetch the state of the cluster's brokers, quorum and partitions from one broker. Prefer a
-    broker that can reach the controller, starting with the broker that supplied `last`.
+    """Fetch the state of the cluster's brokers, quorum and partitions from one broker.
 
-    An isolated broker also responds, but with stale metadata. Alternating between brokers would
-    make leaders appear to change back and forth. `prober` checks which brokers respond. It must be
-    a separate client, because a broker answers nothing else on a connection while it waits for the
-    controller. Raises ClientError if no broker responds.
+    A broker that can reach the controller is preferred, because an isolated broker returns stale
+    metadata. The broker that supplied the previous result, `last`, is tried first, because
+    alternating between brokers would make leaders appear to change back and forth.
+
+    `prober` is a second admin client that checks which brokers respond. The `admin` client cannot
+    do that, because a broker answers nothing else on a connection while a request on it waits for
+    the controller. Raises ClientError if no broker responds.
     """
     if last is None:
         known = [each.node_id for each in await list_brokers(Survey(admin)) if not each.is_fenced]

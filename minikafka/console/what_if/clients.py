@@ -51,7 +51,9 @@ class Load:
 
 
 def label_of(key: bytes | None, value: bytes | None) -> str:
-    """Return the name of a record in a scene, which is `key:value` or only the value."""
+    """Return the label under which the console's demonstrations show a record. The label is
+    `key:value`, or only the value if the record has no key.
+    """
     text = TOMBSTONE if value is None else value[:_LABEL_BYTES].decode(errors="replace")
     return text if key is None else f"{key[:_LABEL_BYTES].decode(errors='replace')}:{text}"
 
@@ -109,8 +111,8 @@ class Clients:
         return [self.tracked_records[name] for name in names]
 
     async def write(self, producer: Producer, *labels: str) -> dict[str, int]:
-        """Write one record after another, each given as `key:value` or as a value. Return the
-        partition that the producer chose for each label.
+        """Produce one record for each label, in order. A label is `key:value`, or only a value.
+        Return a mapping from each label to the partition to which its record was written.
         """
         partitions = {}
         for label in labels:
@@ -121,8 +123,8 @@ class Clients:
         return partitions
 
     async def read(self, consumer: Consumer, count: int) -> list[str]:
-        """Return the labels of a consumer's next `count` records, or of fewer if none arrives for a
-        minute.
+        """Consume `count` records and return their labels, such as `key:value`. Return fewer labels
+        if no record arrives for a minute.
         """
         labels = []
         async for record in consumer.records(timeout_ms=_READ_TIMEOUT_MS):

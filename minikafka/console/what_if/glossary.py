@@ -11,8 +11,11 @@ from typing import Final, NamedTuple
 
 
 class Term(NamedTuple):
-    """A glossary entry. `pattern` is a regular expression for any other forms of the term, besides
-    its name and the plural of its name. The term does not count where `unless_before` follows it.
+    """A glossary entry.
+
+    A text mentions the term if it contains the term's name, the plural of the name, or a match of
+    the regular expression `pattern`. A mention is ignored if the text directly after it matches the
+    regular expression `unless_before`.
     """
 
     name: str

@@ -1,4 +1,6 @@
-"""Finds out which record is at which offset, so that a scene's diagram can label the logs."""
+"""Determines which record is at each offset of a partition, so that the diagrams in the console's
+demonstrations can label the records in each log.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,9 @@ _MAX_LABELS: Final = 16
 
 
 class LogLabels:
-    """The labels of the records in one partition, including those that the broker has removed."""
+    """The display labels, such as `key:value`, of the records in one partition. Labels are kept
+    even after the broker has removed their records.
+    """
 
     def __init__(self, topic_partition: TopicPartition) -> None:
         self._topic_partition = topic_partition
@@ -27,10 +31,11 @@ class LogLabels:
     async def describe(
         self, admin: Admin, partition: Json, sent: Iterable[TrackedRecord]
     ) -> list[Json]:
-        """Return the offset and the label of each record in the leader's log.
+        """Return the offset and the display label of each record in the partition leader's log,
+        including records that have since been removed.
 
-        `partition` is an element of the result of `describe_partitions`. While the leader does not
-        respond, the labels stay as they were.
+        `partition` is the partition's state, as returned by `describe_partitions`. If the leader
+        does not respond, the labels from the previous call are returned.
         """
         if partition["highWatermark"] is not None:
             start, high = int(partition["logStart"] or 0), int(partition["highWatermark"])
@@ -64,10 +69,11 @@ class LogLabels:
 def uncommitted(
     sent: Iterable[TrackedRecord], committed: Mapping[int, str], high_watermark: int
 ) -> dict[int, str]:
-    """Return the labels of the records beyond the high watermark, which no client can read.
+    """Return the labels of the uncommitted records, keyed by offset.
 
-    The offset of an acknowledged record is known. The records that are still waiting follow in the
-    order in which they were sent.
+    Clients cannot fetch records beyond the high watermark, so the offsets are inferred from what
+    the producer has `sent`. An acknowledged record has a known offset. Records that still await an
+    acknowledgement are assumed to follow, in the order in which they were sent.
     """
     pending = [each for each in sent if each.name not in committed.values()]
     labels = {

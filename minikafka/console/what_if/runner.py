@@ -59,7 +59,9 @@ class _RunningScene:
             self.failure = str(error)
 
     async def _frame(self) -> Json:
-        """Return the current step with its diagram and timeline."""
+        """Return the current step of the running demonstration as JSON, together with the diagram
+        of the cluster and the timeline of events.
+        """
         step, number, terms = self.step, self.number, self.terms
         known = sorted(term.name for term in self.known)
         picture = (step and step.still) or await self.stage.picture()

@@ -34,12 +34,13 @@ class Scene(NamedTuple):
     """The definition of a guided scene, which is a step-by-step failure demonstration in the
     console.
 
-    `play` acts on the cluster and yields each step after observing its outcome, and `step_count`
-    returns how many steps it will yield on a stage. `explanation` holds the paragraphs that are
-    shown with the last step. `answer` names the page in docs/answers that measures the same
-    behavior, if there is one, and `brokers` is the number of brokers required. The glossary terms
-    in `prologue` are explained before the scene starts. The scene's diagram shows any other term
-    only after a step has explained that term.
+    `play` acts on the cluster and yields each step after observing its outcome. `step_count`
+    returns how many steps `play` will yield for a given cluster. `explanation` holds the paragraphs
+    that are shown with the last step. `answer` names the page in docs/answers that measures the
+    same behavior, if there is one. `brokers` is the number of brokers required.
+
+    `prologue` lists the glossary terms that are explained before the first step. The scene's
+    diagram uses any other glossary term only after a step has explained it.
     """
 
     name: str

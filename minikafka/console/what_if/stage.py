@@ -99,11 +99,11 @@ class Stage:
         await self.create_topic(replicas, max(1, copies - 1))
 
     async def configure(self, configs: Mapping[str, str | int]) -> None:
-        """Change configs of the scene's topic."""
+        """Change the configs of the topic that the current demonstration uses."""
         await (await self._session.admin()).alter_configs(ResourceType.TOPIC, self.topic, configs)
 
     async def grow_topic(self, partition_count: int) -> None:
-        """Add partitions to the scene's topic, and wait until every broker knows them."""
+        """Add partitions to the demonstration's topic, and wait until every broker reports them."""
         admin = await self._session.admin()
         await admin.create_partitions(self.topic, partition_count)
 
@@ -116,8 +116,8 @@ class Stage:
         await _wait("every broker knows the new partitions", check)
 
     async def show_offsets(self) -> int | None:
-        """Fetch the committed offsets of the scene's group for the diagram. Return the offset in
-        partition 0, or None if the group has not committed one.
+        """Fetch the committed offsets of the demonstration's consumer group, and show them in the
+        diagram. Return the committed offset for partition 0, or None if there is none.
         """
         (group,) = self.clients.groups
         offsets = await (await self._session.admin()).list_group_offsets(group)
@@ -130,7 +130,9 @@ class Stage:
         await in_thread(partial(self._cluster.advance, seconds))
 
     async def until_removed(self, *labels: str, step_s: float) -> None:
-        """Advance the clocks in steps of `step_s` until the given records have left partition 0."""
+        """Repeatedly advance the brokers' clocks by `step_s` seconds, until retention or compaction
+        has removed the records with the given labels from partition 0.
+        """
 
         async def check() -> bool:
             await self.advance(step_s)

@@ -68,7 +68,9 @@ def run(words: Sequence[str]) -> int:
 
 
 async def _execute(options: Options, action: str) -> int:
-    """Run an action. As in Kafka, an error from the cluster does not change the exit status."""
+    """Run an action of `kafka-consumer-groups`, such as `--list`. If the cluster returns an error,
+    print it but still return the exit status 0, as Kafka's tool does.
+    """
     try:
         async with connected_admin(options, options.integer("timeout", _TIMEOUT_MS)) as admin:
             await _ACTIONS[action](admin, options)

@@ -85,14 +85,18 @@ async def reset_offsets(admin: ScriptAdmin, options: Options) -> None:
 
 
 def _csv_cell(value: str | int) -> str:
-    """Quote a text if Kafka's CSV library does: if it is long, or may contain a separator."""
+    """Format a value as a CSV cell. Like the CSV library that Kafka uses, this quotes a string that
+    is long or that contains a comma or any character with a lower ASCII code.
+    """
     if isinstance(value, str) and (len(value) > _LONGEST_UNQUOTED or min(value, default="") <= ","):
         return '"' + value.replace('"', '""') + '"'
     return str(value)
 
 
 async def _plan(admin: ScriptAdmin, options: Options, group: str, target: ResetTarget) -> ResetPlan:
-    """Plan a reset. It fails as a whole if a partition is missing or has no leader."""
+    """Compute the new offsets for `--reset-offsets` without committing them. If any selected
+    partition does not exist or has no leader, raise an error instead of returning a partial plan.
+    """
     found = await find_group(admin, group)
     if found is not None and found.state != "Empty":
         print(
@@ -135,7 +139,9 @@ def _target(options: Options, scenario: str, group: str) -> ResetTarget:
 
 
 def duration_ms(text: str) -> int:
-    """Parse a duration of ISO 8601 such as `P1DT2H30M`. Raises UsageError."""
+    """Convert an ISO 8601 duration such as `P1DT2H30M` to milliseconds. Raises UsageError if the
+    text is invalid.
+    """
     parts = _DURATION.fullmatch(text)
     if parts is None:
         raise UsageError(f"--by-duration: {text!r} is not a duration such as PT1H30M")

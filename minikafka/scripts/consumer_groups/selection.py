@@ -8,7 +8,7 @@ from minikafka_client import Admin, GroupListing, TopicPartition
 
 
 async def consumer_groups(admin: Admin) -> list[GroupListing]:
-    """List the groups without share groups, streams groups and the groups of Kafka Connect."""
+    """List the consumer groups, excluding share groups, streams groups and Kafka Connect groups."""
     return [each for each in await admin.list_groups() if each.protocol_type in ("consumer", "")]
 
 
@@ -19,7 +19,11 @@ async def selected_groups(admin: Admin, options: Options) -> list[str]:
 
 
 async def selected_partitions(admin: Admin, word: str) -> list[TopicPartition]:
-    """Return the partitions of `TOPIC` or `TOPIC:0,1`. Only the first form must exist."""
+    """Return the partitions that an argument of the form `TOPIC` or `TOPIC:0,1` selects.
+
+    `TOPIC` selects all partitions, so the topic must exist. Partitions that are listed by number
+    are returned without checking that they exist.
+    """
     topic, colon, numbers = word.partition(":")
     if not colon:
         return [TopicPartition(topic, n) for n in (await admin.describe_topic(topic)).partitions]

@@ -29,9 +29,10 @@ _DEFAULT_WIDTH: Final = 15
 
 
 def print_table(titles: Sequence[str], rows: Sequence[Row], *, pad_last: bool = False) -> None:
-    """Print an empty line and a table. A cell that is missing or None is shown as a dash.
+    """Print an empty line followed by a table. A cell that is missing or None is shown as a dash.
 
-    An empty last title adds the trailing space that one of Kafka's tables has.
+    If the last column's title is empty, every line ends with a space. One of Kafka's tables has
+    such trailing spaces, and this reproduces them.
     """
     cells = [
         [title and ("-" if row.get(title) is None else str(row[title])) for title in titles]

@@ -125,7 +125,10 @@ def checked_principal(word: str) -> str:
 
 
 def removal_filters(options: Namespace) -> list[AclFilter]:
-    """Return a filter for each selected ACL, or for each resource if no principal is named."""
+    """Return the ACL filters for a removal: one for each ACL that the command line describes. If
+    the command line names no principal, return one filter for each resource, which matches all of
+    that resource's ACLs.
+    """
     filters = [AclFilter(*each) for each in selected_acls(options)]
     if not filters:
         if options.operation or any(getattr(options, role) for role in _ROLES):

@@ -67,7 +67,9 @@ _Check = tuple[str, str, list[Any]]
 
 
 def _unknown_checks(health: Health, survey: Survey) -> set[str]:
-    """Return the JSON keys of the checks that may have missed something."""
+    """Return the JSON keys of the health checks that may have overlooked a problem, because a
+    request to the cluster failed or a broker did not respond.
+    """
     errors = {gap.subject: gap.error for gap in survey.gaps}
     if isinstance(errors.get("quorum"), Timeout) or survey.silent_brokers:
         # The metadata shows a failure only after a controller has noticed and recorded it.

@@ -45,7 +45,9 @@ def run(options: Namespace) -> int:
 
 
 def _reached_a_controller(error: BaseException | None) -> bool:
-    """Return whether a client failed because its listener does not serve Metadata requests."""
+    """Return whether an error shows that the client connected to a controller instead of a broker.
+    A controller's listener rejects Metadata requests with `UNSUPPORTED_VERSION`.
+    """
     is_unsupported = isinstance(error, BrokerError) and error.code is ErrorCode.UNSUPPORTED_VERSION
     return is_unsupported and str(error).startswith("Metadata")
 

@@ -71,8 +71,8 @@ class _Consumption:
     """The state of one run of `minikafka consume`.
 
     `_stops` holds the offset at which to stop reading each partition, if there is one. `_missing`
-    holds the partitions whose leaders do not respond, and `_awaited` the topics that do not exist
-    yet. The command keeps reading the other partitions.
+    holds the partitions whose leaders do not respond, and `_awaited` holds the topics that do not
+    exist yet. Neither keeps the command from reading the available partitions.
     """
 
     def __init__(self, options: Namespace) -> None:
@@ -201,7 +201,7 @@ class _Consumption:
         self._assigned_once = True
 
     async def _assign_new_topics(self) -> None:
-        """Start reading the awaited topics that now exist. All of their records are new."""
+        """Start reading, from offset 0, the requested topics that have just been created."""
         unknown = await unknown_topics(self._survey, self._awaited)
         new = await self._selected_partitions([t for t in self._awaited if t not in unknown])
         self._awaited = unknown
@@ -312,7 +312,7 @@ class _Consumption:
         self._flush()
 
     async def _pass_last_markers(self) -> None:
-        """Let the consumer skip the markers that it has fetched after the last printed records."""
+        """Make the next commit skip any transaction markers that follow the last printed record."""
         consumer = self._consumer
         while self._commits.is_enabled and (batch := await consumer.next_batch(0)) is not None:
             if (first := next(batch.records(), None)) is not None:
@@ -320,7 +320,7 @@ class _Consumption:
         await self._commits.pass_markers()
 
     def _hold(self, topic_partition: TopicPartition, offset: int) -> None:
-        """Stop reading a partition at its first record that is not printed."""
+        """Pause a partition, and commit nothing past the unprinted record at `offset`."""
         self._commits.hold(topic_partition, offset)
         self._consumer.pause(topic_partition)
 

@@ -9,11 +9,13 @@ from minikafka_client import BrokerError, Consumer, NotConnected, Timeout, Topic
 
 
 class Commits:
-    """The offsets up to which a command has printed the records of its partitions.
+    """Tracks how far `minikafka consume` has printed each partition, so that the command commits
+    only the offsets of printed records.
 
-    `_written` holds the offsets up to which records were written to stdout's buffer, and `_flushed`
-    those up to which they have left the process. `_held` holds the partitions in which the consumer
-    has returned a record that was not printed. Their offsets never advance again.
+    `_written` holds the offsets up to which records were written to stdout's buffer. `_flushed`
+    holds the offsets up to which that buffer was flushed. `_held` holds the partitions in which the
+    consumer has returned a record that was not printed. The offsets of those partitions stop
+    advancing, because a later commit would skip the unprinted record.
     """
 
     def __init__(self, consumer: Consumer, *, is_enabled: bool) -> None:
@@ -25,10 +27,12 @@ class Commits:
         self._held: set[TopicPartition] = set()
 
     async def resume(self, logs: Mapping[TopicPartition, range]) -> None:
-        """Start from the group's committed offsets in the partitions of `logs`.
+        """Load the group's committed offsets as the starting point. `logs` maps each partition to
+        the range of offsets in its log.
 
-        An offset outside the log is left out. The consumer replaces it with the start or the end of
-        the log, and the group must not move there unless a record is printed.
+        A committed offset outside that range is ignored. The consumer then resets its position to
+        the start or the end of the log, and the new position must not be committed until a record
+        has been printed.
         """
         if self.is_enabled and logs:
             for topic_partition, offset in (await self._consumer.committed(logs)).items():
@@ -36,20 +40,23 @@ class Commits:
                     self._written[topic_partition] = self._committed[topic_partition] = offset
 
     def advance(self, topic_partition: TopicPartition, offset: int) -> None:
-        """Note that every record of a partition before `offset` was written."""
+        """Record that all of a partition's records before `offset` have been written to stdout."""
         if topic_partition not in self._held:
             self._written[topic_partition] = offset
 
     def hold(self, topic_partition: TopicPartition, offset: int) -> None:
-        """Note that the record at `offset` is the first of its partition that is not printed."""
+        """Record that the record at `offset` was fetched but not printed, so that no later offset
+        is committed for its partition.
+        """
         if topic_partition in self._written:
             self.advance(topic_partition, offset)
         self._held.add(topic_partition)
 
     async def pass_markers(self) -> None:
-        """Advance past the transaction markers and aborted records that the consumer has skipped.
+        """Make the next commit skip the transaction markers and aborted records that the consumer
+        has already read past.
 
-        Call this method only when every batch that the consumer has returned was handled.
+        Call this method only after processing every batch that the consumer has returned.
         """
         consumer = self._consumer
         for topic_partition in consumer.assignment if self.is_enabled else ():
@@ -61,7 +68,9 @@ class Commits:
         self._flushed |= self._written
 
     async def commit(self) -> None:
-        """Commit the offsets of the flushed records. If the commit fails, print a warning."""
+        """Commit the offsets of the records that have been flushed to stdout. If the commit fails,
+        print a warning.
+        """
         new = {
             topic_partition: offset
             for topic_partition, offset in self._flushed.items()

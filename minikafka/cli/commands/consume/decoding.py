@@ -1,7 +1,7 @@
-"""Decodes the keys and values that `minikafka consume` prints, with a schema registry.
+"""Uses a schema registry to decode the keys and values that `minikafka consume` prints.
 
-Data that cannot be decoded is printed unchanged. If the registry is unavailable, the command stops
-instead, so that a group does not commit the offsets of records that a later run could decode.
+Data that cannot be decoded is printed unchanged. If the registry is unavailable, however, the
+command stops. Otherwise it would commit the offsets of records that a later run could decode.
 """
 
 from __future__ import annotations
@@ -33,7 +33,9 @@ _UNUSABLE_KEPT: Final = 1024
 
 
 class Decoder:
-    """Converts keys and values to JSON text. `failures` counts those that could not be decoded."""
+    """Decodes record keys and values to JSON text, using a schema registry. `failures` is the
+    number of keys and values that could not be decoded.
+    """
 
     def __init__(self, options: Namespace, arguments: Arguments) -> None:
         self.failures = 0

@@ -13,9 +13,11 @@ from minikafka.operations import Survey
 
 
 async def topics_to_await(survey: Survey, topics: Sequence[str], *, ends: bool) -> list[str]:
-    """Report and return the topics that do not exist yet.
+    """Return the topics that do not exist yet, and print a notice that the command is waiting for
+    each of them.
 
-    Raises ToolError instead if the command `ends` by itself, and so would not wait for a topic.
+    `ends` is true if the command will exit at the end of its input, as with `--exit`. The command
+    does not wait in that case, so a missing topic raises ToolError.
     """
     if ends:
         await require_topics(survey, topics)

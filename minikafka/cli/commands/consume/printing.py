@@ -18,10 +18,11 @@ if TYPE_CHECKING:
 
 
 class Printer:
-    """Formats records, after decoding them with a schema registry if the options ask for that.
+    """Formats records for `minikafka consume`. If the command-line options select a schema
+    registry, keys and values are decoded first.
 
-    `registry` holds the arguments for the registry's client. `plain_delimiter` is the text that
-    follows each record if only raw values are printed, and None otherwise.
+    `registry` holds the keyword arguments for the schema registry client. If only raw values are
+    printed, `plain_delimiter` is the delimiter that follows each value. Otherwise it is None.
     """
 
     def __init__(self, options: Namespace, registry: Arguments) -> None:
@@ -44,11 +45,13 @@ class Printer:
 
     @property
     def has_failures(self) -> bool:
-        """Whether a key or value with a schema id could not be decoded."""
+        """Whether decoding has failed for any key or value that carries a schema id."""
         return self._decoder is not None and self._decoder.failures > 0
 
     async def format(self, records: Sequence[ConsumerRecord]) -> bytes:
-        """Return the output for some records. Raises ToolError if the registry is unavailable."""
+        """Return the bytes to print for the given records. Raises ToolError if the schema registry
+        is needed but unavailable.
+        """
         if self._decoder is None:
             return b"".join(map(self._show, records))
         if self._as_json:

@@ -1,1 +1,3 @@
-"""The `minikafka dead-letters` command, which lists dead letters and sends them back."""
+"""The `minikafka dead-letters` command, which lists the records in a dead-letter topic and resends
+them to their original topics.
+"""

@@ -1,4 +1,6 @@
-"""Implements `minikafka dead-letters`, which lists dead letters and sends them back."""
+"""Implements `minikafka dead-letters`, which lists the records in a dead-letter topic and resends
+them to their original topics.
+"""
 
 from __future__ import annotations
 

@@ -10,7 +10,9 @@ from minikafka.cli.connecting.arguments import add_connection, add_schema_regist
 
 
 class _Parser(ArgumentParser):
-    """A parser that accepts options between TOPIC and the files."""
+    """An argument parser that also accepts options between the positional arguments, as in
+    `minikafka produce TOPIC -k KEY FILE`.
+    """
 
     def parse_args(self, args: Iterable[str] | None = None, namespace: Any = None) -> Any:
         return self.parse_intermixed_args(None if args is None else list(args), namespace)

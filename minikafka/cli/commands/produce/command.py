@@ -233,7 +233,9 @@ class _Production:
 
 
 def _read_value(path: str, limit_bytes: int) -> bytes:
-    """Return the content of a file, or of stdin for `-`. Raises ToolError on failure."""
+    """Return the content of a file, or of stdin if `path` is `-`. Raises ToolError if the file
+    cannot be read or is larger than `limit_bytes`.
+    """
     try:
         with nullcontext(sys.stdin.buffer) if path == "-" else Path(path).open("rb") as file:
             value = file.read(limit_bytes + 1)
@@ -259,7 +261,9 @@ def _arguments(options: Namespace) -> Arguments:
 
 
 def _encoder(options: Namespace, registry: Arguments) -> Encoder | None:
-    """Return an encoder if an option asks for one."""
+    """Return an `Encoder`, which serializes keys and values with a schema registry, if the command
+    line has an option such as `--encode` or `--schema-registry`. Otherwise return None.
+    """
     choices = [
         getattr(options, f"{field}_{name}")
         for field in ("key", "value")

@@ -1,6 +1,7 @@
-"""Encodes the keys and values that `minikafka produce` reads, with a schema registry.
+"""Uses a schema registry to encode the keys and values that `minikafka produce` reads.
 
-Each subject is looked up once, so a version that is registered during a run is not used.
+Each subject is looked up only once, so the command does not notice a schema version that is
+registered while it is running.
 """
 
 from __future__ import annotations
@@ -21,7 +22,9 @@ from minikafka_client.schema_registry.lag import is_not_found
 
 
 class _Choice(NamedTuple):
-    """The options that select the schema of the keys or of the values."""
+    """The command-line options that select the schema for either the record keys or the record
+    values.
+    """
 
     subject: str | None
     version: int | Literal["latest"] | None
@@ -64,10 +67,12 @@ class Encoder:
         with_options: Callable[[Line], Line],
         destination: Callable[[Line], str],
     ) -> Line:
-        """Return the record for one input line. Raises ValueError if it cannot be encoded.
+        """Convert one input line to a record, encoding its key and value with their schemas. Raises
+        ValueError if the line cannot be encoded.
 
-        `parse` reads a line unless it is JSON, `with_options` applies options such as `-k` to a
-        record, and `destination` returns a record's topic.
+        `parse` converts the line to a record when `--json` is not used. `with_options` applies
+        command-line options such as `-k` to a record. `destination` returns the topic to which a
+        record will be sent.
         """
         try:
             documents: dict[Field, Document | None] = {}
@@ -97,7 +102,11 @@ class Encoder:
         return line
 
     async def _encodes(self, field: Field, topic: str) -> bool:
-        """Return whether to encode a field for which the input names no schema."""
+        """Return whether to encode a key or value with a schema when the input line does not say.
+
+        `--encode` decides if it is given. Otherwise values are always encoded, and keys are encoded
+        if a command-line option selects their schema or if the subject `TOPIC-key` exists.
+        """
         if self._options.encode is not None:
             return self._options.encode in ("both", field)
         if field == "value" or self._choices[field].is_given:
@@ -144,6 +153,8 @@ def _document(field: Field, text: bytes) -> Document:
 
 
 def _with(line: Line, field: Field, data: bytes | None) -> Line:
-    """Replace a key or value, and drop the header that described the schema of the original."""
+    """Return a copy of a record with its key or value replaced by `data`. Any header that holds the
+    schema id of the replaced key or value is removed.
+    """
     line = line._replace(headers=tuple(h for h in line.headers if h[0] != header_name(field)))
     return line._replace(key=data) if field == "key" else line._replace(value=data)

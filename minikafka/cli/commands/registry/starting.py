@@ -17,7 +17,9 @@ if TYPE_CHECKING:
 
 
 def listen(host: str, port: int) -> socket.socket:
-    """Open the registry's port. Raises ToolError if that fails or the extra is not installed."""
+    """Return a listening socket for the schema registry. Raises ToolError if the port cannot be
+    opened, or if the optional packages that the registry needs are not installed.
+    """
     if reason := missing_package("registry"):
         raise ToolError(reason)
     try:
@@ -41,10 +43,10 @@ async def serve_registry(
     tls: SSLContext | None = None,
     **store: Any,
 ) -> NoReturn:
-    """Serve a registry until the calling task is cancelled.
+    """Run a schema registry on the socket `listener` until the calling task is cancelled.
 
-    The keyword arguments in `store` are passed to `StoreOptions`. Raises ClientError if the
-    registry cannot use the cluster.
+    Additional keyword arguments are passed to `StoreOptions`. Raises ClientError if the registry
+    cannot use the Kafka cluster that stores its schemas.
     """
     from minikafka.registry.api.server import RegistryServer
     from minikafka.registry.store.topic import StoreOptions

@@ -18,7 +18,9 @@ _SUFFIXES: Final = {".avsc": "avro", ".avro": "avro", ".proto": "protobuf"}
 
 
 def read_schema(options: Namespace) -> Schema:
-    """Read the file that the options name. The result has no references yet."""
+    """Read a schema from the file named on the command line, or from stdin. References to other
+    schemas are added later, by `with_references`.
+    """
     path = Path(options.file)
     if options.file == "-":
         data = sys.stdin.buffer.read(_FILE_BYTES_MAX + 1)
@@ -38,7 +40,7 @@ def read_schema(options: Namespace) -> Schema:
 
 
 async def with_references(registry: SchemaRegistry, schema: Schema, words: list[str]) -> Schema:
-    """Add the references that the `--reference` options name to a schema."""
+    """Return a copy of `schema` that refers to the other schemas given with `--reference`."""
     references = []
     for word in words:
         name, _, target = word.partition("=")
@@ -55,7 +57,9 @@ async def with_references(registry: SchemaRegistry, schema: Schema, words: list[
 
 
 def _type_of(text: str) -> str | None:
-    """Return the format of a schema that is written in JSON, unless it could be either format."""
+    """Guess from a schema's text whether it is Avro ("avro") or JSON Schema ("json"). Return None
+    if the text is not JSON or if its format is unclear.
+    """
     try:
         document = json.loads(text)
     except (ValueError, RecursionError):

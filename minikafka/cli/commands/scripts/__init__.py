@@ -1,1 +1,3 @@
-"""The `minikafka scripts` command, which writes launchers under the names of Kafka's scripts."""
+"""The `minikafka scripts` command, which writes launcher scripts that are named like Kafka's, such
+as `kafka-topics.sh`.
+"""

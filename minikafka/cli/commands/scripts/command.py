@@ -1,4 +1,6 @@
-"""Implements `minikafka scripts`. Each file that it writes starts `minikafka.scripts`."""
+"""Implements `minikafka scripts`, which writes launcher scripts such as `kafka-topics.sh`. Each
+launcher runs `python -m minikafka.scripts`.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +21,10 @@ _ARGUMENTS: Final = "-P -m minikafka.scripts"
 
 
 def run(options: Namespace) -> int:
-    """Write the scripts. Raises ToolError, and writes nothing, if a name is taken by other
-    software, such as Kafka's own script.
+    """Write the launcher scripts to the chosen directory.
+
+    Raises ToolError, and writes nothing, if that would overwrite a file that this command did not
+    create, such as one of Kafka's own scripts.
     """
     directory = Path(options.directory)
     files = launchers(sys.executable, windows=RUNS_BATCH_FILES)
@@ -36,7 +40,9 @@ def run(options: Namespace) -> int:
 
 
 def launchers(python: str, *, windows: bool) -> dict[str, str]:
-    """Return the content of each file by name. Windows also gets batch files, as with Kafka."""
+    """Return the text of each launcher script, keyed by file name. If `windows` is true, include
+    `.bat` files, as Kafka's distribution does.
+    """
     files = {}
     for name in SCRIPTS:
         shell = f'#!/bin/sh\n# {_MARK}\nexec {shlex.quote(python)} {_ARGUMENTS} {name} "$@"\n'

@@ -81,8 +81,8 @@ class Supervised:
 class Supervisor:
     """Runs a set of broker processes and restarts those that exit.
 
-    `registry` serves a schema registry. It runs from when all brokers are ready until they are told
-    to stop.
+    `registry` is an optional coroutine function that runs a schema registry. The supervisor starts
+    it when all brokers are ready, and cancels it when their shutdown begins.
     """
 
     def __init__(

@@ -14,9 +14,11 @@ from minikafka.cli.commands.registry.starting import listen, serve_registry, url
 def planned_registry(
     host: str, port: int, bootstrap: str
 ) -> Iterator[tuple[str, Callable[[], Coroutine[Any, Any, NoReturn]]]]:
-    """Open the registry's port and print its URL. Yield the URL and the function that serves it.
+    """Open the schema registry's port and print its URL. Yield the URL and a coroutine function
+    that runs the registry.
 
-    Requests wait until that function runs. Raises ToolError if the port cannot be used.
+    Clients can already connect, but they get no response until the caller runs that function.
+    Raises ToolError if the port cannot be opened.
     """
     with listen(host, port) as listener:
         print(f"minikafka: the schema registry is at {url_of(listener)}", flush=True)
