@@ -42,7 +42,7 @@ TERMS: Final = (
     Term("Key", "an optional part of a record that says what it is about, such as a customer."),
     Term("Segment", "one of the files in which a broker stores a log."),
     Term("Retention", "how long, or up to which size, a topic keeps its records."),
-    Term("Compaction", "removing each record for whose key there is a newer record.", "compacted"),
+    Term("Compaction", "removing a record once a newer record has the same key.", "compacted"),
     Term("Tombstone", "a record with a key and no value, which marks the key as deleted."),
     Term("Replica", "one broker's copy of a partition."),
     Term("Leader", "the one replica of a partition that accepts new records.", "leads?|led"),
