@@ -11,8 +11,11 @@ from typing import Final, NamedTuple
 
 
 class Term(NamedTuple):
-    """A glossary entry. `pattern` is a regular expression for any other forms of the term, besides
-    its name and the plural of its name. The term does not count where `unless_before` follows it.
+    """A glossary entry.
+
+    A text mentions the term if it contains the term's name, the plural of the name, or a match of
+    the regular expression `pattern`. A mention is ignored if the text directly after it matches the
+    regular expression `unless_before`.
     """
 
     name: str
@@ -39,7 +42,7 @@ TERMS: Final = (
     Term("Key", "an optional part of a record that says what it is about, such as a customer."),
     Term("Segment", "one of the files in which a broker stores a log."),
     Term("Retention", "how long, or up to which size, a topic keeps its records."),
-    Term("Compaction", "removing each record for whose key there is a newer record.", "compacted"),
+    Term("Compaction", "removing a record once a newer record has the same key.", "compacted"),
     Term("Tombstone", "a record with a key and no value, which marks the key as deleted."),
     Term("Replica", "one broker's copy of a partition."),
     Term("Leader", "the one replica of a partition that accepts new records.", "leads?|led"),
