@@ -78,10 +78,11 @@ class BrokerChannels:
         self._scope.spawn(_deliver(connection.call(request), on_response), name)
 
     async def produce(self, broker_id: int, request: Message) -> Message:
-        """Send a Produce request over the network, even to this broker. Raises `ChannelError`.
+        """Send a Produce request to a broker over the network, even if the target is this broker.
 
-        The request has a separate connection, because a slow topic or a client quota must not delay
-        transaction markers and share state.
+        Produce requests use a separate connection, so that a slow topic or a client quota cannot
+        delay transaction markers and share state requests. Raises `ChannelError` if the request
+        fails.
         """
         return await self._connection(broker_id, for_produce=True).call(request)
 

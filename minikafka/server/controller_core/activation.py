@@ -56,9 +56,10 @@ def activation_records(
 
 
 def final_level_records(state: ControllerState, voters: Iterable[int]) -> list[FeatureLevelRecord]:
-    """Return the records that raise provisional feature levels, once all voters have registered.
+    """Return the records that raise a new cluster's provisional feature levels to the latest ones.
 
-    The levels are no longer provisional if a node that lacks the higher ones has registered.
+    Return no records until all voters have registered. There are also none if a node that does not
+    support the latest levels has registered, because the cluster then keeps its current levels.
     """
     image = state.image
     if image.has_provisional_levels and all(voter in image.controllers for voter in voters):

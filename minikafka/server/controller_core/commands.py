@@ -54,8 +54,9 @@ class Command(NamedTuple):
             None, the response has a top-level `error_code`.
         needs: The permissions on the cluster that the whole request requires.
         checks: The permissions that `decide` checks itself through `context.caller`.
-        decide: Reads the state and returns a decision, without changing the metadata. Only the
-            commands that a node needs to start set it. The others are listed in `deciders.py`.
+        decide: Reads the state and returns a decision, without changing the metadata. This field is
+            set only for commands that are used during a node's startup. The functions of all other
+            commands are in `deciders.py`.
     """
 
     refusal: Refusal | None = None

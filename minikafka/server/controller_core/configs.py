@@ -85,7 +85,8 @@ def alter_configs(
 ) -> Decision[replacing.AlterConfigsResponse]:
     """Replace all dynamic configs of each resource. Keys that the request omits are removed.
 
-    The keys of newer versions stay, because DescribeConfigs has not shown them to the client.
+    Keys that only a newer version of minikafka knows are kept. DescribeConfigs does not list them,
+    so the client could not have included them in the request.
     """
 
     def operations(resource: replacing.AlterConfigsResource) -> list[Alteration]:

@@ -1,6 +1,7 @@
-"""The functions that decide the controller commands which a node does not need in order to start.
+"""Maps controller commands to the functions that process them.
 
-`commands.py` has the other properties of each command, and imports this module on first use.
+Commands that are used during a node's startup are not listed here, so that `commands.py` can delay
+importing this module until first use. `commands.py` defines the other properties of each command.
 """
 
 from collections.abc import Callable

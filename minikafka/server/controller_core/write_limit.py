@@ -1,7 +1,7 @@
-"""Limits how much one request of a client may write to the metadata log.
+"""Limits how much one client request may write to the metadata log.
 
-Every node keeps the metadata in memory and replays each batch in one step, and followers fetch at
-most 8 MiB at a time.
+A limit is needed because every node keeps the metadata in memory and replays each batch without
+interruption, and because followers fetch at most 8 MiB at a time.
 """
 
 from __future__ import annotations

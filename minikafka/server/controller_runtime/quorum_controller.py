@@ -120,7 +120,12 @@ class QuorumController:
         self._periodic_tasks = self._scope.spawn(self._run_periodic_tasks(), "periodic tasks")
 
     def _bootstrap_records(self) -> Sequence[MetadataRecord]:
-        """Return the first records of a new cluster, or none if its levels must be provisional."""
+        """Return the metadata records that set the initial feature levels of a new cluster.
+
+        Return no records if the cluster is not new. There are also none if the quorum has several
+        voters and formatting stored no records. Such a cluster starts with provisional feature
+        levels.
+        """
         if METADATA_VERSION in self._controller.image.features:
             return []
         stored = read_bootstrap(self._disk, self._storage.metadata_directory)

@@ -14,10 +14,11 @@ _LISTS_OF_NODES: Final = frozenset({"brokers", "node_endpoints"})
 
 
 class MergedResponse:
-    """Collects the responses to the parts of a request, in order.
+    """Combines the responses to the parts of a split request, in order, into one response.
 
-    Elements are encoded as they arrive, which saves memory and leaves little work for the end. Only
-    the last element of an array stays a struct, because the next part may continue it.
+    Array elements are encoded as they arrive, which saves memory and spreads the work over time.
+    Only the last element of each array stays unencoded, because the next part may add to it, for
+    example with more partitions of the same topic.
 
     Attributes:
         response: The combined response, or None if no part has a response yet.
@@ -30,8 +31,9 @@ class MergedResponse:
         self.size_bytes = 0
 
     def add(self, part: Any, continued_levels: int) -> Steps[None]:
-        """Add the response to the next part. If parts fail as a whole, the first of their errors
-        becomes the error of the combined response.
+        """Merge the next part's response into the combined response.
+
+        The first top-level error of any part becomes the top-level error of the combined response.
         """
         if self.response is None:
             self.response = part
@@ -65,7 +67,9 @@ class MergedResponse:
             setattr(whole, field.name, present)
 
     def finish(self) -> Steps[None]:
-        """Encode the last element of each array, which can be large too."""
+        """Complete the combined response by encoding the last element of each array, which `add`
+        has left unencoded.
+        """
         for field in fields_of(type(self.response)):
             elements = getattr(self.response, field.name)
             if type(elements) is EncodedArray and elements:

@@ -14,11 +14,11 @@ if TYPE_CHECKING:
 
 
 class PartExchange:
-    """Takes the place of the `Exchange` for one part of a request, and receives the part's response
-    before it is encoded.
+    """A substitute for the connection's `Exchange` that captures a handler's response to one part
+    of a split request, instead of encoding and sending it.
 
-    The result of the future `response` is None if the part has no response or the connection is
-    closed.
+    The future `response` receives the captured response. It receives None if the part has no
+    response or the connection is closed.
     """
 
     def __init__(self, whole: NodeContext) -> None:
@@ -29,7 +29,9 @@ class PartExchange:
         whole.exchange.when_closed(self._lose)
 
     def make_context(self) -> Any:
-        """Return a context through which the part's handler responds to this exchange."""
+        """Return a copy of the request context in which this object captures the handler's
+        response.
+        """
         context: Any = copy(self._whole)
         context.exchange = self
         context.encode = lambda response, append: append(response)
@@ -47,7 +49,9 @@ class PartExchange:
         self._finish(None)
 
     def let_produce_pass(self) -> None:
-        """Do nothing, because later requests must wait for the remaining parts."""
+        """Do nothing. Later Produce requests on the connection must not start until all parts of
+        this split request have been handled.
+        """
 
     def when_closed(self, callback: Callable[[], None]) -> None:
         if self.closed:

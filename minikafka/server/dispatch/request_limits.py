@@ -26,21 +26,24 @@ _ELEMENTS_PER_REPLICA: Final = 8
 
 
 class Limits(NamedTuple):
-    """The limits on the requests of one API.
+    """The limits on the size of one API's requests, counted in array elements.
+
+    An *atomic* request must be handled as a whole. Other requests can be split into parts.
 
     Attributes:
-        atomic_max: The maximum number of elements of a request that must be handled as a whole, or
-            None if a request can be split.
-        depth: The number of levels of nested arrays that can be split. For an atomic request, this
-            applies to building the error response.
-        at_once: The number of elements up to which a request is decoded and handled in one step.
-        is_command: Whether the controller decides the request.
+        atomic_max: The maximum number of elements in an atomic request, or None if the API's
+            requests can be split.
+        depth: The number of levels of nested arrays that can be split. An atomic request is split
+            only to build its error response.
+        at_once: The largest number of elements that is decoded and handled in one event loop
+            iteration.
+        is_command: Whether the controller processes the request.
         grows: Whether `atomic_max` grows with the cluster, so that a request can always name all
             partitions that exist.
-        drops_repeats: Whether an element has a large result, so that a request that repeats the
-            element must not get that result every time.
-        handler_drops_repeats: Whether the handler ignores repeats itself, so that they must be
-            dropped for it only before a request is split.
+        drops_repeats: Whether duplicate elements are removed from a request, because each element
+            produces a large result.
+        handler_drops_repeats: Whether the handler ignores duplicates itself. The dispatcher then
+            removes them only from requests that it splits.
         may_wait: Whether a response can wait for records or for other clients.
     """
 
@@ -158,8 +161,10 @@ def limits_of(key: ApiKey) -> Limits:
 
 
 def allowance_for_cluster(image: MetadataImage) -> int:
-    """Return a number of elements that is enough for any request to name every replica in the
-    cluster, with its topic, its tagged fields and its entry in the ISR.
+    """Return how many array elements a request may need in order to name every replica in the
+    cluster.
+
+    The count allows for each replica's topic, tagged fields and ISR entry.
     """
     return _ELEMENTS_PER_REPLICA * sum(
         len(topic.partitions) * len(first.replicas)
@@ -171,8 +176,9 @@ def allowance_for_cluster(image: MetadataImage) -> int:
 def atomic_refusal(
     limits: Limits, request: Message, count: int, image: MetadataImage
 ) -> KafkaError | None:
-    """Return the error for an atomic request of `count` elements that exceeds its limit, or None if
-    the request may be handled.
+    """Return an error if a request cannot be split into parts and is too large, or else None.
+
+    `count` is the number of array elements in the request.
     """
     if limits.atomic_max is None:
         return None

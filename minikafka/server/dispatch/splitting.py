@@ -26,8 +26,9 @@ _IDENTIFYING_FIELDS: Final = frozenset(
 class Part(NamedTuple):
     """A request that holds some of the elements of a larger request.
 
-    `continued_levels` is the number of nested elements that the previous part has begun and this
-    part continues. For example, it is 1 if the part has further partitions of the same topic.
+    An element such as a topic can be split between two parts. `continued_levels` is the number of
+    nesting levels at which this part continues the previous part's last element. For example, it is
+    1 if this part starts with more partitions of the previous part's last topic.
     """
 
     request: Any
@@ -35,7 +36,9 @@ class Part(NamedTuple):
 
 
 class _Shape(NamedTuple):
-    """The names of a struct's fields, by their role."""
+    """The names of a struct's array fields, its string fields, and the fields that identify it when
+    duplicates are removed.
+    """
 
     arrays: list[str]
     strings: list[str]
@@ -53,17 +56,20 @@ def _shape(struct_type: type) -> _Shape:
 
 
 def arrays_of(struct: Struct) -> list[tuple[str, list[Any]]]:
-    """Return the name and the elements of each array of a struct that is not empty or null."""
+    """Return the (field name, elements) pairs of a struct's arrays, omitting empty and null
+    arrays.
+    """
     return [
         (name, found) for name in _shape(type(struct)).arrays if (found := getattr(struct, name))
     ]
 
 
 def split(struct: Struct, depth: int, weight: int = 1) -> Iterator[Part]:
-    """Yield copies of a request that have about `ELEMENTS_PER_PART` of its elements each.
+    """Split a request into smaller requests of about `ELEMENTS_PER_PART` array elements each.
 
-    An element that is too large for one part is split too, down to `depth` levels of arrays.
-    `weight` is the cost of an element, which is higher below a long name.
+    An element that is too large for one part is split too, down to `depth` levels of arrays. Each
+    element counts as `weight` elements. The weight increases inside a struct that has long strings,
+    such as a topic with a long name.
     """
     weight += _string_weight(struct)
     arrays = arrays_of(struct)
@@ -88,8 +94,10 @@ def split(struct: Struct, depth: int, weight: int = 1) -> Iterator[Part]:
 
 
 def count_elements(element: Any, enough: int, weight: int = 1) -> int:
-    """Count an element and those within it, much as the decoder does. Counting stops when the
-    result exceeds `enough`.
+    """Return the number of array elements in `element`, including itself and all nested elements.
+
+    As in the request decoder, long strings count as additional elements. Counting stops as soon as
+    the result exceeds `enough`.
     """
     if type(element) is int:
         return weight
@@ -121,10 +129,10 @@ def _with_only(struct: Struct, name: str, elements: list[Any]) -> Struct:
 
 
 def drop_repeats(request: Struct, depth: int) -> Steps[None]:
-    """Remove the elements of a request that ask for the same thing as an earlier element, except
-    for the first few. This generator yields after each element.
+    """Remove duplicate elements from a request's arrays. The first few duplicates are kept.
 
-    Otherwise a small request could name a large group many times and get a huge response.
+    Without this, a small request could name a large group many times and get a huge response. This
+    generator yields after each element.
     """
     seen: dict[tuple[Any, ...], set[Any]] = {}
     repeat_count = 0

@@ -29,9 +29,11 @@ def illegal_sasl_state_response(
     exchange: Exchange,
     frame: memoryview,
 ) -> bytes | None:
-    """Return the encoded error response to the request in `frame`, or None if there is none.
+    """Return an encoded ILLEGAL_SASL_STATE response to the request in `frame`.
 
-    `modules` lists the APIs of the listener. Raises `ProtocolError` if the request is malformed.
+    Return None if the request expects no response, or if the listener does not serve its API or
+    version. `modules` lists the listener's APIs. Raises `ProtocolError` if the request is
+    malformed.
     """
     header, start = split_request(frame)
     key, version = ApiKey(header.request_api_key), header.request_api_version

@@ -4,8 +4,8 @@ Such a *wide* request is decoded in time slices. It is then split into parts, wh
 ordinary handler serves one after another, and the responses are combined. Other clients are served
 between the parts. `request_limits` says which requests must not be split.
 
-A decoded request needs many times more memory than its bytes, so the wide requests of one principal
-take turns. Requests between nodes have turns of their own.
+A decoded request needs many times more memory than its encoded form, so each principal's wide
+requests are served one at a time. Requests from other nodes wait in a separate queue.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ _MAX_CREATED_TOPICS: Final = 5000
 
 
 class _Turns:
-    """The wide requests of one principal that are being served or waiting."""
+    """The queue in which one principal's very large requests wait to be served one at a time."""
 
     def __init__(self) -> None:
         self.lock = asyncio.Lock()
@@ -64,10 +64,11 @@ class _Turns:
 
 
 class WideRequests:
-    """Serves the wide requests of one dispatcher.
+    """Serves requests that have too many elements to be handled in one event loop iteration.
 
-    `serve_decoded` applies the quotas and the interceptor to a whole request of the given size in
-    bytes, and `handle` calls an API's handler.
+    The dispatcher supplies two callbacks. `serve_decoded` takes a decoded request and its size in
+    bytes, and applies the client quotas and the request interceptor. `handle` calls an API's
+    handler.
     """
 
     def __init__(
@@ -81,10 +82,11 @@ class WideRequests:
         self._garbage = GarbageBound()
 
     def serve(self, api: Api, context: NodeContext, body: memoryview, count: int) -> None:
-        """Start serving a request whose encoded `body` has at least `count` elements.
+        """Start a task that decodes and serves a request with very many elements.
 
-        Raises `ProtocolError` if that is above the limit, or if too many wide requests of the same
-        principal are waiting.
+        `body` is the encoded request, which has at least `count` elements. Raises `ProtocolError`
+        if `count` exceeds `minikafka.max.request.elements`, or if too many such requests of the
+        same principal are already waiting.
         """
         services, is_from_node = context.services, _is_from_node(context)
         limit = services.settings.minikafka_max_request_elements
@@ -161,8 +163,11 @@ class WideRequests:
             _close(context, error)
 
     async def _serve_until_waiting(self, api: Api, context: NodeContext, request: Message) -> None:
-        """Call the handler and return when it has done its work, so that a request that waits for
-        records or for a rebalance does not keep the turn.
+        """Call the API's handler, and return as soon as the handler has finished or is only
+        waiting.
+
+        A request that waits for records or for a rebalance therefore does not block the same
+        principal's other large requests.
         """
         is_idle = asyncio.Event()
         is_idle.set()
@@ -227,7 +232,10 @@ def _prepare_for_splitting(request: Any, limits: Limits, image: MetadataImage) -
 
 
 def _limit_auto_creation(request: MetadataRequest, image: MetadataImage) -> Steps[None]:
-    """Keep the parts of a request from creating more topics than the whole request could."""
+    """Turn off automatic topic creation for a Metadata request that names too many unknown topics.
+
+    The check runs before the request is split, because each part alone could stay below the limit.
+    """
     missing_count = 0
     for topic in request.topics or ():
         missing_count += topic.name not in image.topics
@@ -249,15 +257,20 @@ def _is_from_node(context: NodeContext) -> bool:
 
 
 def _is_abandoned(context: NodeContext) -> bool:
-    """Return whether the rest of a request can be skipped because its client has disconnected. A
-    producer with acks=0 expects its records to be appended even then.
+    """Return whether a request's remaining parts can be skipped because the client has
+    disconnected.
+
+    Produce requests are never skipped, because a producer with acks=0 expects its records to be
+    appended even after it disconnects.
     """
     return context.exchange.closed and context.api_key != ApiKey.PRODUCE
 
 
 def _api_for_part(api: Api, context: NodeContext, part: Any) -> Api:
-    """Return `api`, or an API that refuses `part` if the part is one huge element that cannot be
-    split, such as a resource with a list of config keys.
+    """Return the `Api` whose handler serves one part of a split request.
+
+    This is normally `api`. If the part is one huge element that cannot be split, such as a resource
+    with a long list of config keys, return a copy of `api` that responds with INVALID_REQUEST.
     """
     limits = _limits(context)
     has_whole_elements = limits.atomic_max is None and limits.depth < 3
@@ -272,7 +285,7 @@ def _refusing(api: Api, error: KafkaError) -> Api:
 
 
 def _close(context: NodeContext, error: Exception) -> None:
-    """Close the connection of a request that is malformed, too large, or has hit a bug."""
+    """Close the connection because a request is malformed, is too large or has triggered a bug."""
     if not isinstance(error, ProtocolError):
         logger.error("%s v%d failed", context.api_key.name, context.version, exc_info=error)
     context.exchange.close(str(error))

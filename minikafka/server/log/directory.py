@@ -104,7 +104,8 @@ class LogDirectory:
     ) -> "LogDirectory":
         """Lock a formatted log directory, and read its checkpoints and its clean shutdown marker.
 
-        The marker stays until the logs are used, so a start that fails earlier forces no recovery.
+        The marker is not removed until the logs are used. If startup fails before then, the next
+        startup does not need to recover the logs.
 
         Raises `LogDirectoryError` if the directory is in use, is unreadable, or belongs to another
         node or cluster.

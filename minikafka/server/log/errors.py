@@ -35,7 +35,7 @@ class LogDirectoryError(Exception):
 
 
 class UnusableNameError(KafkaError):
-    """The file system cannot hold the name of a partition's directory, although it is healthy.
+    """Raised if the disk is healthy, but its file system rejects a partition's directory name.
 
     Only that partition is unavailable, and requests for it get `KAFKA_STORAGE_ERROR`.
     """

@@ -24,9 +24,10 @@ _FRAME_BYTES = 3
 
 
 class CompatibilityCheck:
-    """Collects the feature levels in encoded metadata records, without applying the records.
+    """Checks whether this version of minikafka can use a sequence of encoded metadata records.
 
-    `unreadable` is the decoding error of the first record that this version cannot read.
+    It collects the feature levels from the records without applying the records. `unreadable` is
+    the decoding error of the first record that this version cannot read.
     """
 
     def __init__(self, levels: Mapping[str, int]) -> None:
@@ -36,7 +37,9 @@ class CompatibilityCheck:
         self._known_frames: set[bytes] = set()
 
     def add(self, values: Iterable[Buffer]) -> None:
-        """Inspect the values of the next metadata records."""
+        """Decode more metadata records, and remember their feature levels and the first decoding
+        error.
+        """
         for value in values:
             frame = bytes(value[:_FRAME_BYTES])
             if frame in self._known_frames:
@@ -52,7 +55,9 @@ class CompatibilityCheck:
                 self._known_frames.add(frame)
 
     def refusal(self) -> str | None:
-        """Return the sentences that explain why this version cannot use the metadata, or None."""
+        """Return a message that explains why this version of minikafka cannot use the metadata, or
+        None if it can.
+        """
         if levels := unsupported_features(self.levels):
             return (
                 f"this cluster has finalized {', '.join(_described(*each) for each in levels)}, "

@@ -61,7 +61,10 @@ PROVISIONAL_BOOTSTRAP: Final = "Bootstrap records with provisional feature level
 
 
 def supports_bootstrap_levels(ranges: Mapping[str, tuple[int, int]]) -> bool:
-    """Return whether a node that has registered these level ranges supports a new cluster."""
+    """Return whether a node supports the feature levels that a newly formatted cluster starts with.
+
+    `ranges` maps each feature to the lowest and the highest level that the node supports.
+    """
     return all(ranges.get(name, (0, 0))[1] >= level for name, level in BOOTSTRAP_LEVELS)
 
 

@@ -51,9 +51,10 @@ class MetadataImage:
     """The cluster's metadata after replaying the metadata log up to and including `offset`. `epoch`
     and `wall_ms` are the leader epoch and the timestamp of the last replayed batch.
 
-    Only `MetadataLoader` modifies the image. `features` holds the finalized levels, including
-    kraft.version, and omits features at level 0. `has_provisional_levels` means that the controller
-    will raise them by itself (ADR 63). Snapshots do not store it.
+    Only `MetadataLoader` modifies the image. `features` holds the finalized feature levels,
+    including kraft.version, and omits features at level 0. If `has_provisional_levels` is true, the
+    controller will raise those levels automatically once all voters have registered (ADR 63). That
+    flag is not stored in snapshots.
     """
 
     __slots__ = (

@@ -92,9 +92,10 @@ def _announcement(line: CommandLine, *, temporary: bool) -> Announcement | None:
 
 
 def _cluster_id_of_image(loaded: LoadedConfig, settings: BrokerSettings) -> str | None:
-    """Return the cluster id from the environment, unless a log directory is already formatted.
+    """Return the cluster id from an environment variable such as `CLUSTER_ID`, or None if there is
+    none or a log directory is already formatted.
 
-    Kafka's container images use their variable only to format empty directories.
+    Kafka's container images also use that variable only to format empty directories.
     """
     if loaded.translation is None or any(map(is_formatted, settings.log_dirs)):
         return None

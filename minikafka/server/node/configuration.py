@@ -23,8 +23,9 @@ class LoadedConfig(NamedTuple):
             of a secret is replaced with its position.
         references: The original text of each value that a config provider resolved. The resolved
             values must never appear in messages.
-        missing_files: The files that image variables name but that do not exist, by key.
-        translation: What else the environment asks for, or None if it has no variable for Kafka.
+        missing_files: The files that environment variables name but that do not exist, by setting.
+        translation: The result of translating the environment variables of Kafka's container
+            images, or None if no such variable is set.
     """
 
     values: dict[str, str]
@@ -52,9 +53,10 @@ class LoadedConfig(NamedTuple):
 
 
 def _require_intact_directories(settings: BrokerSettings) -> None:
-    """Reject a Windows path whose single backslashes a properties file has removed as escapes.
+    """Raise `SettingError` if a data directory looks like a Windows path without its backslashes.
 
-    The node would otherwise store its data in a directory that the user does not expect.
+    A properties file treats single backslashes as escape characters and drops them. The node would
+    then store its data in a directory that the user does not expect.
     """
     paths = [("log.dirs", path) for path in settings.log_dirs]
     for key, path in (*paths, ("metadata.log.dir", settings.metadata_log_dir or "")):

@@ -1,4 +1,6 @@
-"""Does the I/O for a node that is configured by the variables of Kafka's container images."""
+"""File access and logging for a node that is configured through the environment variables of
+Kafka's container images.
+"""
 
 import logging
 import os
@@ -45,7 +47,9 @@ def translate_environment(
     overrides: Mapping[str, str],
     defaults: Mapping[str, str],
 ) -> Translation:
-    """Call `translate` with this machine's files."""
+    """Translate the environment variables of Kafka's container images into a node's settings, and
+    read the files that they refer to from the local file system.
+    """
     sources = Sources(from_file, overrides, defaults, *image_secrets(environ))
     return translate(environ, sources, _LocalFiles())
 
@@ -53,8 +57,11 @@ def translate_environment(
 def prepare(
     translation: Translation, settings: BrokerSettings, announce: Announcement | None
 ) -> Announcement:
-    """Report on the variables, and write the clients' settings. Return an announcement that
-    extends `announce` by telling the tools around a container that the node is ready.
+    """Log warnings about the environment variables. In a container, also write the properties files
+    for local clients, if there are any.
+
+    Return a callback for the moment when the node is ready. It signals readiness to the container's
+    health check and to scripts that watch the log, and then calls `announce`.
     """
 
     def announce_ready(

@@ -16,9 +16,10 @@ SECRETS: Final = "/etc/kafka/secrets"
 
 
 class ImageSecrets(NamedTuple):
-    """The settings that the store variables define.
+    """The settings that come from key store and trust store environment variables, such as
+    `KAFKA_SSL_KEYSTORE_FILENAME`.
 
-    If a variable names a file that does not exist, its key is in `missing` instead of `values`,
+    If a variable names a file that does not exist, the setting is in `missing` instead of `values`,
     with the text `VARIABLE=PATH`. The node fails at startup if a listener needs such a file.
     """
 

@@ -239,8 +239,9 @@ class BrokerLifecycleManager:
         """Return whether the controller and this broker's own metadata agree that the broker's
         registration is gone.
 
-        If only the controller says so, it may belong to an unrelated metadata log. A registration
-        in that log would make the log look like a continuation of this broker's metadata (ADR 39).
+        The controller's error alone is not enough, because that controller may have an unrelated
+        metadata log. If the broker registered there, the unrelated log would look like a
+        continuation of this broker's metadata (ADR 39).
         """
         known = self._image.brokers.get(self._settings.node_id)
         is_registered = known is not None and known.epoch == self.broker_epoch

@@ -1,6 +1,8 @@
-"""Creates the topics and SCRAM users that a node's settings name, before it serves clients.
+"""Creates the topics and SCRAM users that are listed in a node's settings, before the node serves
+clients.
 
-Both are ordinary requests to the active controller, so they work on any node and on existing data.
+The node creates them with ordinary requests to the active controller, so this works on any node,
+and also in a cluster that already has data.
 """
 
 from __future__ import annotations
@@ -42,10 +44,11 @@ _RETRY_S: Final = 0.5
 async def provision(
     settings: BrokerSettings, controller: NodeToControllerChannel, scope: Scope
 ) -> None:
-    """Create the users and the topics. Topics that need more brokers are created in `scope` later.
+    """Create the SCRAM users and the topics that are listed in the node's settings.
 
-    Raises `KafkaError` if the controller rejects a user or a topic, and `SettingError` if the users
-    are malformed.
+    If too few brokers are running for a topic's replication factor, a background task in `scope`
+    creates the topic later. Raises `KafkaError` if the controller rejects a user or a topic, and
+    `SettingError` if the list of users is malformed.
     """
     if passwords := settings.scram_users():
         for mechanism in _scram_mechanisms(settings):
@@ -93,7 +96,9 @@ async def _store_users(
 async def _create(
     controller: NodeToControllerChannel, topics: Sequence[InitialTopic]
 ) -> list[InitialTopic]:
-    """Create the topics that do not exist, and return those that need more brokers."""
+    """Create those of `topics` that do not exist yet. Return the topics that could not be created
+    because too few brokers are running for their replication factor.
+    """
     if not topics:
         return []
     request = CreateTopicsRequest(topics=[_creatable(topic) for topic in topics], timeout_ms=30_000)

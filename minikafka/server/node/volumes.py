@@ -1,4 +1,6 @@
-"""Refuses data directories that the node must not or cannot use, before it writes to them."""
+"""Checks, before the node writes anything, that its data directories are writable and do not hold
+the data of a ZooKeeper-based broker.
+"""
 
 import os
 from collections.abc import Iterator
@@ -16,7 +18,9 @@ def is_formatted(path: str) -> bool:
 
 
 def stored_properties(path: str) -> dict[str, str]:
-    """Return the content of a directory's meta.properties, or nothing if that is unreadable."""
+    """Return the properties in a directory's meta.properties, or an empty dict if the file is
+    missing or unreadable.
+    """
     try:
         return read_properties(f"{path}/{META_PROPERTIES}")
     except (OSError, TextFileError):
@@ -26,8 +30,8 @@ def stored_properties(path: str) -> dict[str, str]:
 def require_usable(settings: BrokerSettings) -> None:
     """Raise `StorageError` if a directory holds a ZooKeeper broker's data or cannot be written.
 
-    A node that has run before only needs its metadata directory. It takes other directories offline
-    if they fail.
+    If the node has run before, only its metadata directory must be writable, because the node takes
+    any other directory offline when it fails.
     """
     metadata = settings.metadata_log_dir or settings.log_dirs[0]
     paths = list(dict.fromkeys((metadata, *settings.log_dirs)))
@@ -55,7 +59,9 @@ def _is_from_zookeeper(path: str) -> bool:
 
 
 def _unwritable(path: str) -> Iterator[str]:
-    """Yield what prevents writing to the directory `path`, or creating it."""
+    """Yield the read-only files and directories that keep this process from creating the data
+    directory `path` or writing to it.
+    """
     nearest = os.path.abspath(path)  # noqa: PTH100  # As above.
     while not os.access(nearest, os.F_OK) and nearest != (parent := os.path.dirname(nearest)):  # noqa: PTH120  # As above.
         nearest = parent

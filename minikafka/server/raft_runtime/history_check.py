@@ -53,13 +53,17 @@ class HistoryConflictError(Exception):
 
 
 class _Fetch(NamedTuple):
-    """A Raft Fetch request in progress, and the position up to which this node knew the metadata
-    log to be committed when the request was created.
+    """A Raft Fetch request in progress, with the state that is needed to check the leader's log.
 
-    The leader must have all records up to that position. If `compared` identifies a local batch,
-    the request is delayed while the leader's copy of that batch is fetched for comparison.
-    `snapshot_offer` is the leader's response to an earlier comparison, for which it no longer had
-    the batch. `must_diverge` means that the leader lacks this node's last, uncommitted batch.
+    Attributes:
+        committed: The position up to which this node knew the metadata log to be committed when it
+            created the request. The leader must have all records up to that position.
+        compared: A local batch to compare with the leader's copy. If it is set, the request is
+            delayed while that copy is fetched.
+        snapshot_offer: The response in which the leader offered a snapshot, because it had already
+            deleted the batch of an earlier comparison.
+        must_diverge: Whether the leader lacks this node's last, uncommitted batch, and must
+            therefore report that the logs diverge.
     """
 
     request: FetchRequest
@@ -188,8 +192,11 @@ class HistoryCheck:
             )
 
     def _check_position(self, node_id: int, data: PartitionData, fetch: _Fetch) -> None:
-        """Raise `HistoryConflictError` if the response to a regular fetch would remove committed
-        records, or would continue a log that the leader does not have.
+        """Raise `HistoryConflictError` if the leader's Fetch response conflicts with this node's
+        log.
+
+        A response conflicts if it would remove committed records, or if it reports no divergence
+        although the leader is known to lack this node's last batch.
         """
         self._leaders_of_past_epochs.clear()
         committed = fetch.committed
@@ -220,8 +227,9 @@ class HistoryCheck:
         and raise `HistoryConflictError` if the logs conflict.
 
         Return the fetch to send next, which is the delayed regular fetch or a fetch of another
-        batch to compare. If no batch can decide the question, return the response in which the
-        leader offered its snapshot. The state machine then fetches that for `check_snapshot`.
+        batch to compare. If the leader has deleted the batches that could show whether the logs
+        match, return the response in which it offered its snapshot. The Raft state machine then
+        fetches the snapshot, and `check_snapshot` examines it.
         """
         data = response.responses[0].partitions[0]
         ours, records = fetch.compared, data.records or b""

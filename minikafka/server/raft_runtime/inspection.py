@@ -29,9 +29,10 @@ _PIECE_BYTES = 2 * METADATA_BATCH_BYTES
 
 
 def inspect_stored(disk: Disk, directory: str) -> CompatibilityCheck:
-    """Inspect the newest snapshot of the metadata log in `directory`, and the batches after it.
+    """Return a `CompatibilityCheck` of the metadata log in `directory`.
 
-    The inspection ends at a corrupt batch, because recovery truncates the log there.
+    The check covers the newest snapshot and the batches after it. It stops at a corrupt batch,
+    because recovery truncates the log there.
     """
     check, offset = CompatibilityCheck({}), 0
     if not disk.exists(directory):
@@ -47,8 +48,10 @@ def inspect_stored(disk: Disk, directory: str) -> CompatibilityCheck:
 
 
 def inspect_snapshot(end_offset: int, snapshot: Snapshot) -> CompatibilityCheck:
-    """Inspect a snapshot. One that ends at offset 0 has only bootstrap records, which are not part
-    of the metadata until a leader has written them to the log.
+    """Return a `CompatibilityCheck` of the records in a metadata snapshot.
+
+    The records of a snapshot that ends at offset 0 are skipped. They are bootstrap records, which
+    are not part of the metadata until a leader has written them to the log.
     """
     check = CompatibilityCheck({KRAFT_VERSION: snapshot.kraft_version})
     if end_offset > 0:
@@ -68,9 +71,10 @@ def _inspect_segment(check: CompatibilityCheck, disk: Disk, path: str, offset: i
 
 
 def inspect_batches(check: CompatibilityCheck, data: Buffer, offset: int) -> int:
-    """Inspect the batches in `data` from `offset` on, and return the size of all complete batches.
+    """Add the metadata records in `data` to `check`, skipping batches that end before `offset`.
 
-    Raises `CorruptRecordError` at a corrupt batch.
+    Return the number of bytes in `data` that belong to complete batches. Raises
+    `CorruptRecordError` at a corrupt batch.
     """
     view, end = memoryview(data), 0
     for position, header in walk(data):

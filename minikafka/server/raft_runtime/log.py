@@ -331,9 +331,9 @@ class RaftLog:
         """Replace the metadata log with the snapshot that was fetched from the leader, and return
         the decoded snapshot. The log then starts at the snapshot's end offset.
 
-        If `is_needed` returns False for the snapshot, discard the snapshot and return None. The log
-        is then unchanged, as it is if that function raises an exception or if the snapshot is
-        corrupt (`ValueError`).
+        If `is_needed` returns False for the snapshot, discard the snapshot, leave the log unchanged
+        and return None. The log also stays unchanged if `is_needed` raises an exception, or if the
+        snapshot is corrupt, which raises `ValueError`.
         """
         part, self._partial_snapshot = self._partial_snapshot, None
         assert part is not None, "the snapshot's chunks must be written first"

@@ -76,7 +76,7 @@ class RaftManager:
 
     `controller` is None on a broker-only node. `image` holds the committed metadata,
     `channel_builder` connects to controllers, and `disk` is dedicated to the metadata log.
-    `has_joined` is set once the node has caught up, and so supports the cluster's feature levels.
+    `has_joined` is set once the node has caught up, which proves that it can use the metadata.
 
     An `OSError` from the log is fatal to the node. `append` raises it directly, and elsewhere it
     fails a task in `scope`. Callers that are waiting for a commit get `NOT_CONTROLLER`.

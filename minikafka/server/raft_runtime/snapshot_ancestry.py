@@ -1,8 +1,9 @@
 """Estimates whether a leader's snapshot derives from this node's metadata (ADR 39).
 
-A snapshot does not identify its ancestors. If this node's log does not reach the snapshot's last
-batch, only indirect evidence is left. A broker's epoch is the offset of its registration. Topic,
-directory and incarnation ids are random, so a shared id shows a common history.
+A snapshot does not say which log it was built from. If this node's log does not reach the
+snapshot's last batch, there are only two kinds of indirect evidence. A broker's epoch is the offset
+of its registration, so this node's log must have the same registration at that offset. Topic,
+directory and incarnation ids are random, so an id that both sides have shows a common history.
 """
 
 from __future__ import annotations
@@ -23,12 +24,14 @@ def find_unrelated_history(
     node_id: int,
     reusable_directories: set[UUID],
 ) -> str | None:
-    """Return evidence that `snapshot` belongs to another history, or None if there is none.
+    """Return a message that explains why `snapshot` comes from a metadata log that is unrelated to
+    this node's log, or None if nothing indicates that.
 
     Args:
-        committed: This node's metadata as far as it is known to be committed.
-        latest: This node's metadata at the end of its log, which may be committed too.
-        reusable_directories: The directory ids of the other dynamic voters. They prove nothing,
+        committed: This node's metadata up to the last offset that it knows to be committed.
+        latest: This node's metadata at the end of its log. The leader may have committed more of
+            the log than this node knows.
+        reusable_directories: The directory ids of the other dynamic voters. They are ignored,
             because a replacement disk may have been formatted with the same id.
     """
     registered = {broker.incarnation_id for broker in committed.brokers.values()}

@@ -164,7 +164,9 @@ def prepare_storage(
 
 
 def read_bootstrap(disk: Disk, metadata_directory: str) -> list[MetadataRecord]:
-    """Return the cluster's first metadata records that formatting has stored, if there are any."""
+    """Return the bootstrap metadata records that were stored when the metadata directory was
+    formatted, or an empty list if there are none.
+    """
     try:
         return [decode_record(value)[0] for value in _bootstrap_values(disk, metadata_directory)]
     except ProtocolError as error:
@@ -185,9 +187,10 @@ def _bootstrap_values(disk: Disk, metadata_directory: str) -> Sequence[Buffer]:
 
 
 def _require_supported(settings: BrokerSettings, disk: Disk, metadata_directory: str) -> None:
-    """Raise `StorageError` if this version cannot use the stored metadata.
+    """Raise `StorageError` if this version of minikafka cannot use the stored metadata.
 
-    The bootstrap records count only as long as this node might write them to the metadata log.
+    The bootstrap records are checked only on a controller whose log has no metadata.version yet,
+    because only such a node might still write them to the log.
     """
     check = inspect_stored(disk, f"{metadata_directory}/{METADATA_LOG}")
     if settings.is_controller and METADATA_VERSION not in check.levels:
@@ -284,7 +287,7 @@ def _first_metadata(
 ) -> FirstMetadata | None:
     """Return the initial records and voters with which a sole voter formats its metadata directory.
 
-    Any other node stores none, because it does not know which feature levels its peers support.
+    Return None for any other node, because it does not know which feature levels its peers support.
     """
     if not is_sole_voter(settings):
         return None

@@ -99,8 +99,9 @@ class FetchSession(FetchedPartitions):
 class FetchSessionCache:
     """A broker's fetch sessions, limited by `max.incremental.fetch.session.cache.slots`.
 
-    `implicit` holds the sessions of consumers that ask for none. They have the same number of slots
-    to themselves, so that they never displace a session that a client has asked for.
+    `implicit` is a separate cache of the same size, for the sessions that the broker keeps on
+    behalf of consumers that do not use fetch sessions. These never evict a session that a client
+    has requested.
     """
 
     __slots__ = ("_by_id", "_random", "_slots", "implicit")

@@ -29,8 +29,8 @@ class PartitionFetch(RequestedPartition):
 
     It also remembers the high watermark and log start offset that were last sent to the client.
     `has_read_all` is true if the last read found no more data for this client. `log_start_offset`
-    is the follower's own log start offset. In an implicit session, `quiet_response` is the
-    partition's encoded response for as long as the partition is not dirty.
+    is the follower's own log start offset. In an implicit session, `quiet_response` caches the
+    partition's encoded response until the partition or the client's request for it changes.
     """
 
     __slots__ = (
@@ -102,7 +102,7 @@ class FetchedPartitions:
                 self.add(topic, wanted)
 
     def add(self, topic: FetchTopic, wanted: FetchPartition) -> PartitionFetch:
-        """Add or update one partition of a request, and return it."""
+        """Add or update the entry for one partition of a Fetch request, and return the entry."""
         key = key_of(topic.topic, topic.topic_id, wanted.partition)
         fetch = self.entries.get(key)
         if fetch is None:

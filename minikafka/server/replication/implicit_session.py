@@ -40,10 +40,11 @@ class RepeatedPartitionError(Exception):
 
 
 class SessionTopic:
-    """The partitions of one topic in the last request of an implicit session.
+    """The partitions of one topic in the last Fetch request of an implicit session.
 
-    `entries` holds their bytes and `fetches` the partitions themselves, both in the order of the
-    request. `response` caches the topic's encoded response while none of the partitions is dirty.
+    `entries` holds the partitions as they were encoded in the request, and `fetches` holds them
+    decoded, both in request order. `response` caches the topic's encoded response until one of the
+    partitions changes.
     """
 
     __slots__ = ("around", "by_entry", "entries", "fetches", "response", "split", "traffic")
@@ -60,10 +61,10 @@ class SessionTopic:
 
 
 class ImplicitSession(FetchedPartitions):
-    """The partitions of the last Fetch request on one connection.
+    """A fetch session that the broker keeps for a consumer that does not use fetch sessions. It
+    holds the partitions of the last Fetch request on the consumer's connection.
 
-    `topics` maps the bytes of each topic's name or id to its partitions, in the order of the
-    request.
+    `topics` maps each topic's name or id, as bytes, to its partitions, in request order.
     """
 
     __slots__ = ("_by_id", "_request", "last_used_ms", "terms", "topics", "weight")
@@ -79,10 +80,11 @@ class ImplicitSession(FetchedPartitions):
         self._by_id = params.api_version >= VERSION_OF_TOPIC_IDS
 
     def take_request(self, request: PackedTopics) -> None:
-        """Make the partitions of a request the partitions of this session.
+        """Replace this session's partitions with the partitions of a new Fetch request.
 
-        A partition becomes dirty if its entry differs from the previous request. If this method
-        raises `RepeatedPartitionError`, the session must be closed.
+        A partition is marked dirty, so that it is read again, if its entry differs from the one in
+        the previous request. If this method raises `RepeatedPartitionError`, the caller must close
+        the session.
         """
         self._request = request
         before = self.topics
@@ -127,8 +129,8 @@ class ImplicitSession(FetchedPartitions):
         entries: tuple[bytes, ...],
         named: set[bytes],
     ) -> None:
-        """Decode the entries of a topic that are new, and forget the partitions that the request no
-        longer names.
+        """Decode a topic's partition entries that differ from those in the previous Fetch request,
+        and remove the partitions that the new request omits.
         """
         gone = [*filterfalse(named.__contains__, by_entry)]
         replaced = {by_entry.pop(entry).key for entry in gone}
@@ -145,7 +147,9 @@ class ImplicitSession(FetchedPartitions):
             self.forget(key)
 
     def name_of(self, fetch: PartitionFetch) -> bytes:
-        """Return the key of a partition's topic in `topics`."""
+        """Return the id or name of a partition's topic as bytes, for use as a key in
+        `self.topics`.
+        """
         return fetch.topic_id.bytes if self._by_id else fetch.topic.encode()
 
     def in_request_order(self, names: Container[bytes]) -> list[PartitionFetch]:
@@ -169,16 +173,22 @@ class ImplicitSession(FetchedPartitions):
         return [*filter(dirty.__contains__, self.in_request_order({*map(self.name_of, dirty)}))]
 
     def move_to_end(self, fetch: PartitionFetch) -> None:
-        """Do nothing, because each request determines the order of reading."""
+        """Do nothing. An implicit session does not rotate its partitions, because it reads them in
+        the order of each Fetch request.
+        """
 
     def end_wait(self, waiting: DelayedOperation) -> None:
-        """Record that the request is no longer waiting for data, and keep watching."""
+        """Record that the Fetch request is no longer waiting for data. The session keeps watching
+        its partitions for changes.
+        """
         self.waiting = None
 
 
 def terms_of(params: FetchParams) -> tuple[object, ...]:
-    """Return everything about a request, apart from its partitions, that the response for a
-    partition without new records depends on. A session serves only requests with equal terms.
+    """Return the fetch parameters that a session's cached responses depend on: the API version, the
+    isolation level and the client's permissions.
+
+    An implicit session can be reused only by a request for which these are the same.
     """
     caller = params.caller
     access = None if caller is None else (caller.principal, caller.acl_generation)
@@ -211,7 +221,8 @@ class ImplicitSessionCache:
     def session_for(
         self, connection: Connection, request: PackedTopics, params: FetchParams, now_ms: int
     ) -> ImplicitSession | None:
-        """Return the connection's session, updated to the partitions of a request.
+        """Return the connection's implicit session, after creating it if necessary and replacing
+        its partitions with those of `request`.
 
         Return None if the request must be served without a session, because the cache is full or
         the request names a partition twice.
@@ -251,10 +262,11 @@ class ImplicitSessionCache:
         return session
 
     def _make_room(self, weight: int, now_ms: int) -> bool:
-        """Evict idle sessions until a session of this weight fits, and return whether it does.
+        """Evict idle sessions until the cache has space for a session of size `weight`, and return
+        whether that succeeded.
 
-        Sessions in use are never evicted, so that too many consumers do not take turns at building
-        sessions that none of them can use.
+        Sessions in use are never evicted. With more consumers than slots, they would otherwise keep
+        evicting each other's sessions before any could be reused.
         """
         while len(self._by_connection) >= self._slots or self.weight + weight > MAX_TOTAL_WEIGHT:
             not_waiting = (each for each in self._by_connection.items() if each[1].waiting is None)

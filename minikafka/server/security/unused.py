@@ -37,9 +37,10 @@ _NEED_PEERS: Final = (options.CRL_LOCATION, "ssl.trustmanager.", "ssl.truststore
 
 
 def unused_options(settings: BrokerSettings) -> list[str]:
-    """Return the names of the security settings, JVM options and missing files without effect.
+    """Return the names of the security settings and JVM options that have no effect on this node,
+    and of the key store or trust store files that are missing but not needed.
 
-    The node's listeners must already have accepted `settings`.
+    Call this only after the node's listeners have been configured successfully from `settings`.
     """
     names = {*(each.name for each in settings.listeners), *outgoing_listeners(settings)}
     protocols = {name: security_protocols(settings)[name] for name in names}
@@ -94,7 +95,9 @@ def _uses(config: SslConfig, key: str, settings: BrokerSettings, given: str) -> 
 
 
 def _mechanisms(settings: BrokerSettings, listener: str) -> set[str]:
-    """Return the mechanisms that a listener offers or with which this node connects to it."""
+    """Return the SASL mechanisms that a listener offers. For the controller listener, also include
+    the mechanism with which this node connects to controllers.
+    """
     found = {*settings.of_listener(listener, "sasl.enabled.mechanisms")}
     if listener == settings.controller_listener_names[0].lower():
         found.add(settings.sasl_mechanism_controller_protocol)

@@ -113,9 +113,11 @@ def _validate_change(
     altered: Mapping[str, str],
     validate: Callable[[Mapping[str, str]], None],
 ) -> None:
-    """Validate `altered`, except for the configs that were already invalid and have not changed.
+    """Validate the configs in `altered`, skipping those that were already invalid in `current` and
+    have not changed.
 
-    Another version has stored those, and they must not block changes to other configs.
+    Such values were stored by another version of minikafka, and must not block changes to other
+    configs.
     """
     valid, checked = dict(current), dict(altered)
     while valid:

@@ -121,7 +121,10 @@ class Setting(Generic[T]):
         return parsed
 
     def accepts(self, text: str) -> bool:
-        """Return whether `text` is a valid value. A newer version may have stored other values."""
+        """Return whether `text` is a valid value for this setting.
+
+        A stored value can be invalid if a newer version of minikafka wrote it.
+        """
         try:
             self.parse(text)
         except SettingError:

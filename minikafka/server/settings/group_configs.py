@@ -67,7 +67,11 @@ class GroupConfigs:
         return value if lowest is None else max(value, int(broker.value(lowest)))
 
     def value(self, group_id: str, key: str) -> Any:
-        """Return the value of a group's config that has no limits and no dynamic default."""
+        """Return a group's value for the config `key`, or the default if the group does not set it.
+
+        Use this only for configs that have no broker-defined minimum or maximum, and whose default
+        cannot be changed at runtime.
+        """
         return group_value(key, self._source.group_configs(group_id), self._broker)
 
     def delivery(self, group_id: str) -> DeliveryConfig:

@@ -1,4 +1,6 @@
-"""Builds values for `sasl.jaas.config`, in which any name or password stays a single word."""
+"""Builds values for `sasl.jaas.config`, and quotes names and passwords so that any characters in
+them are parsed correctly.
+"""
 
 import re
 from collections.abc import Mapping
@@ -14,7 +16,9 @@ _LOGIN_MODULES: Final = {
 
 
 def jaas_entry(mechanism: str, options: Mapping[str, str]) -> str:
-    """Return the entry for the mechanism's login module with the given options."""
+    """Return a JAAS entry that names the login module of a SASL mechanism and has the given
+    options.
+    """
     pairs = "".join(f" {_word(key)}={_quoted(text)}" for key, text in options.items())
     return f"{JAVA_PACKAGE}{_LOGIN_MODULES[mechanism.partition('-')[0]]} required{pairs};"
 

@@ -44,9 +44,10 @@ ALONE: Final = {
 
 
 def internal_replication(brokers: int) -> dict[str, str]:
-    """Return the replication of the internal topics for a node without a configuration file.
+    """Return the default replication settings of the internal topics in a cluster of `brokers`
+    brokers. They apply to a node that has no configuration file.
 
-    A cluster of at least three brokers uses Kafka's defaults.
+    With three or more brokers the result is empty, so Kafka's defaults apply.
     """
     return {} if brokers >= 3 else {key: replicated(brokers)[key] for key in ALONE}
 

@@ -33,8 +33,9 @@ def parse_properties(text: str) -> dict[str, str]:
     used.
 
     Raises PropertiesError for an incomplete Unicode escape, for control characters, for a known key
-    with stray characters such as quotes, braces or non-breaking spaces, and for a value that has
-    swallowed the line of a secret. The message gives a line number, but never quotes the line.
+    with stray characters such as quotes, braces or non-breaking spaces, and for a value that
+    accidentally includes another line that sets a secret. The message gives a line number, but
+    never quotes the line.
     """
     pairs = {}
     for number, line in _logical_lines(text):
@@ -67,10 +68,10 @@ def _escape(text: str, special: str) -> str:
 
 
 def printable_keys(pairs: Mapping[str, str]) -> dict[str, str]:
-    """Return the text with which messages may refer to each key of a properties file.
+    """Map each key of a properties file to a text that is safe to show in messages.
 
-    If a line break has strayed into a secret, the rest of that secret is parsed as a key. A key
-    that does not look like a setting is therefore described by its position.
+    If a secret contains an accidental line break, the rest of the secret is parsed as a key. A key
+    that does not look like a setting is therefore hidden, and described by its position.
     """
     shown, position = {}, "at the start"
     for key, value in pairs.items():

@@ -41,8 +41,8 @@ class TopicSettings(TopicKeys):
         The order of precedence is the topic's overrides, the per-broker dynamic configs, the
         cluster-wide dynamic configs (KIP-226), and the broker's static settings.
 
-        A stored value that only a newer version understands is skipped. If it decides which records
-        are kept, the topic gets no cleanup policy, so that it keeps them all.
+        A stored value that only a newer version understands is skipped. If that value belongs to a
+        retention or compaction config, the topic gets no cleanup policy, so no records are deleted.
         """
         held: dict[str, Any] = {}
         keeps_all = False

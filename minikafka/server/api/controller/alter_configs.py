@@ -1,8 +1,8 @@
 """Handler of IncrementalAlterConfigs (key 44) and AlterConfigs (key 33) on a controller listener.
 
-No broker knows the files of a controller-only node, so the node validates changes to its own
-settings itself, such as a new key store. It does so even if it is not the active controller. A
-client can therefore validate a change on the affected node and then send it to the active one.
+A controller-only node validates changes to its own settings, such as a new key store, because no
+broker can read that node's files. It does so even if it is not the active controller. A client can
+therefore validate a change on the affected node and then send the change to the active controller.
 """
 
 from __future__ import annotations
@@ -28,7 +28,11 @@ from minikafka.server.settings.alter import Operation
     checks=ALTER_CONFIGS,
 )
 async def alter_configs(context: ControllerContext, request: Any) -> Message:
-    """Validate the change to this node's own settings, and execute the valid changes."""
+    """Handle a request that alters configs, by passing its changes to the controller.
+
+    A change to this node's own settings is validated here first. If it is invalid, it gets an
+    error, and only the other changes are passed on.
+    """
     own = (BROKER_RESOURCE, str(context.services.node_id))
     positions = [
         position

@@ -147,8 +147,10 @@ def describe_streams_groups(
 def update_topology_description(
     context: RequestContext, request: StreamsGroupTopologyDescriptionUpdateRequest
 ) -> None:
-    """Raise UNSUPPORTED_VERSION, as Kafka does unless a Java plugin stores the descriptions
-    (KIP-1331). Members send a description only if a heartbeat response requests one.
+    """Reject a StreamsGroupTopologyDescriptionUpdate request with UNSUPPORTED_VERSION.
+
+    Kafka does the same unless it has a Java plugin that stores topology descriptions (KIP-1331).
+    Members send this request only if a heartbeat response asks for it.
     """
     require_protocol(context, _PROTOCOL, STREAMS_VERSION)
     raise KafkaError(

@@ -58,8 +58,8 @@ def refuse_fetch(
 ) -> FetchResponse:
     """Build a Fetch response that reports `error` at the top level (since v7).
 
-    Versions that use topic names also report the error for each partition, unless it is a fetch
-    session error or the request is too wide for that.
+    Versions that use topic names also repeat the error for each partition, unless it is a fetch
+    session error or the request names more than `MAX_PARTITIONS` partitions.
     """
     # An implicit session may be left half updated if its request fails.
     context.services.fetch_sessions.implicit.remove(context.exchange.connection)
@@ -108,9 +108,11 @@ def fetch(context: RequestContext, request: FetchRequest) -> Result:
 
 
 def _are_too_many(context: RequestContext, params: FetchParams, partition_count: int) -> bool:
-    """Return whether a number of partitions is too large for a session or for a single step.
+    """Return whether a fetch has too many partitions to keep in a fetch session or to read in one
+    event loop iteration.
 
-    A follower may always have as many partitions as this broker, because it needs its session.
+    The limit is `MAX_PARTITIONS`. A follower depends on its fetch session, so it may exceed the
+    limit, up to the number of replicas on this broker.
     """
     return partition_count > MAX_PARTITIONS and (
         params.replica_id == CONSUMER or partition_count > len(context.services.replicas)
@@ -120,7 +122,7 @@ def _are_too_many(context: RequestContext, params: FetchParams, partition_count:
 def _partitions_of(
     context: RequestContext, request: FetchRequest, params: FetchParams
 ) -> tuple[FetchedPartitions, bool]:
-    """Return the partitions that a request reads, and whether the request is incremental."""
+    """Return the partitions that a Fetch request reads, and whether it is an incremental fetch."""
     sessions, now_ms = context.services.fetch_sessions, context.now_ms()
     topics: object = request.topics
     if (
@@ -137,7 +139,9 @@ def _partitions_of(
 
 
 def _fetch_wide(context: RequestContext, request: FetchRequest, params: FetchParams) -> Steps[None]:
-    """Serve a request that has too many partitions for a session or for one step."""
+    """Serve a Fetch request that names more than `MAX_PARTITIONS` partitions, without a fetch
+    session. The partitions are examined over several event loop iterations.
+    """
     context.services.fetch_sessions.remove(request.session_id)
     if request.session_epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
         raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
@@ -153,8 +157,10 @@ def _start(
     is_incremental: bool,
     encoded_topics: Sequence[bytes] = (),
 ) -> None:
-    """Read the partitions, and respond now or after waiting. The response ends with
-    `encoded_topics`.
+    """Read the partitions and send the Fetch response, after waiting for records if necessary.
+
+    `encoded_topics` holds topic responses that were encoded in advance. They are appended to the
+    response.
     """
     services = context.services
 

@@ -72,9 +72,11 @@ def fetch_response(
 def by_topic(
     answers: Iterable[tuple[PartitionFetch, Any]], new_array: Callable[[], Any]
 ) -> list[FetchableTopicResponse]:
-    """Group the responses of partitions by topic, in the order of the topics' first partitions.
+    """Group the per-partition results of a Fetch response by topic. Topics are listed in the order
+    in which they first occur in `answers`.
 
-    Each response is a `PartitionData`, or may be its bytes if `new_array` is `EncodedArray`.
+    `new_array` creates each topic's list of partitions. Each result is a `PartitionData`. If
+    `new_array` is `EncodedArray`, a result may also be already encoded as bytes.
     """
     topics: dict[object, FetchableTopicResponse] = {}
     for fetch, data in answers:
@@ -91,9 +93,10 @@ def by_topic(
 def _with_quiet_partitions(
     session: ImplicitSession, answers: dict[PartitionFetch, PartitionData], version: int
 ) -> list[Any]:
-    """Return the topics of a response that names every partition of an implicit session.
+    """Build the topic list of a Fetch response that covers all partitions of an implicit session.
 
-    `answers` has the partitions that were read. Each other partition repeats its last response.
+    `answers` holds the results of the partitions that were read for this request. For all other
+    partitions, the cached result from the previous response is reused.
     """
     encode = compile_element_encoder(FetchResponse, PartitionData, version)
     busy: dict[SessionTopic, FetchableTopicResponse] = {}
@@ -129,7 +132,9 @@ def _responses(
 
 
 def _encode(topic: SessionTopic) -> bytes:
-    """Encode and cache the response for a topic whose partitions are all quiet."""
+    """Encode and cache one topic of a Fetch response by joining the cached results of its
+    partitions. None of the partitions may have new records or other changes.
+    """
     before, after = topic.around
     topic.response = b"".join((before, *map(_quiet_response, topic.fetches), after))
     return topic.response

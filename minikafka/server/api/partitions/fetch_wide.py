@@ -1,8 +1,9 @@
-"""Narrows down a Fetch request that names more partitions than can be read in one step (ADR 41).
+"""Reduces a very large Fetch request to the number of partitions that the broker can read in one
+event loop iteration (ADR 41).
 
-Such a *wide* request is examined in small steps. At most `MAX_PARTITIONS` of its partitions, those
-with records or errors first, then take part in an ordinary fetch. The responses of the others have
-no records, and are encoded in advance.
+The partitions of such a *wide* request are examined a few at a time. At most `MAX_PARTITIONS` of
+them are then fetched as usual, and partitions with records or errors are preferred. The remaining
+partitions get results without records, which are encoded in advance.
 """
 
 from __future__ import annotations
@@ -54,8 +55,11 @@ def width_of(request: FetchRequest) -> int:
 def narrow_down(
     request: FetchRequest, reader: PartitionReader, params: FetchParams
 ) -> Steps[tuple[FetchedPartitions, list[bytes]]]:
-    """Return the partitions of a wide request to fetch, and the encoded topics that hold the
-    responses of all its other partitions.
+    """Choose at most `MAX_PARTITIONS` partitions of a very large Fetch request to read records
+    from.
+
+    Return the chosen partitions, and the encoded topic responses for all remaining partitions.
+    Those responses contain no records.
     """
     named = yield from _without_repeats(request)
     others = _EncodedResponses(params.api_version)
@@ -96,7 +100,7 @@ def _without_repeats(request: FetchRequest) -> Steps[list[tuple[FetchTopic, Fetc
 
 
 class _EncodedResponses:
-    """Encodes the results of partitions that have no records, a few hundred at a time."""
+    """Encodes the Fetch results of partitions that return no records, a few hundred at a time."""
 
     def __init__(self, version: int) -> None:
         self._encode = compile_element_encoder(FetchResponse, FetchableTopicResponse, version)

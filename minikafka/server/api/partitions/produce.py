@@ -11,7 +11,8 @@ own partition instead of the whole request.
 A request with acks=0 gets no response. If it fails, the broker closes the connection so that the
 client notices.
 
-A request whose batches take long to validate appends the rest of them in time slices (ADR 41).
+If validating a request's batches takes long, the broker appends the remaining batches in time
+slices and serves other clients in between (ADR 41).
 """
 
 from __future__ import annotations
@@ -121,8 +122,8 @@ def _batches(request: ProduceRequest) -> Batches:
 
 
 def _copied(batches: Batches) -> Batches:
-    """Copy batches that are needed after the handler has returned, when the connection reuses the
-    request's buffer.
+    """Copy batches out of the request's buffer, which the connection reuses after the handler
+    returns.
     """
     return {key: batch and memoryview(bytearray(batch)) for key, batch in batches.items()}
 
@@ -219,7 +220,11 @@ def _append_one(
 def _acknowledge(
     context: RequestContext, request: ProduceRequest, results: ProduceResults
 ) -> ProduceResponse | None:
-    """Return the response, or send it once the batches are replicated and flushed as required."""
+    """Complete a Produce request whose batches have been appended.
+
+    Return the response if it is ready now. If the batches must first be replicated or flushed,
+    return None and send the response later. With acks=0 there is no response.
+    """
     acks = request.acks
     required_offsets: dict[Partition, int] = {}
     failure = None

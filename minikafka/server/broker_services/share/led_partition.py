@@ -248,7 +248,7 @@ class LedSharePartition:
             self._must_verify = True
 
     def _archive_failed(self, state: SharePartition, count: int) -> None:
-        """Archive `count` records whose dead letters have been written or given up on."""
+        """Archive `count` failed records whose dead letters have been written or abandoned."""
         state.archive_failed(count)
         self._store_releases()
         self._wake()

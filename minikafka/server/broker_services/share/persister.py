@@ -57,8 +57,10 @@ class _Call:
 
 
 def _element_count(call: _Call) -> int:
-    """Return the elements of a call: its topic, its partition and its batches, each of which counts
-    once more for every 256 bytes of the group id.
+    """Return how much a call to the share coordinator adds to the element count of a request.
+
+    The call's topic, its partition and each of its state batches count as one element. That total
+    is added again for every 256 bytes in the group id.
     """
     weight = 1 + len(call.key.group_id.encode()) // STRING_BYTES_PER_ELEMENT
     return weight * (2 + len(getattr(call.data, "state_batches", ())))

@@ -189,7 +189,10 @@ def delete_acls(
 
 
 def _examined_count(state: ControllerState, wanted: DeleteAclsFilter) -> int:
-    """Return about how many ACLs a filter is compared with. Only resource names have an index."""
+    """Estimate how many ACLs must be examined to apply a DeleteAcls filter.
+
+    ACLs are indexed only by resource name, so a filter without a name examines all of them.
+    """
     acls, name = state.image.acls, wanted.resource_name_filter
     if name is None:
         return len(acls)

@@ -96,8 +96,9 @@ class ProducerStates:
         Pass the guard to `check_guard` after the coordinator has confirmed the transaction. Return
         None if the transaction is already open in this partition and needs no verification.
 
-        None is also returned for an old epoch, which `check_guard` rejects. The coordinator may no
-        longer know the id of such a producer, and would not report that it was fenced.
+        None is also returned for an outdated producer epoch, so that `check_guard` rejects it
+        directly. The coordinator may have forgotten that producer id, and would then not report
+        that the producer was fenced.
         """
         entry = self.entries.get(producer_id)
         if self.is_in_transaction(producer_id, epoch) or (entry and epoch < entry.epoch):

@@ -31,8 +31,8 @@ NO_COPY: Final[KeyAndValue] = (None, None)
 class FailedRecords(NamedTuple):
     """An inclusive range of offsets whose records need dead letters.
 
-    `reason` is None for records that an earlier leader has given up on, because the share
-    coordinator does not store the reason.
+    `reason` says why the records failed. It is None if they failed under an earlier partition
+    leader, because the share coordinator does not store the reason.
     """
 
     first_offset: int
@@ -42,7 +42,7 @@ class FailedRecords(NamedTuple):
 
 
 class Source(NamedTuple):
-    """The share partition in which records have failed, and its limit on deliveries."""
+    """The share partition that failed records come from, and its group's delivery count limit."""
 
     topic: str
     partition: int

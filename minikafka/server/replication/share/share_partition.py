@@ -90,7 +90,7 @@ class AcquireRequest(NamedTuple):
 class StateUpdate(NamedTuple):
     """A change of a share partition's state that is to be written to the share coordinator.
 
-    `archiving_count` is the number of `batches` whose records then need dead letters.
+    `archiving_count` is the number of offset ranges that need dead letters after that write.
     """
 
     start_offset: int
@@ -105,7 +105,7 @@ class SharePartition:
     `in_flight` tracks the state of each record, and `written_start_offset` is the start offset that
     the share coordinator last stored. `given_up` collects the offset ranges that were archived
     because they reached the delivery count limit, until the caller removes them. `failed` lists the
-    records whose dead letters are due, because they are stored as archiving.
+    records that the coordinator has stored as `ARCHIVING`, whose dead letters can now be written.
     """
 
     __slots__ = (
@@ -238,7 +238,7 @@ class SharePartition:
     def follow_log_start(self, log_start_offset: int, config: DeliveryConfig) -> None:
         """Drop the records below the log start offset, unless they may still need a dead letter.
 
-        Archiving records are kept, and so are acquired ones if the group has a dead-letter topic.
+        `ARCHIVING` records are kept. So are `ACQUIRED` ones if the group has a dead-letter topic.
         """
         in_flight = self.in_flight
         if log_start_offset > in_flight.start_offset:

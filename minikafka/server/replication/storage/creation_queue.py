@@ -68,9 +68,10 @@ class LogCreationQueue:
 
 
 class UnusableNames:
-    """The replicas whose logs were not created because the file system cannot hold their names.
+    """Tracks the partitions whose logs could not be created because the file system rejected their
+    directory names.
 
-    `reasons` maps each of them to the message for its clients.
+    `reasons` maps each of these partitions to the error message that clients receive.
     """
 
     def __init__(self, queue: LogCreationQueue) -> None:
@@ -79,7 +80,9 @@ class UnusableNames:
         self._last_logged_topic = ""
 
     def add(self, key: TopicPartition, error: UnusableNameError) -> None:
-        """Record a refusal, and log it once for all partitions of the topic."""
+        """Record that the file system rejected a partition's directory name. The error is logged
+        once per topic instead of once per partition.
+        """
         if key not in self.reasons and key[0] != self._last_logged_topic:
             self._last_logged_topic = key[0]
             advice = "Delete the topic and choose another name."
@@ -91,7 +94,9 @@ class UnusableNames:
             self._last_logged_topic = ""
 
     def retry(self) -> None:
-        """Queue the logs for creation again, because deleted logs may have freed their names."""
+        """Try again to create the logs whose directory names were rejected. Deleting another log
+        may have made such a name available.
+        """
         if self.reasons:
             self._queue.waiting.update(dict.fromkeys(self.reasons))
             self._queue.run()

@@ -14,7 +14,7 @@ _IPV6_BLOCK: Final = re.compile(r"(\[)?(?=.*:)[0-9a-fA-F:.]{2,45}(?(1)\])/[0-9]{
 
 
 class ClientAddress:
-    """The IP address of a client, as ACLs see it."""
+    """A client's IP address, normalized for comparison with the hosts in ACLs."""
 
     __slots__ = ("_text",)
 

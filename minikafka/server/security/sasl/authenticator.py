@@ -61,8 +61,8 @@ class Reply(NamedTuple):
 
     Attributes:
         frame: The response to send to the client, if any.
-        failure: The reason why the authentication has failed. Only one reply of a connection has
-            it, which for an invalid OAuth token comes before the last reply.
+        failure: The reason why the authentication has failed. It is set in at most one reply per
+            connection. For an invalid OAuth token, that is the reply with the error challenge.
         is_last: Whether the connection must be closed.
         needs_error_response: Whether the caller must build an ILLEGAL_SASL_STATE response, because
             the request belongs to an ordinary API.
@@ -200,7 +200,11 @@ class SaslAuthenticator:
         return Reply(_encoded(header, response), self._failure_in(challenge))
 
     def _failure_in(self, challenge: bytes) -> str | None:
-        """Return the reason for an error challenge, which the client may never acknowledge."""
+        """Return the reason for the failure if `challenge` is an `ErrorChallenge`, or else None.
+
+        The failure is reported now, because the client may never acknowledge the challenge.
+        `_refuse` then does not report it again.
+        """
         if not isinstance(challenge, ErrorChallenge):
             return None
         self._has_reported_failure = True

@@ -108,7 +108,9 @@ class MechanismConfig:
         return declared.parse(text)
 
     def is_set(self, key: str) -> bool:
-        """Return whether `value` returns a configured value for `key`, instead of the default."""
+        """Return whether the setting `key` is explicitly configured for this SASL mechanism, for
+        its listener or for the whole node.
+        """
         prefixes = (self.prefix, f"listener.name.{self.listener.lower()}.", "")
         return any(prefix + key in self._settings.originals for prefix in prefixes)
 
@@ -136,7 +138,9 @@ class MechanismConfig:
                 raise self.error(str(error)) from None
 
     def _require_allowed(self, module: str) -> None:
-        """Enforce the system properties with which operators restrict Kafka's login modules."""
+        """Raise `SecurityConfigError` if the JVM system properties that list the allowed or
+        disallowed JAAS login modules forbid `module`.
+        """
         name = (
             _ALLOWED_MODULES if _ALLOWED_MODULES in self.system_properties else _DISALLOWED_MODULES
         )

@@ -56,7 +56,8 @@ class ProviderKeys:
         self._is_wanted = asyncio.Event()
 
     def endpoint_for(self, config: MechanismConfig) -> Endpoint:
-        """Return the provider's endpoint with the current TLS options of a JAAS entry.
+        """Return the OAuth provider's JWKS endpoint, set up with the TLS options of the JAAS entry
+        in `config`.
 
         Raises `SecurityConfigError` if those options are unusable.
         """

@@ -99,7 +99,11 @@ def accepts_unsigned_tokens(config: MechanismConfig) -> bool:
 
 
 def unverified_claims(config: MechanismConfig) -> list[str]:
-    """Return which of "audience" and "issuer" a validator of signed tokens has no value for."""
+    """Return the token claims, out of "audience" and "issuer", that have no expected value
+    configured.
+
+    The list is empty unless the mechanism is OAUTHBEARER with signed tokens.
+    """
     if config.mechanism != "OAUTHBEARER" or accepts_unsigned_tokens(config):
         return []
     return [
@@ -108,10 +112,11 @@ def unverified_claims(config: MechanismConfig) -> list[str]:
 
 
 def _require_expected_claims(config: MechanismConfig) -> None:
-    """Raise `SecurityConfigError` if a claim is not verified and the settings forbid that.
+    """Raise `SecurityConfigError` if no expected audience or issuer is configured for OAuth tokens,
+    although the matching `sasl.oauthbearer.allow.unverified.*` setting is false.
 
-    Kafka 4.4 forbids it by default. Here only an explicit `false` does, so that configurations of
-    earlier versions keep working.
+    In Kafka 4.4 these settings are false by default. Here only an explicit `false` causes the
+    error, so that configurations written for earlier versions keep working.
     """
     for claim in unverified_claims(config):
         flag = ALLOW_UNVERIFIED[claim]
@@ -123,7 +128,9 @@ def _require_expected_claims(config: MechanismConfig) -> None:
 
 
 def ignored_options(config: MechanismConfig) -> list[str]:
-    """Return the JAAS options and token settings that a mechanism ignores, as it does in Kafka."""
+    """Return the names of the configured JAAS options and OAuth settings that a SASL mechanism does
+    not use. Kafka ignores them too.
+    """
     known, settings = _PASSWORD_OPTIONS, []
     if config.mechanism == "PLAIN":
         known = (*known, "user_")

@@ -87,9 +87,11 @@ class JwtValidator(NamedTuple):
         return authenticate_claims(claims, self.name_claim, wall_ms, self.skew_ms)
 
     def _verify(self, header: Mapping[str, Any], signed: bytes, signature: str) -> None:
-        """Raise `InvalidToken` unless one of the keys that the header selects made the signature.
+        """Raise `InvalidToken` unless the token's signature matches one of the provider's public
+        keys.
 
-        Several keys may have the same id, and a token without a key id selects all keys.
+        Every key with the key id from the token's header is tried. If the header has no key id, all
+        keys are tried.
         """
         key_id, name = header.get("kid"), header.get("alg", "")
         named = [key for key in self.source.current() if key_id in (None, key.key_id)]
@@ -121,7 +123,10 @@ def _decoded(signature: str) -> bytes:
 
 
 def _shown(claim: object) -> str:
-    """Describe an unexpected claim of a token whose signature is valid."""
+    """Describe the unexpected or missing value of a token's claim, for an error message.
+
+    Call this only after the token's signature has been verified.
+    """
     return "missing" if claim is None else f"{claim!r:.200}, which this listener does not expect"
 
 

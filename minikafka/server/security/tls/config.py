@@ -21,7 +21,8 @@ class SslConfig(NamedTuple):
     Attributes:
         verifies_peers: Whether the listener asks clients for a certificate, or this node connects
             to the same listener on other nodes.
-        jvm_stores: The system properties, among `KEY_STORE` and `TRUST_STORE`, that supply a store.
+        jvm_stores: The names of the JVM system properties from which the key store or the trust
+            store was taken, if any.
         unsupported: An error message for each option that cannot take effect.
     """
 
@@ -105,14 +106,18 @@ def ssl_config(settings: BrokerSettings, listener: str, protocol: str) -> SslCon
 
 
 def _replacements(key: str) -> tuple[str, ...]:
-    """Return the settings that replace the store to which the setting `key` belongs."""
+    """Return the settings that specify a trust store if `key` is a trust store setting, or else the
+    settings that specify a key store.
+    """
     if "truststore" in key:
         return "ssl.truststore.location", "ssl.truststore.certificates"
     return "ssl.keystore.location", "ssl.keystore.key"
 
 
 def outgoing_listeners(settings: BrokerSettings) -> set[str]:
-    """Return the names of the listeners to which this node connects on other nodes."""
+    """Return the names of the listeners that this node uses to connect to controllers and
+    brokers.
+    """
     to_brokers = {settings.inter_broker_listener_name} if settings.is_broker else set()
     return {settings.controller_listener_names[0], *to_brokers}
 
@@ -124,8 +129,10 @@ def ssl_config_of(
     *,
     verifies_peers: bool = True,
 ) -> SslConfig:
-    """Collect the `ssl.*` settings into an `SslConfig`. The function `value` returns the value of a
-    setting, given its name. The JVM's system `properties` supply the stores that are not set.
+    """Collect the `ssl.*` settings into an `SslConfig`.
+
+    The function `value` returns the value of a setting, given its name. If the settings specify no
+    key store or no trust store, that store is taken from the JVM system properties in `properties`.
     """
     crl_location = (verifies_peers and value(CRL_LOCATION)) or None
     config = SslConfig(

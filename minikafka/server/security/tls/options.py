@@ -19,15 +19,16 @@ CHECK_REVOCATION: Final = "com.sun.net.ssl.checkRevocation"
 
 
 class Needed(Enum):
-    """The condition under which a TLS listener or connection depends on an option."""
+    """Says when a TLS option matters: always, or only when the peer's certificate is verified."""
 
     ALWAYS = auto()
     TO_VERIFY_PEERS = auto()
 
 
 class _Choice(NamedTuple):
-    """A setting that selects a Java implementation. `equivalents` lists the implementations whose
-    behavior minikafka has with OpenSSL.
+    """Describes a Kafka setting that selects a Java implementation of a part of TLS.
+
+    `equivalents` lists the values that minikafka accepts, because OpenSSL behaves in the same way.
     """
 
     needed: Needed
@@ -97,7 +98,9 @@ _SATISFIED: Final = frozenset(
 
 
 def is_equivalent(key: str, value: str | None) -> bool:
-    """Return whether minikafka behaves as `value` demands for a key of `CHOICES`."""
+    """Return whether minikafka's TLS behaves like the Java implementation that `value` selects for
+    the setting `key`. `key` must be in `CHOICES`.
+    """
     return _is_among(value, CHOICES[key].equivalents)
 
 
@@ -112,7 +115,9 @@ def unsupported_settings(value: Callable[[str], Any], *, verifies_peers: bool) -
 
 
 def unsupported_store_options(properties: Mapping[str, str], store: str) -> Iterator[str]:
-    """Yield an error message if the JVM's `KEY_STORE` or `TRUST_STORE` is not an ordinary file."""
+    """Yield an error message for each JVM system property that selects an unsupported type or
+    provider for a key store or trust store. `store` is `KEY_STORE` or `TRUST_STORE`.
+    """
     for suffix, equivalents in (("Type", _STORE_TYPES), ("Provider", _STORE_PROVIDERS)):
         name = store + suffix
         yield from _unless_among(f"-D{name}", properties.get(name), equivalents)
@@ -121,8 +126,8 @@ def unsupported_store_options(properties: Mapping[str, str], store: str) -> Iter
 def unsupported_jvm_options(
     properties: Mapping[str, str], *, verifies_peers: bool, has_crl_file: bool
 ) -> Iterator[str]:
-    """Yield an error message for each system property that would make Kafka's TLS stricter than
-    that of one of minikafka's listeners or connections.
+    """Yield an error message for each JVM system property that would restrict a listener's or
+    connection's TLS in Kafka, but that minikafka cannot enforce.
     """
     for name, needed in restricting_jvm_options(properties):
         if name == CHECK_REVOCATION and has_crl_file:
@@ -135,7 +140,9 @@ def unsupported_jvm_options(
 
 
 def restricting_jvm_options(properties: Mapping[str, str]) -> Iterator[tuple[str, Needed]]:
-    """Yield the name of each system property that restricts TLS, and when it is needed."""
+    """Yield the name of each JVM system property that restricts TLS, paired with a `Needed` value
+    that says whether it matters always or only when peers are verified.
+    """
     for name, value in properties.items():
         allows_tls_12 = name.endswith(".protocols") and "TLSv1.2" in value.split(",")
         if name in _SATISFIED or value.lower() == "false" or allows_tls_12:

@@ -39,10 +39,11 @@ def read_lists(content: bytes) -> bytes:
 
 
 def require_complete_chains(trusted: Sequence[Certificate]) -> None:
-    """Raise `StoreError` if a trusted certificate's issuer is not trusted too.
+    """Raise `StoreError` if the trust store contains a certificate but not that certificate's
+    issuer.
 
-    OpenSSL checks every certificate of a chain against its issuer's list, so it would reject all
-    chains that end in such a certificate.
+    OpenSSL checks every certificate of a chain against its issuer's revocation list, so it would
+    reject all chains that end in such a certificate.
     """
     subjects = {each.subject for each in trusted}
     for each in trusted:

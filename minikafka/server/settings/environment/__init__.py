@@ -30,5 +30,7 @@ def is_image_variable(name: str) -> bool:
 
 
 def has_variables(names: Iterable[str]) -> bool:
-    """Return whether there is anything to translate in an environment with these variables."""
+    """Return whether any of the environment variables in `names` belongs to a Kafka container
+    image, including minikafka's own.
+    """
     return any(name == IN_IMAGE or is_image_variable(name) for name in names)

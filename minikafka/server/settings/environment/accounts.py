@@ -21,10 +21,11 @@ class Account(NamedTuple):
 
 
 class Accounts:
-    """Configures the SASL listeners of a node that has Bitnami's variables.
+    """Configures a node's SASL listeners from the environment variables of Bitnami's Kafka image.
 
-    The constructor adds a mounted JAAS file to `system_properties`. If the operator has supplied
-    any JAAS configuration, the image's default user is not created.
+    If a JAAS file is mounted into the container, the constructor adds its path to
+    `system_properties`. If the operator has supplied any JAAS configuration, the image's default
+    user is not created.
     """
 
     def __init__(self, draft: Draft, system_properties: dict[str, str]) -> None:
@@ -46,7 +47,9 @@ class Accounts:
         )
 
     def derive(self) -> dict[str, str]:
-        """Add the settings of all SASL listeners, and return those that a local client needs."""
+        """Add the settings of all SASL listeners to the node's settings, and return the client
+        settings that a client in the same container needs in order to authenticate.
+        """
         draft = self._draft
         if not self._names:
             return {}
@@ -122,7 +125,12 @@ class Accounts:
     def _offer(
         self, listener: str, mechanism: str, accounts: list[Account], login: Account | None
     ) -> None:
-        """Let `accounts` authenticate on a listener, to which this node connects as `login`."""
+        """Configure a listener so that the users in `accounts` can authenticate with a SASL
+        mechanism.
+
+        `login` is the user as which this node connects to the same listener on other nodes, if it
+        does.
+        """
         key = _jaas_key(listener, mechanism)
         is_given = (
             key in self._draft.values or self._is_mounted or (self._has_file and not accounts)
@@ -145,7 +153,11 @@ class Accounts:
             self._draft.values[key] = jaas_entry(mechanism, options)
 
     def _would_reset(self, account: Account) -> bool:
-        """Return whether storing a default password could undo a change of that password."""
+        """Return whether `account` has Bitnami's default password and the node has run before.
+
+        The default password must then not be stored again, because the operator may have changed
+        it.
+        """
         directories = self._draft.words("log.dirs") or self._draft.words("log.dir")
         is_formatted = self._draft.first_file(*(f"{each}/meta.properties" for each in directories))
         return account.password == _DEFAULT_PASSWORD and is_formatted is not None

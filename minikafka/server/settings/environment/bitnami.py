@@ -1,4 +1,6 @@
-"""Translates the variables that only Bitnami's image has: secret files, defaults and TLS."""
+"""Translates the environment variables that are specific to Bitnami's Kafka image into settings.
+This covers secrets in files, KRaft defaults and TLS.
+"""
 
 from collections.abc import Iterable
 from typing import Final
@@ -38,7 +40,7 @@ _OWN_VARIABLES: Final = (
 
 
 def has_bitnami_variables(names: Iterable[str]) -> bool:
-    """Return whether any of the variables exists only in Bitnami's image."""
+    """Return whether any environment variable in `names` is specific to Bitnami's Kafka image."""
     return any(name.startswith(BITNAMI_PREFIX) or name in _OWN_VARIABLES for name in names)
 
 
@@ -71,17 +73,23 @@ def _is_setting(variable: str) -> bool:
 
 
 def mounted_directory(draft: Draft) -> str:
-    """Return the directory whose files Bitnami's image copies over its own configuration."""
+    """Return the directory in which users of Bitnami's image mount their own configuration
+    files.
+    """
     return draft.take("KAFKA_MOUNTED_CONF_DIR") or _MOUNTED_CONFIG
 
 
 def mounted_settings(draft: Draft) -> str:
-    """Return the path of the file that replaces the variables in Bitnami's image."""
+    """Return the path at which users of Bitnami's image can mount a server.properties file. If that
+    file exists, it is used instead of the settings in environment variables.
+    """
     return f"{mounted_directory(draft)}/server.properties"
 
 
 def derive_quorum(draft: Draft) -> None:
-    """Add the KRaft settings that Bitnami's image has by default or takes from its variables."""
+    """Fill in the unset KRaft quorum and listener settings as Bitnami's image does, from its
+    defaults and from `KAFKA_INITIAL_CONTROLLERS`.
+    """
     values = draft.values
     if "controller.quorum.voters" not in values and (
         text := draft.take("KAFKA_INITIAL_CONTROLLERS")
@@ -102,7 +110,9 @@ def derive_quorum(draft: Draft) -> None:
 
 
 def derive_tls(draft: Draft) -> None:
-    """Configure the TLS listeners with the mounted certificates, unless settings do so."""
+    """Configure the TLS listeners with the certificates that are mounted at the paths that
+    Bitnami's image uses. Key stores and trust stores that are already configured are kept.
+    """
     listeners = [each for each in draft.listeners() if each.security_protocol.endswith("SSL")]
     protocols = draft.values.get("listener.security.protocol.map", "").upper().replace(" ", "")
     calls_tls = any(
@@ -136,10 +146,10 @@ def derive_tls(draft: Draft) -> None:
 
 
 def _has_other_tls(draft: Draft) -> bool:
-    """Return whether TLS is configured without any of Bitnami's conventions.
+    """Return whether a key store is configured without Bitnami's TLS variables and directories.
 
-    Files for other images often have a stray variable of Bitnami's. It must not make their
-    listeners require client certificates.
+    Compose files that were written for other images often contain a stray Bitnami variable. Such a
+    variable must not activate Bitnami's default of requiring client certificates.
     """
     prefixes = ("KAFKA_CERTIFICATE_", "KAFKA_CFG_SSL_", "KAFKA_CFG_LISTENER", "KAFKA_TLS_")
     suffixes = ("ssl.keystore.location", "ssl.keystore.key")
@@ -176,6 +186,8 @@ def _store(draft: Draft, store: str, kind: str, path: str) -> None:
 
 
 def _certificate(draft: Draft, name: str) -> str:
-    """Return the path at which a file was mounted, or else the path at which it is expected."""
+    """Return the path of the file `kafka.<name>` in one of Bitnami's certificate directories. If
+    the file exists in neither, return the path at which it should have been mounted.
+    """
     paths = [f"{each}/certs/kafka.{name}" for each in (mounted_directory(draft), CONFIG)]
     return draft.first_file(*paths) or paths[0]

@@ -1,4 +1,6 @@
-"""The state that the steps of a translation share: the variables, and the settings so far."""
+"""The working state that is shared while environment variables are translated into a node's
+settings.
+"""
 
 from collections.abc import Mapping
 from typing import Protocol
@@ -10,7 +12,9 @@ from minikafka.server.settings.kinds import parse_list
 
 
 class Files(Protocol):
-    """The files that variables name, or that are mounted where an image expects them."""
+    """Read access to the files that environment variables name, or that are mounted into the
+    container.
+    """
 
     def exists(self, path: str) -> bool:
         """Return whether there is a file or directory at `path`."""
@@ -20,22 +24,23 @@ class Files(Protocol):
 
 
 class VariableError(SettingError):
-    """Raised when the variables are invalid or cannot have their intended effect."""
+    """Raised when an environment variable is invalid or cannot have its intended effect."""
 
     def __init__(self, variable: str, text: str) -> None:
         super().__init__(variable, None, text, f"{variable}: {text}")
 
 
 class Draft:
-    """A node's settings while they are being derived from its environment.
+    """A node's settings while they are being derived from its environment variables.
 
     Attributes:
-        variables: The environment variables that an image would read.
+        variables: The environment variables that a Kafka container image would read.
         unused: The variables that have had no effect so far.
-        given: The settings from the variables, the file and the overrides.
-        values: Those settings, the defaults, and what has been derived.
-        missing_files: For each key whose file does not exist, the variable and the path.
-        warnings: Sentences that the node logs at startup.
+        given: The settings from the variables, the properties file and `--override` options.
+        values: The settings in `given`, plus the defaults and the settings derived so far.
+        missing_files: For each setting whose file does not exist, a text that names the variable
+            and the path.
+        warnings: Messages that the node logs at startup.
     """
 
     def __init__(self, environ: Mapping[str, str], files: Files) -> None:
@@ -49,7 +54,9 @@ class Draft:
         self.warnings: list[str] = []
 
     def take(self, *names: str) -> str:
-        """Return the first of the variables that is not empty and mark it as used, or return ""."""
+        """Return the value of the first non-empty environment variable in `names`, and mark that
+        variable as used. Return an empty string if all are unset or empty.
+        """
         for name in names:
             if text := self.variables.get(name):
                 self.unused.discard(name)
@@ -57,9 +64,10 @@ class Draft:
         return ""
 
     def derive(self, key: str, value: str, *names: str) -> bool:
-        """Set a setting from the variables `names`, and return whether it then has that value.
+        """Set the setting `key` to `value` unless it is already set, and return whether it now has
+        that value. If so, mark the environment variables in `names` as used.
 
-        The variables also count as used if a file has the same value, because Confluent's start
+        They count as used even if the setting already had the same value, because Confluent's start
         script writes the derived settings into a file and then starts the node with that file.
         """
         has_effect = self.values.setdefault(key, value) == value
@@ -72,7 +80,9 @@ class Draft:
         return next(filter(self.files.exists, paths), None)
 
     def words(self, key: str) -> tuple[str, ...]:
-        """Return the elements of a list setting, which has none if it is unset."""
+        """Return the elements of the comma-separated setting `key`, or an empty tuple if it is
+        unset.
+        """
         return parse_list(self.values.get(key, ""))
 
     def listeners(self, key: str = "listeners") -> tuple[Listener, ...]:
@@ -99,6 +109,8 @@ class Draft:
 
     @property
     def controllers(self) -> tuple[str, ...]:
-        """The configured voters, or else the quorum's bootstrap servers."""
+        """The entries of `controller.quorum.voters`, or of `controller.quorum.bootstrap.servers` if
+        no voters are configured.
+        """
         voters = self.words("controller.quorum.voters")
         return voters or self.words("controller.quorum.bootstrap.servers")

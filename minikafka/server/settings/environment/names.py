@@ -68,10 +68,11 @@ def key_of(variable: str, listeners: Collection[str] = ()) -> str | None:
 
 
 def _key_of_listener(key: str, listeners: Collection[str]) -> str:
-    """Restore the underscores and hyphens in the listener and the mechanism that `key` names.
+    """Restore the underscores and hyphens in the listener name and the SASL mechanism of a
+    `listener.name.…` setting that was derived from an environment variable.
 
-    Each image writes these characters differently, so any separator matches any other. Otherwise a
-    listener such as `SASL_SSL` could start without the settings that were meant for it.
+    Container images encode these characters differently, so dots, underscores and hyphens are
+    treated as equal. Otherwise a listener such as `SASL_SSL` could start without its settings.
     """
     dotted = _SEPARATORS.sub(".", key)
     for listener in sorted(listeners, key=len, reverse=True):

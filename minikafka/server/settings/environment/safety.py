@@ -1,4 +1,6 @@
-"""Stops a node whose variables ask for security that its settings would not provide."""
+"""Makes startup fail if environment variables request security that the node's resulting settings
+would not provide.
+"""
 
 import re
 from collections.abc import Mapping
@@ -16,7 +18,8 @@ _TRUE: Final = ("1", "true", "yes")
 
 
 def require_no_lost_security(draft: Draft, lost: Mapping[str, str]) -> None:
-    """Raise `VariableError` if a variable that has no effect would have secured the node.
+    """Raise `VariableError` if an environment variable that was meant to secure the node has no
+    effect, because it is misspelled or overridden.
 
     `lost` maps each misspelled or overridden variable to the setting that it was meant for.
     """
@@ -42,10 +45,11 @@ def require_no_lost_security(draft: Draft, lost: Mapping[str, str]) -> None:
 
 
 def require_intended_plaintext(draft: Draft, *, has_listeners: bool) -> None:
-    """Raise `VariableError` if Bitnami's variables ask for security, but no listener has any.
+    """Raise `VariableError` if all client listeners use PLAINTEXT, although Bitnami's environment
+    variables request authentication or encryption.
 
-    `has_listeners` says whether the operator has declared the listeners. Such a listener may use
-    PLAINTEXT, unless `ALLOW_PLAINTEXT_LISTENER` forbids that.
+    `has_listeners` says whether the operator has configured `listeners` explicitly, in which case
+    PLAINTEXT is accepted. If `ALLOW_PLAINTEXT_LISTENER` is set, it alone decides.
     """
     if any(each.security_protocol != "PLAINTEXT" for each in draft.client_listeners):
         return

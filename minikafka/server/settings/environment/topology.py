@@ -1,4 +1,6 @@
-"""Derives what the images know about a node's place: its listeners, its peers and its data."""
+"""Derives a node's listeners, data directory, initial topics and expected cluster size from the
+environment variables of Kafka's container images.
+"""
 
 from typing import Final
 
@@ -22,7 +24,9 @@ _ZOOKEEPER_AUTHORIZERS: Final = (
 
 
 def derive_listeners(draft: Draft, *, is_bitnami: bool) -> None:
-    """Complete `listeners` and `advertised.listeners` from each other and from older variables."""
+    """Fill in `listeners` or `advertised.listeners` if it is unset, from the other setting or from
+    legacy environment variables such as `KAFKA_ADVERTISED_HOST_NAME`.
+    """
     if "advertised.listeners" not in draft.values:
         _advertise_host_name(draft, is_bitnami=is_bitnami)
         return
@@ -42,7 +46,9 @@ def derive_listeners(draft: Draft, *, is_bitnami: bool) -> None:
 
 
 def _own_voter(draft: Draft, name: str) -> list[Listener]:
-    """Return a controller listener on the port that the voters list for this node, if they do."""
+    """Return a list with a controller listener on this node's port in `controller.quorum.voters`,
+    or an empty list if this node is not listed there.
+    """
     node_id = draft.values.get("node.id", draft.values.get("broker.id", "")).strip()
     voters = draft.words("controller.quorum.voters")
     ports = [voter.rpartition(":")[2] for voter in voters if voter.startswith(f"{node_id}@")]
@@ -50,7 +56,9 @@ def _own_voter(draft: Draft, name: str) -> list[Listener]:
 
 
 def _advertise_host_name(draft: Draft, *, is_bitnami: bool) -> None:
-    """Translate the host and port variables that preceded listeners."""
+    """Derive the listener settings from the legacy environment variables `KAFKA_PORT`,
+    `KAFKA_ADVERTISED_HOST_NAME` and `KAFKA_ADVERTISED_PORT`.
+    """
     # Kubernetes sets KAFKA_PORT to a URL if there is a service named kafka.
     has_port = draft.in_image and draft.variables.get("KAFKA_PORT", "").isdecimal()
     is_default = "listeners" not in draft.values
@@ -89,10 +97,12 @@ def derive_topics(draft: Draft) -> None:
 
 
 def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> None:
-    """Set `log.dirs` to the directory of the image that is being replaced.
+    """In a container, default `log.dirs` to the data directory of the Kafka image that the
+    environment variables were written for.
 
-    Public files mix the variables of several images. A directory that already holds data therefore
-    takes precedence, so that the node never starts empty beside it.
+    Published compose files often mix the variables of several images, so that guess can be wrong.
+    If another image's directory already holds data, it is used instead, so that the node does not
+    start empty.
     """
     if not draft.in_image or draft.values.keys() & {"log.dirs", "log.dir"}:
         return
@@ -105,9 +115,11 @@ def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> None:
 
 
 def replace_zookeeper(draft: Draft) -> bool:
-    """Adapt the settings of a broker that expects ZooKeeper, and return whether this is one.
+    """Adapt a ZooKeeper-based broker configuration so that the node runs standalone. Return whether
+    the configuration was ZooKeeper-based.
 
-    Raises `VariableError` if the broker expects other brokers, which it cannot find.
+    Raises `VariableError` if the configuration needs several brokers, because minikafka cannot
+    discover them through ZooKeeper.
     """
     names = sorted(name for name, text in draft.variables.items() if "_ZOOKEEPER_" in name and text)
     names += [key for key in draft.values if key.startswith("zookeeper.")]
@@ -155,10 +167,12 @@ def _kraft_advice(draft: Draft, reason: str) -> str:
 
 
 def expected_brokers(draft: Draft, *, is_bitnami: bool) -> int:
-    """Return how many brokers the cluster can be expected to have, for the replication defaults.
+    """Estimate the number of brokers in the cluster, which determines the default replication
+    factors.
 
-    The voters of a combined node are usually all of the brokers. A node that is only a broker knows
-    nothing about the others, so its replication settings and its image have to indicate them.
+    If this node is also a controller, the voters are usually all of the brokers. For a broker-only
+    node, the estimate is based on its replication settings, the number of controllers and the
+    container image that its variables were written for.
     """
     if draft.words("process.roles") != ("broker",):
         return max(len(draft.controllers), 1)
@@ -176,6 +190,9 @@ def expected_brokers(draft: Draft, *, is_bitnami: bool) -> int:
 
 
 def _number(draft: Draft, key: str) -> int:
-    """Return a positive setting, or 1 if it is unset or invalid. It is validated later."""
+    """Return the value of the setting `key` as a positive integer, or 1 if it is unset or invalid.
+
+    An invalid value is reported later, when the settings are validated.
+    """
     text = draft.values.get(key, "").strip()
     return max(int(text), 1) if text.isdecimal() and len(text) < 10 else 1

@@ -1,8 +1,9 @@
-"""Merges a node's environment variables with its other settings, and derives what the images do.
+"""Merges a node's environment variables with its other settings, and derives further settings in
+the same way as Kafka's container images.
 
 From the lowest to the highest precedence, the sources are `KAFKA_CFG_*`, options such as `--port`,
-the properties file, `KAFKA_*` and `--override`. Whatever is derived only fills settings that none
-of them has set.
+the properties file, `KAFKA_*` and `--override`. A derived value is used only if none of these
+sources defines the setting.
 """
 
 import re
@@ -45,13 +46,13 @@ _SECURITY_OPTION: Final = re.compile(
 
 
 class Sources(NamedTuple):
-    """A node's other sources of settings.
+    """The sources of a node's settings that are merged with its environment variables.
 
     Attributes:
-        file: The properties file, or None if none was given.
-        defaults: The defaults of options such as `--dev`.
-        stores: The settings of the variables in `STORE_VARIABLES`.
-        missing_stores: For each of those variables whose file is missing, the text by key.
+        file: The settings in the properties file, or None if no file was given.
+        defaults: The defaults that command-line options such as `--dev` imply.
+        stores: The key store and trust store settings from the variables in `STORE_VARIABLES`.
+        missing_stores: The text `VARIABLE=PATH` for each such setting whose file does not exist.
     """
 
     file: Mapping[str, str] | None
@@ -62,16 +63,18 @@ class Sources(NamedTuple):
 
 
 class Translation(NamedTuple):
-    """The settings of a node, and what else its variables ask for.
+    """The result of translating environment variables: a node's settings and related startup
+    options.
 
     Attributes:
-        given: The settings from the variables, the file and the overrides.
-        values: Those settings, the defaults, and the derived settings.
-        misspelt: Each variable that resembles a setting, with that setting.
+        given: The settings from the variables, the properties file and `--override` options.
+        values: The settings in `given`, plus the defaults and the derived settings.
+        misspelt: Each variable that looks like a misspelled setting, paired with that setting.
         ignored: The other variables that have no effect.
         broker_count: The expected number of brokers, for the defaults of the internal topics.
         client_settings: The content of Bitnami's producer.properties and consumer.properties.
-        keeps_startup_lines: Whether the log level must not hide the lines that tools wait for.
+        keeps_startup_lines: Whether the startup and shutdown messages, which container tools wait
+            for, must be logged even though the log level would hide them.
     """
 
     given: dict[str, str]
@@ -91,10 +94,11 @@ class Translation(NamedTuple):
 
 
 def translate(environ: Mapping[str, str], sources: Sources, files: Files) -> Translation:
-    """Return a node's settings. Most of them are validated later, by `BrokerSettings.parse`.
+    """Combine the environment variables with the other `sources`, and return the node's settings.
 
-    Raises `SettingError` if a variable is invalid or the node would not be what the variables
-    describe, and `OSError` or `TextFileError` if a file cannot be read.
+    Most settings are validated later, by `BrokerSettings.parse`. Raises `SettingError` if a
+    variable is invalid or requests something that the node cannot provide, and `OSError` or
+    `TextFileError` if a file cannot be read.
     """
     draft = Draft(environ, files)
     bitnami.read_secret_files(draft)
@@ -140,9 +144,10 @@ def translate(environ: Mapping[str, str], sources: Sources, files: Files) -> Tra
 
 
 def _merge(draft: Draft, sources: Sources) -> tuple[dict[str, str], dict[str, str]]:
-    """Put the settings of all sources into the draft.
+    """Merge the settings from the environment variables and from `sources` into `draft`.
 
-    Return the overridden variables and the misspelled ones, each with the setting that was meant.
+    Return two dicts, one of overridden variables and one of misspelled variables. Each maps a
+    variable to the setting that it was meant for.
     """
     file, is_exclusive = (sources.file, False) if sources.file is not None else _mounted_file(draft)
     keys: dict[str, str] = {}
@@ -183,8 +188,8 @@ def _key(draft: Draft, variable: str, listeners: set[str]) -> str | None:
 
 
 def _mounted_file(draft: Draft) -> tuple[Mapping[str, str], bool]:
-    """Return the settings of a file that is mounted into the container, and whether that file
-    replaces the variables, as it does in Bitnami's image.
+    """Return the settings in a server.properties file that is mounted into the container, and
+    whether they replace the settings in environment variables, as they do in Bitnami's image.
     """
     if not draft.in_image:
         return {}, False
@@ -213,7 +218,9 @@ def _with_stores(client: dict[str, str], values: Mapping[str, str]) -> dict[str,
 
 
 def _derive_log_level(draft: Draft) -> bool:
-    """Translate the level of Kafka's root logger, and return whether that has hidden INFO lines."""
+    """Set the node's log level from `KAFKA_LOG4J_ROOT_LOGLEVEL`, and return whether that variable
+    has set a level that hides INFO messages.
+    """
     variable = "KAFKA_LOG4J_ROOT_LOGLEVEL"
     level = _LOG_LEVELS.get(draft.variables.get(variable, "").strip().upper())
     if level is None or not draft.derive("minikafka.log.level", level, variable):
@@ -222,7 +229,9 @@ def _derive_log_level(draft: Draft) -> bool:
 
 
 def _serve_health_check(draft: Draft) -> None:
-    """Let the image's health check reach /readyz, whatever security the listeners have."""
+    """In a container, enable the metrics HTTP server, by default on localhost, so that the health
+    check can reach /readyz even if all listeners require authentication.
+    """
     if draft.in_image and "minikafka.metrics.port" not in draft.values:
         draft.values["minikafka.metrics.port"] = "0"
         draft.values.setdefault("minikafka.metrics.host", "127.0.0.1")

@@ -8,7 +8,10 @@ from minikafka.server.settings.kinds import PASSWORD, STRING, Kind
 
 
 class InitialTopic(NamedTuple):
-    """A topic to create. -1 and "" stand for the cluster's defaults."""
+    """A topic that a broker creates at startup.
+
+    A partition or replica count of -1, or an empty cleanup policy, selects the cluster's default.
+    """
 
     name: str
     partitions: int

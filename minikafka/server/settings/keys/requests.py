@@ -1,4 +1,4 @@
-"""The setting that limits the cost of one request."""
+"""Declares the setting that limits the number of array elements in one request."""
 
 from typing import Final
 

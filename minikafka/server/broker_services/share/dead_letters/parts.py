@@ -20,8 +20,10 @@ if TYPE_CHECKING:
 
 
 class DeadLetterParts(NamedTuple):
-    """The components that the writer of dead letters uses. At shutdown, `coordinators` closes
-    before `scope`.
+    """The broker components that `DeadLetterWriter` depends on.
+
+    At shutdown, `coordinators` is closed before the task scope `scope`, so the writer checks
+    `coordinators` before it starts a task.
     """
 
     settings: BrokerSettings

@@ -51,14 +51,21 @@ class Destination(NamedTuple):
 
 
 class DeadLetterTopics:
-    """A broker's access to dead-letter topics, wherever their leaders are."""
+    """Validates, creates and appends to dead-letter topics, whether this broker or another one
+    leads their partitions.
+    """
 
     def __init__(self, parts: DeadLetterParts) -> None:
         self._parts = parts
         self._creating = asyncio.Lock()
 
     async def destination(self, name: str, source_partition: int) -> Destination:
-        """Check the topic `name`, create it if that is allowed, and return the partition to use."""
+        """Return the partition of the dead-letter topic `name` that receives the dead letters from
+        `source_partition`.
+
+        A missing topic is created if the broker's settings allow that. Raises `KafkaError` if the
+        topic is unavailable or may not be used for dead letters.
+        """
         image, settings = self._parts.image, self._parts.settings
         if not name.startswith(prefix := settings.value(_PREFIX, image)):
             raise _misconfigured(f"give it a name that begins with {prefix!r} ({_PREFIX})")

@@ -55,7 +55,9 @@ _LOST: Final = (
 
 
 class DeadLetterWriter:
-    """Writes dead letters in the background, with one task per share partition that has some."""
+    """Writes dead letters in the background, with one task for each share partition that has dead
+    letters pending.
+    """
 
     def __init__(self, parts: DeadLetterParts, configs: GroupConfigs) -> None:
         self._parts = parts
@@ -77,10 +79,12 @@ class DeadLetterWriter:
         failed: Sequence[FailedRecords],
         archive: Callable[[int], None],
     ) -> asyncio.Task[None] | None:
-        """Start a task that writes dead letters until the growing list `failed` is empty.
+        """Start a task that writes a dead letter for each record in `failed`, until that list is
+        empty.
 
-        The task calls `archive` with the number of records that it is done with, and `archive` must
-        remove them from the front of the list. Return None if the broker is shutting down.
+        The caller may append to `failed` while the task runs. After writing or abandoning some dead
+        letters, the task calls `archive` with their number, and `archive` must remove that many
+        records from the front of `failed`. Return the task, or None if the broker is shutting down.
         """
         if not self._parts.coordinators.is_open:
             return None
@@ -101,9 +105,10 @@ class DeadLetterWriter:
     async def _write_with_retries(
         self, group_id: str, replica: Partition, failed: Sequence[FailedRecords]
     ) -> int:
-        """Write or give up on the first dead letters, and return their number.
+        """Write the next batch of dead letters for `failed`, and retry after temporary failures.
 
-        Each attempt reads the configs again, so an operator can end the retries by changing them.
+        Return the number of records whose dead letters were written or abandoned. Each attempt
+        reads the configs again, so an operator can stop the retries by changing them.
         """
         now, backoff = asyncio.get_running_loop().time, Backoff(self._parts.random, *_BACKOFF_MS)
         warn_at = now() + _WARN_AFTER_S
@@ -131,9 +136,11 @@ class DeadLetterWriter:
         destination: Destination,
         config: DeliveryConfig,
     ) -> int:
-        """Write or give up on one batch, and return the number of its dead letters.
+        """Append one batch of dead letters to `destination`, and return how many the batch
+        contains.
 
-        Raises `KafkaError` after a temporary failure.
+        After a permanent failure, the batch is logged as lost and still counted. Raises
+        `KafkaError` after a temporary failure.
         """
         settings, copies = destination.settings, config.dead_letter_copies
         max_bytes = min(settings.max_message_bytes, settings.segment_bytes)

@@ -1,9 +1,10 @@
-"""The `sticky` assignor of streams groups (KIP-1071), which keeps tasks near their state.
+"""The `sticky` assignor of streams groups (KIP-1071), which prefers to assign a task to a member
+that already has the task's state.
 
-The members' counts of active tasks differ by at most one. Up to its quota, a member keeps its
+The members' counts of active tasks differ by at most one. Up to its fair share, a member keeps its
 active tasks and then takes tasks for which it has a standby or reports local state. The remaining
 tasks go to the least loaded processes. The standbys of a task with a changelog are placed in other
-processes, one per process, as far as there are enough processes.
+processes, one per process, as long as there are enough processes.
 """
 
 from __future__ import annotations
@@ -71,10 +72,11 @@ def _assign_active(
 
 
 def _with_state(members: Threads, restored: Restored) -> list[tuple[str, Task]]:
-    """Return the (member id, task) pairs in which the member has state for the task, best first.
+    """Return all (member id, task) pairs in which the member has local state for the task, in the
+    order of preference for assignment.
 
-    Active tasks come before standbys, and standbys before state that is only reported. Within the
-    last two kinds, a higher offset comes first.
+    Active tasks come first, then standby tasks, and then tasks for which the member has reported a
+    changelog offset. Within the last two groups, a higher changelog offset comes first.
     """
 
     def most_restored_first(pair: tuple[str, Task]) -> int:

@@ -21,10 +21,11 @@ if TYPE_CHECKING:
 
 
 def take_over(draft: GroupDraft[Any], member_id: str, instance_id: str | None) -> None:
-    """Let a joining member replace the previous member with its instance id, if there is one.
+    """Let a joining static member replace the existing member that has the same instance id, if
+    there is one.
 
-    Raises UNRELEASED_INSTANCE_ID if that member has not left. Classic members cannot leave
-    temporarily, so they are always replaced.
+    Raises UNRELEASED_INSTANCE_ID if the existing member has not left the group. A member that uses
+    the classic protocol cannot leave temporarily, so it is always replaced.
     """
     owner = None if instance_id is None else draft.group.static_member(instance_id)
     if owner is None or owner.member_id == member_id:
@@ -50,7 +51,11 @@ def replace(draft: GroupDraft[Any], old: ModernMember, member_id: str) -> None:
 
 
 def leave_temporarily(draft: GroupDraft[Any], member: ModernMember) -> None:
-    """Reserve a static member's assignment for its successor, and release what it was revoking."""
+    """Mark a static member as having left temporarily.
+
+    Its assignment stays reserved for the next member with the same instance id. Partitions or tasks
+    that it was revoking are released.
+    """
     if not member.has_left_temporarily:
         current = member.assignment
         away = CurrentAssignment(

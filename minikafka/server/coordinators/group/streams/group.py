@@ -39,7 +39,9 @@ _RACK_AWARE_TAGS: Final = "rack.aware.assignment.tags"
 
 
 class AssignmentConfigs(NamedTuple):
-    """The group configs that are stored with a group epoch. A change starts a new epoch."""
+    """The configs of a streams group that affect task assignment. They are stored with the group
+    epoch, and changing one of them starts a new epoch.
+    """
 
     standby_count: int = 0
     rack_aware_tags: tuple[str, ...] = ()

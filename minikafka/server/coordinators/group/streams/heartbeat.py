@@ -193,10 +193,10 @@ def _note_task_offsets(
 
 
 def _assignor_input(metadata: StreamsGroupMemberMetadataValue) -> tuple[object, ...]:
-    """Return the parts of a member's metadata on which its assignment can depend.
+    """Return the fields of a member's metadata that can affect its assignment.
 
-    A static member starts a new group epoch only if they change. Its host and its client id often
-    change with a restart.
+    A change to a static member's metadata starts a new group epoch only if one of these fields has
+    changed. The host and the client id are left out, because they often change with a restart.
     """
     tags = {tag.key: tag.value for tag in metadata.client_tags}
     return metadata.topology_epoch, metadata.process_id, metadata.rack_id, tags
@@ -324,8 +324,8 @@ def _statuses(
 
 
 def _missing_tags(group: StreamsGroup, member: ModernMember) -> list[Status]:
-    """Return a status that names the keys of `streams.rack.aware.assignment.tags` for which the
-    member has no client tag, if there are any.
+    """Return a list with a MISSING_CLIENT_TAGS status if the member lacks any of the client tags in
+    `streams.rack.aware.assignment.tags`, or else an empty list.
     """
     present = {tag.key for tag in member.metadata.client_tags}
     missing = [key for key in group.assignment_configs.rack_aware_tags if key not in present]

@@ -36,7 +36,10 @@ class TaskOffsets:
         return self._by_member.get(member_id, MemberOffsets())
 
     def update(self, request: StreamsGroupHeartbeatRequest) -> None:
-        """Store the offsets in a heartbeat. A list that is null keeps its previous value."""
+        """Store the task offsets and end offsets that a member reports in a heartbeat.
+
+        If either list is null in the request, the member's previous list is kept.
+        """
         offsets, end_offsets = request.task_offsets, request.task_end_offsets
         if offsets is not None or end_offsets is not None:
             known = self.of(request.member_id)
