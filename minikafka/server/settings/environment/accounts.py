@@ -185,6 +185,8 @@ def _jaas_key(listener: str, mechanism: str) -> str:
 def _account(variable: str, name: str, password: str) -> Account:
     if "=" in name or not (name + password).isprintable():
         raise VariableError(
-            variable, "a user's name cannot contain '=', and a name or password must be one line"
+            variable,
+            "a user's name cannot contain '=', and a name or password cannot contain line breaks, "
+            "tabs or other unprintable characters",
         )
     return Account(name, password)
