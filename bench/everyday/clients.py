@@ -108,10 +108,11 @@ class FranzGo:
 
 @dataclass(frozen=True)
 class PythonClients:
-    """Producers and consumers that use the module `module_name`, confluent_kafka or aiokafka.
+    """Benchmark producers and consumers that use a Python client library.
 
-    They send the same kind of records as `FranzGo`, but with random values. The fields correspond
-    to those of `Plan` in python_clients/plan.py.
+    `module_name` is "confluent_kafka" or "aiokafka". The records are like those of the franz-go
+    load (`FranzGo`), but have random values. The fields are passed to the client program as a
+    `Plan` (see python_clients/plan.py).
     """
 
     module_name: str

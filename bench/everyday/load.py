@@ -43,11 +43,12 @@ class Load(ClusterScenario):
         node_count: int = 1,
         warm_up_at_most_s: float = 20,
     ) -> None:
-        """Define a load and its performance goals.
+        """Define a benchmark load and its performance goals.
 
         Each ratio argument is an upper bound on minikafka's result divided by the result of the
-        implementation that it is compared with. CPU time is compared per record, and also shown as
-        a share of a core if the load has consumers. A load without records has only that share.
+        implementation that it is compared with. The broker's CPU time is compared per record. If
+        the load has consumers, the CPU usage is also shown as a fraction of a core. A load that
+        sends no records is compared only by that fraction.
         """
         self.name = name
         self.client = client

@@ -1,1 +1,1 @@
-"""Finds the largest loads with which one node keeps up."""
+"""A benchmark that finds the largest loads that a single node can sustain."""

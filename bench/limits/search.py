@@ -1,4 +1,6 @@
-"""Searches for the size at which a load becomes too much for a node."""
+"""Searches for the largest load, such as a record rate or a partition count, that one node can
+sustain.
+"""
 
 import math
 import sys
@@ -22,11 +24,12 @@ DEFAULT_STEPS = 8
 def largest_size(
     keeps_up: Callable[[int], bool], first: int, most: int, steps: int
 ) -> tuple[int, int]:
-    """Return the largest size that was found to keep up, and the smallest that was found not to.
+    """Search for the largest load size for which `keeps_up(size)` is true.
 
-    The search doubles or halves `first`, and then bisects until the two sizes differ by at most a
-    quarter. It tries at most `steps` sizes, and none above `most`. A result is 0 if no such size
-    was found.
+    Return the largest size that passed and the smallest size that failed. Either is 0 if there was
+    no such size. The search starts at `first` and keeps doubling or halving the size. Once one size
+    has passed and another has failed, it bisects until the two differ by at most 25%. It tries at
+    most `steps` sizes, and never doubles beyond `most`.
     """
     good, bad, size = 0, 0, first
     for _ in range(steps):

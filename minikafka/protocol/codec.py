@@ -57,9 +57,11 @@ def _limited(cls: type[Message], version: int, max_elements: int, in_steps: bool
 
 
 def limited_decoder(cls: type[M], version: int, max_elements: int) -> Decode[M]:
-    """Return a decoder that raises TooManyElements if a message has more than `max_elements`.
+    """Return a decoder that raises TooManyElements if a message has more than `max_elements`
+    elements, such as array items and tagged fields.
 
-    The module `decoding` describes how elements are counted. Each limit is compiled separately.
+    The module `decoding` describes how elements are counted. A separate decoder is compiled for
+    each value of `max_elements`.
     """
     decode: Decode[M] = _limited(cls, version, max_elements, False)
     return decode
@@ -68,8 +70,11 @@ def limited_decoder(cls: type[M], version: int, max_elements: int) -> Decode[M]:
 def decode_in_steps(
     cls: type[M], version: int, buffer: Buffer, position: int, max_elements: int
 ) -> Generator[None, None, tuple[M, int]]:
-    """Decode one message in a generator that yields after each element, and return the message and
-    the number of its elements. Raises TooManyElements if there are more than `max_elements`.
+    """Return a generator that decodes one message and yields after each array element, so that the
+    caller can pause the work.
+
+    The generator returns the message and the number of its elements. It raises TooManyElements if
+    there are more than `max_elements`.
     """
     start = _limited(cls, version, 0, True)
     steps: Generator[None, None, tuple[M, int]] = start(buffer, position, max_elements)

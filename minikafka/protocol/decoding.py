@@ -87,13 +87,14 @@ _NAMES: Final[dict[str, Any]] = {
 
 
 class DecoderCompiler:
-    """Generates the source code of one decoder.
+    """Generates the source code of the decoder for one version of a message.
 
     `_run` collects consecutive fixed-size values, so that a single unpack call can read them.
 
-    With `max_elements`, the decoder counts elements. That number is the default of its third
-    parameter, `limit`. With `in_steps` too, the decoder is a generator that yields after each
-    element, and returns the number of elements instead of the end position.
+    If `max_elements` is given, the generated decoder counts the message's elements, and has a third
+    parameter, `limit`, which defaults to `max_elements`. If `in_steps` is also true, the decoder is
+    a generator that yields after each element, and returns the number of elements instead of the
+    end position.
     """
 
     def __init__(
@@ -141,7 +142,9 @@ class DecoderCompiler:
     # The limit on elements
 
     def _charge(self, amount: str) -> None:
-        """Emit the code that counts `amount` more elements, if the decoder has a limit."""
+        """Emit code that adds `amount` to the decoder's count of elements and checks the limit.
+        Emit nothing if the decoder has no limit.
+        """
         if self._is_limited:
             self._source.add(f"count += {amount}")
             name = self._message.__name__

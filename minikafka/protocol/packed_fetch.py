@@ -1,10 +1,11 @@
-"""Splits a Fetch request into the bytes of its partitions, without decoding them (ADR 49).
+"""Splits a Fetch request into the raw bytes of its partitions, without decoding them (ADR 49).
 
-A consumer without a fetch session names all its partitions in every request, and few of them differ
-from its previous request. Each partition is an *entry* of fixed size, so the broker can look an
-entry up by its bytes and decode only the entries that it has not seen.
+A consumer without a fetch session lists all its partitions in every request, and most of them are
+unchanged since its previous request. Each partition is encoded as an *entry* of fixed size. The
+broker can therefore use an entry's bytes as a cache key, and decode only the entries that it has
+not seen before.
 
-This module rejects nothing. Any request that it cannot split goes to the ordinary decoder.
+Any request that cannot be split is passed to the ordinary decoder instead of being rejected.
 """
 
 from __future__ import annotations
@@ -46,10 +47,11 @@ _NO_SESSION: Final = _INT32.pack(0) + _INT32.pack(-1)
 
 
 class PackedTopics(Sequence[FetchTopic]):
-    """The topics of a Fetch request, which are decoded only if they are accessed as a sequence.
+    """The topics of a Fetch request, which stay encoded until they are indexed or iterated over.
 
-    `runs` holds their bytes in the order of the request. A topic may have several runs. Changing a
-    decoded topic does not change `runs`, so code that edits a request must give it a new list.
+    `runs` has a pair of byte strings for each topic in the request: its name or id, and its encoded
+    partitions. A topic may appear more than once. Changing a decoded topic does not update `runs`,
+    so code that edits a request must replace its `topics` with a new list.
     """
 
     def __init__(self, codec: PackedFetchCodec, runs: list[Run], partition_count: int) -> None:
@@ -71,7 +73,11 @@ class PackedTopics(Sequence[FetchTopic]):
         return iter(self._decoded)
 
     def entries_by_topic(self) -> dict[bytes, bytes]:
-        """Return the concatenated entries of each topic, in the order of the topics' first runs."""
+        """Return the encoded partitions of each topic, keyed by the topic's name or id, in request
+        order.
+
+        If the request lists a topic more than once, its partitions are concatenated.
+        """
         by_topic = dict(self.runs)
         if len(by_topic) == len(self.runs):
             return by_topic
@@ -82,9 +88,10 @@ class PackedTopics(Sequence[FetchTopic]):
 
 
 class PackedFetchCodec:
-    """A decoder for one version of Fetch requests, which wraps the ordinary decoder.
+    """A decoder for one version of the Fetch request that avoids decoding the partitions.
 
-    The `topics` of a request without a fetch session are `PackedTopics` if possible.
+    If a request uses no fetch session, its `topics` are left encoded as `PackedTopics` where
+    possible. Everything else is decoded by the ordinary decoder, `decode`.
     """
 
     def __init__(self, decode: Decode[Any], version: int) -> None:
@@ -120,9 +127,11 @@ class PackedFetchCodec:
         return request, end + size - len(before)
 
     def _split(self, body: bytes, at: int) -> tuple[PackedTopics, int]:
-        """Split the array of topics at `at`, and return it with the position at which it ends.
+        """Split the topics array that starts at position `at` of a Fetch request, without decoding
+        its partitions. Return the topics and the position after the array.
 
-        Raises `ValueError` if the array is unusual, for example because it has tagged fields.
+        Raises `ValueError` if the array needs the ordinary decoder, for example because it has
+        tagged fields.
         """
         size = self._entry_bytes
         runs, end = (self._flexible_runs if self._is_flexible else self._classic_runs)(body, at)
@@ -174,15 +183,20 @@ class PackedFetchCodec:
         return put_uvarint(count + 1) if self._is_flexible else fixed.pack(count)
 
     def splitter(self, entries: bytes) -> Callable[[bytes], tuple[bytes, ...]]:
-        """Return a function that splits any bytes as long as `entries` into single entries."""
+        """Return a function that splits concatenated partition entries into one byte string per
+        partition. The function's input must have the same length as `entries`.
+        """
         return Struct(f"{self._entry_bytes}s" * self.count_of(entries)).unpack
 
     def count_of(self, entries: bytes) -> int:
-        """Return the number of entries in concatenated entries."""
+        """Return the number of partitions that are encoded in `entries`."""
         return len(entries) // self._entry_bytes
 
     def decode_runs(self, runs: Sequence[Run]) -> list[FetchTopic]:
-        """Decode each run into a topic. Raises `MalformedMessage` if a name is not valid UTF-8."""
+        """Decode each pair of a topic's name or id and its encoded partitions into a `FetchTopic`.
+
+        Raises `MalformedMessage` if a name is not valid UTF-8.
+        """
         parts = [self._head, self._count(len(runs))]
         for name, entries in runs:
             before, after = self.around_partitions(name, self.count_of(entries))
@@ -191,8 +205,10 @@ class PackedFetchCodec:
         return topics
 
     def around_partitions(self, name: bytes, count: int) -> tuple[bytes, bytes]:
-        """Return the bytes before and after the `count` partitions of the topic with this name or
-        id. They are the same in a request and in a response.
+        """Return the bytes that precede and follow the partitions of one topic in an encoded Fetch
+        request or response.
+
+        `name` is the topic's name or id, and `count` is the number of its partitions.
         """
         length = b"" if self._by_id else self._count(len(name), _INT16)
         return length + name + self._count(count), self._no_tags

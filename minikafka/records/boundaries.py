@@ -142,10 +142,11 @@ def offsets_in_order(data: Buffer, count: int) -> bool:
 
 
 def has_more_than(data: Buffer, count: int, max_records: int, max_headers: int) -> bool:
-    """Return whether a batch body of `count` records has too many records or headers.
+    """Return whether a batch body with `count` records has more than `max_records` records or more
+    than `max_headers` headers in total.
 
-    The work is bounded by the two limits. Record lengths are ignored, as Kafka ignores them in a
-    compressed batch, and counting ends at the first malformed field.
+    The scan stops as soon as a limit is exceeded, or at the first malformed field. It ignores each
+    record's length prefix, as Kafka does in a compressed batch.
     """
     if count > max_records:
         return True

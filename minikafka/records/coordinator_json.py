@@ -17,8 +17,10 @@ _CONSUMER_PROTOCOL: Final = "consumer"
 
 
 def value_json(value: Message, version: int) -> dict[str, Any]:
-    """Convert a decoded value to JSON, including the subscriptions and assignments that a classic
-    consumer group stores as bytes. Raises ProtocolError if those are malformed.
+    """Convert a decoded record value from a coordinator's internal topic to JSON.
+
+    The subscriptions and assignments that a classic consumer group stores as bytes are decoded too.
+    Raises ProtocolError if they are malformed.
     """
     data = to_json(value, version)
     if isinstance(value, GroupMetadataValue) and value.protocol_type == _CONSUMER_PROTOCOL:

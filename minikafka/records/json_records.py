@@ -109,7 +109,10 @@ def parse_record(text: bytes) -> Line:
 
 
 def object_members(text: str) -> dict[str, str]:
-    """Return the text of each member of a JSON object. Raises `ValueError` for other text."""
+    """Split a JSON object into a dict that maps each key to the unparsed JSON text of its value.
+
+    Raises `ValueError` if `text` is not a JSON object.
+    """
     check_json(text)
     if not text.lstrip().startswith("{"):
         raise ValueError("the line is not a JSON object")

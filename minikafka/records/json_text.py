@@ -1,5 +1,5 @@
-"""Reformats JSON documents as text, because parsing them would round numbers and merge repeated
-names.
+"""Reformats JSON documents without parsing them into Python values, which would round numbers and
+drop duplicate keys.
 """
 
 from __future__ import annotations
@@ -35,8 +35,9 @@ def compact(document: str) -> str:
 
 
 def indented(document: str, characters: int) -> str:
-    """Indent and unescape a valid JSON document, stopping once the result is longer than
-    `characters`.
+    """Pretty-print a valid JSON document, with Unicode escapes replaced by their characters.
+
+    The output is cut off as soon as its length exceeds `characters`.
     """
     pieces: list[str] = []
     depth = length = 0

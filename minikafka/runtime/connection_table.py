@@ -44,7 +44,9 @@ class ConnectionTable(Generic[C]):
         return oldest
 
     def mark_busy(self, connection: C) -> None:
-        """Protect a connection from being closed, because its request is complete."""
+        """Mark a connection as busy because its request has fully arrived. A busy connection is
+        never closed to make room for a new one.
+        """
         if connection in self._idle:
             del self._idle[connection]
             self._busy.add(connection)

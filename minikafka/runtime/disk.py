@@ -206,7 +206,9 @@ class Disk(Protocol):
         ...
 
     def unlink(self, path: str) -> None:
-        """Remove a file. On POSIX systems, its byte ranges that are being sent remain readable."""
+        """Remove a file. On POSIX systems, any part of the file that is still being sent to a
+        socket remains readable.
+        """
         ...
 
     def replace(self, path: str, data: bytes) -> None:

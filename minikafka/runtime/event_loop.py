@@ -21,7 +21,9 @@ T = TypeVar("T")
 
 
 def run_in_new_loop(work: Coroutine[Any, Any, T], *, prefers_uvloop: bool = False) -> T:
-    """Run a coroutine as `asyncio.run` does. uvloop is used only if it is installed."""
+    """Run a coroutine in a new event loop, as `asyncio.run` does. The loop is uvloop if
+    `prefers_uvloop` is true and uvloop is installed.
+    """
     factory: Callable[[], asyncio.AbstractEventLoop] = SelectorLoop
     if prefers_uvloop:
         with suppress(ImportError):

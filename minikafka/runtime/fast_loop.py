@@ -1,6 +1,7 @@
-"""The class of the fastest event loop on this system, for code that derives a loop from it.
+"""Provides `FastLoop`, the fastest event loop class on this system, for code that subclasses it.
 
-Importing this module loads uvloop. To merely run a coroutine, use `event_loop`.
+Except on Windows, importing this module loads uvloop. If you only need to run a coroutine, use the
+module `event_loop`.
 """
 
 import sys

@@ -1,4 +1,4 @@
-"""Bounds the memory that reference cycles hold after work that allocates very many objects."""
+"""Limits the memory that uncollected reference cycles occupy after allocation-heavy work."""
 
 import gc
 import sys
@@ -9,11 +9,12 @@ _MIN_GROWTH_BLOCKS: Final = 1_500_000
 
 
 class GarbageBound:
-    """Runs a full garbage collection when the heap has doubled since it was smallest.
+    """Runs a full garbage collection when the heap has grown to twice its smallest size since the
+    last such collection.
 
-    A node collects its oldest objects very rarely, because the pause grows with the heap. Waiting
-    for the heap to double keeps the cost of the collections proportional to the work that left the
-    garbage, however large the heap is and however often `collect_if_due` is called.
+    A node rarely runs full collections otherwise, because their pause grows with the heap. Waiting
+    for the heap to double keeps their total cost proportional to the amount of memory allocated,
+    however often `collect_if_due` is called.
     """
 
     def __init__(self) -> None:

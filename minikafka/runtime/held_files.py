@@ -1,13 +1,14 @@
-"""Lets a disk rename, replace and remove files that are still being flushed or sent (ADR 62).
+"""Lets a `Disk` rename, replace and remove files that are still being flushed or sent (ADR 62).
 
-The log closes a segment before it renames or removes the segment's files. The descriptor can
-outlive that, because a flush may be running or a response may still refer to the file. POSIX does
-not mind. Windows refuses to change the name of an open file, or of a directory that holds one.
+The log closes a segment before it renames or removes the segment's files. A file's descriptor can
+stay open even so, because a flush may be running or a response may still refer to the file. POSIX
+allows the change anyway. Windows refuses to rename or remove an open file, or a directory that
+contains one.
 
-So a disk first tries the change. If the change is refused, the disk waits for its flushes, closes
-its descriptors below the affected paths, and tries again. A file that is still being sent follows
-the rename and reopens itself under its new name. The real disk and the simulated disk share this
-code, so the simulation tests it.
+The disk therefore tries the change first. If it is refused, the disk waits for its flushes, closes
+the descriptors of the affected files, and tries again. A file that is still being sent is reopened
+under its new name. The real disk and the simulated disk share this code, so the simulation tests
+it.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
@@ -32,11 +33,13 @@ F = TypeVar("F", bound=HeldFile)
 
 
 class HeldFiles(Generic[F]):
-    """The files that one disk holds open, and the renames and removals that affect them.
+    """Tracks the open files of one disk, and closes their descriptors if they prevent a rename or a
+    removal.
 
     `open` contains the files that have a descriptor. `lingering` contains the files that their
-    owners have closed, but that are still being flushed or sent. The files keep both up to date.
-    `finish_flushes` must block until the disk's background flushes have ended.
+    owners have closed, but that are still being flushed or sent. Each file adds itself to these
+    collections and removes itself. `finish_flushes` must block until the disk's background flushes
+    have ended.
     """
 
     __slots__ = ("_finish_flushes", "lingering", "open")
@@ -47,21 +50,27 @@ class HeldFiles(Generic[F]):
         self._finish_flushes = finish_flushes
 
     def rename(self, source: str, target: str, rename: Callable[[], None]) -> None:
-        """Call `rename`, which must move the file or directory `source` to `target`."""
+        """Move the file or directory `source` to `target` by calling `rename`. If the operating
+        system refuses, close the affected files' descriptors and try again.
+        """
         self._change((source, target), rename)
         self._mark_removed((target,))
         for file in _below(self.lingering, (source,)):
             file.path = target + file.path.removeprefix(source)
 
     def remove(self, path: str, remove: Callable[[], None]) -> None:
-        """Call `remove`, which must remove the file at `path` or replace it with another file."""
+        """Remove or replace the file at `path` by calling `remove`. If the operating system
+        refuses, close the file's descriptor and try again.
+        """
         self._change((path,), remove)
         self._mark_removed((path,))
 
     async def remove_in_background(
         self, paths: Sequence[str], remove: Callable[[], Awaitable[None]]
     ) -> None:
-        """Await `remove`, which must remove the files and directory trees at `paths`."""
+        """Remove the files and directory trees at `paths` by awaiting `remove`. If the operating
+        system refuses, close the affected files' descriptors and try again.
+        """
         self._mark_removed(paths)  # Do this first, so that no file is reopened during the removal.
         try:
             await remove()

@@ -106,7 +106,9 @@ class HttpServer:
         await self._connections.close()
 
     def _admit(self, connection: socket.socket) -> None:
-        """Start serving a new connection, and close a connection if there are too many."""
+        """Start serving a new connection. If that exceeds the connection limit, close the
+        connection that has been idle for the longest time.
+        """
 
         def release(task: asyncio.Task[None]) -> None:
             self._table.remove(task)

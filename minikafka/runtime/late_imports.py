@@ -130,7 +130,9 @@ def _modules(package: str, directory: str, without: Sequence[str]) -> Iterator[t
 
 
 class _Archive:
-    """Stores bytes in an unlinked temporary file, or in memory if there is no such file."""
+    """Stores bytes in an unlinked temporary file, or in memory if that file cannot be created or
+    written.
+    """
 
     def __init__(self) -> None:
         self._descriptor = -1

@@ -46,7 +46,7 @@ _DESCRIPTOR_WAIT_S = 0.02
 
 
 class LocalLock:
-    """A lock that lasts as long as a file's descriptor is open."""
+    """A file lock that is held until the file's descriptor is closed."""
 
     __slots__ = ("_fd",)
 

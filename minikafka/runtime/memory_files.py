@@ -1,7 +1,8 @@
-"""Gives data in memory a path, for the `ssl` module, which loads keys and CRLs only by path.
+"""Makes in-memory data readable through a file path, because the `ssl` module loads keys and CRLs
+only from paths.
 
-On Windows, the path is that of a file in the user's private temporary directory. The file exists
-only while the `with` block runs.
+On Windows, the data is written to a file in the user's private temporary directory. That file
+exists only until the `with` block exits.
 """
 
 import os
@@ -14,9 +15,10 @@ from typing import IO
 
 @contextmanager
 def secret_as_path(content: bytes) -> Iterator[str]:
-    """Yield a path from which `content` can be read once, without writing it to disk if possible.
+    """Yield a path from which the secret `content` can be read once.
 
-    Raises `ValueError` if the content does not fit into a pipe.
+    Except on Windows, the path refers to a pipe, so the secret is never written to disk. Raises
+    `ValueError` if the content does not fit into the pipe's buffer.
     """
     if sys.platform == "win32":
         with as_path(content) as path:
@@ -35,7 +37,9 @@ def secret_as_path(content: bytes) -> Iterator[str]:
 
 @contextmanager
 def as_path(content: bytes) -> Iterator[str]:
-    """Yield a path from which `content` of any size can be read once."""
+    """Yield the path of a temporary file that contains `content`, which may have any size. Read the
+    file only once.
+    """
     if sys.platform == "win32":
         with TemporaryDirectory(prefix="minikafka-") as directory:
             with open(f"{directory}/content", "wb") as file:  # noqa: PTH123  # pathlib loads slowly.

@@ -28,12 +28,13 @@ def stop_signals() -> list[signal.Signals]:
 def parent_to_follow(
     asked: bool | None, *, is_temporary: bool, has_any_port: bool
 ) -> Parent | None:
-    """Return the parent if this process should exit with it, and None otherwise.
+    """Return a function that watches the parent process if this process should exit with its
+    parent, and None otherwise.
 
     `asked` is the user's explicit choice. If it is None, the process exits with its parent only if
     its data is temporary and one of these conditions holds:
 
-    * The process was not started in the background, with nohup or with setsid.
+    * The process was not detached with `&`, nohup or setsid.
     * Its port was chosen automatically and its standard output is a pipe, so only the reader of the
       pipe knows the port.
     """
@@ -43,10 +44,11 @@ def parent_to_follow(
 
 
 def follow_stdin(callback: Callable[[], object]) -> None:
-    """Run `callback` when the pipe on stdin is closed. This function is a `Parent`.
+    """Run `callback` when the parent process closes the pipe on this process's stdin.
 
-    A parent can close the pipe to request a graceful shutdown, which no signal can do on Windows.
-    The operating system closes the pipe if the parent is killed.
+    The parent can close the pipe to request a graceful shutdown, which no signal can do on Windows.
+    The pipe also closes if the parent is killed. This function can be passed to
+    `call_when_orphaned` as `parent`.
     """
     from minikafka.runtime.pipes import PipeWatch  # Imported late for a faster startup.
 
@@ -62,14 +64,19 @@ def is_pipe(fd: int) -> bool:
 
 
 def call_when_orphaned(parent: Parent | None, callback: Callable[[], object]) -> None:
-    """Run `callback` on the event loop when `parent` is gone. If it is None, do nothing."""
+    """Run `callback` on the event loop when the parent process has exited.
+
+    `parent` is the function that watches the parent process. If `parent` is None, do nothing.
+    """
     if parent is not None:
         parent(callback)
 
 
 def _poll(has_exited: Callable[[], bool], callback: Callable[[], object]) -> None:
-    """Poll, because the parent death signal on Linux fires when the parent thread exits, not the
-    process, and other systems have no such signal.
+    """Check periodically whether the parent process has exited, and run `callback` once it has.
+
+    Linux's parent death signal is not used, because it fires when the parent's thread exits rather
+    than its process. Other systems have no such signal.
     """
     if has_exited():
         callback()

@@ -1,7 +1,7 @@
 """Waits for pipes, terminals and child processes without blocking the event loop.
 
-An event loop can wait for any descriptor only on Linux. On Windows it takes only sockets, and on
-macOS it refuses terminals and misses the end of a regular file.
+Only on Linux can the event loop itself wait for all of these. On Windows it supports only sockets.
+On macOS it rejects terminals and does not report the end of a regular file.
 """
 
 import asyncio
@@ -22,10 +22,10 @@ _CHECK_INTERVAL_S: Final = 0.1
 
 
 async def wait_in_thread(blocking: Callable[[], T]) -> T:
-    """Return the result of a call that may block forever, or raise its `OSError`.
+    """Call `blocking` in a daemon thread, and return its result or raise its `OSError`.
 
-    After a cancellation the call continues. Unlike an executor's thread, its thread does not keep
-    the process from exiting.
+    If the awaiting task is cancelled, the call keeps running. Unlike an executor's thread, a daemon
+    thread does not keep the process from exiting, so the call may block forever.
     """
     loop = asyncio.get_running_loop()
     outcome: asyncio.Future[T] = loop.create_future()

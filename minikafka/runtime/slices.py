@@ -38,7 +38,9 @@ def run_in_slices(steps: Steps[None]) -> None:
 
 
 async def result_in_slices(steps: Steps[ResultT]) -> ResultT:
-    """Run the generator `steps` as `in_slices` does, and return its result."""
+    """Run the generator `steps`, yielding to the event loop about every 2 ms, and return the
+    generator's result.
+    """
     results: list[ResultT] = []
 
     def keep_result() -> Steps[None]:

@@ -1,7 +1,8 @@
-"""Clocks, waits and file operations that keep working where a test has patched the usual ones.
+"""Clocks, waits and file operations that keep working when a test has patched the standard library.
 
-The test kit uses them in the test's process. `minikafka.testing.other_tools` lists the tools that
-patch the standard library. Which calls those tools leave alone depends on the operating system.
+The test kit uses them in the test's process, where tools such as freezegun, gevent or pyfakefs may
+be active (see `minikafka.testing.other_tools`). The implementations differ by operating system,
+because those tools patch different calls on each.
 """
 
 import os
@@ -45,7 +46,11 @@ if sys.platform != "win32":
         select.select((), (), (), duration_s)
 
     def wait_for_socket(fd: int, timeout_s: float, *, is_writing: bool) -> bool:
-        """Block the whole thread, even under gevent. Return whether the socket became ready."""
+        """Wait up to `timeout_s` for a socket to become readable or writable, and return whether it
+        did.
+
+        This blocks the whole thread, even under gevent.
+        """
         poll = without_gevent("select", "poll")()
         poll.register(fd, select.POLLOUT if is_writing else select.POLLIN)
         return bool(poll.poll(timeout_s * 1000))
@@ -53,8 +58,8 @@ if sys.platform != "win32":
     def wait_until_done(future: Future[Any]) -> None:
         """Block the calling thread or greenlet until another thread has completed `future`.
 
-        This function uses no lock, because gevent's locks do not work well across threads, and
-        blockbuster forbids waiting for a lock inside an event loop.
+        This function uses no lock, because gevent's locks do not work well across threads, and the
+        blockbuster library forbids waiting for a lock inside an event loop.
         """
         readable, writable = real_os.pipe()
 

@@ -1,7 +1,7 @@
 """Looks up the users of the operating system.
 
-On Windows, `os.stat` reports the owner 0 for every file, so the only known user is the current one,
-with that id.
+On Windows, `os.stat` reports user id 0 as the owner of every file. This module therefore supports
+only the current user on Windows, and gives that user the id 0.
 """
 
 import os
@@ -27,14 +27,18 @@ else:
         return os.geteuid()
 
     def user_id_of(name: str) -> int:
-        """Return the id of the user with this name. Raises `KeyError` with the reason."""
+        """Return the id of the user with this name. Raises `KeyError` if there is no such user."""
         try:
             return pwd.getpwnam(name).pw_uid
         except KeyError:
             raise KeyError("there is no such user") from None
 
     def describe_user(user_id: int) -> tuple[str, frozenset[int]]:
-        """Return a user's name and group ids. A container's user may have only a number."""
+        """Return a user's name and group ids.
+
+        If the id is not in the user database, as is common in containers, return the id as the
+        name, and no groups.
+        """
         try:
             entry = pwd.getpwuid(user_id)
         except KeyError:

@@ -1,4 +1,4 @@
-"""Recognizes the HTTP requests that a page of another website sends through a user's browser."""
+"""Detects cross-site HTTP requests, which another website makes through a user's browser."""
 
 from collections.abc import Mapping
 from ipaddress import ip_address
@@ -14,7 +14,10 @@ def is_loopback(host: str) -> bool:
 
 
 def names_loopback(headers: Mapping[str, str]) -> bool:
-    """Return whether the Host header is a loopback name, which it is not after DNS rebinding."""
+    """Return whether the Host header is "localhost" or a loopback address.
+
+    In a DNS rebinding attack, the header has the attacker's domain instead.
+    """
     try:
         return is_loopback(urlsplit(f"//{headers.get('Host', '')}").hostname or "")
     except ValueError:
@@ -22,7 +25,9 @@ def names_loopback(headers: Mapping[str, str]) -> bool:
 
 
 def is_from_other_site(headers: Mapping[str, str]) -> bool:
-    """Return whether a browser sent the request for a page with another origin."""
+    """Return whether the headers show that a browser sent the request on behalf of a web page from
+    another origin.
+    """
     # Only browsers set Sec-Fetch-Site. It remains correct behind a proxy that rewrites Host.
     site, origin = headers.get("Sec-Fetch-Site", "none"), headers.get("Origin")
     is_own = origin is None or origin.partition("://")[2] == headers.get("Host")

@@ -1,7 +1,7 @@
 """Serves an aiohttp application with limits on its connections. Requires aiohttp.
 
-aiohttp's own sites accept any number of connections, so clients that never complete a request could
-use up the file descriptors of the process.
+aiohttp's own server accepts any number of connections, so clients that never complete a request
+could use up the file descriptors of the process.
 """
 
 from __future__ import annotations
@@ -81,7 +81,9 @@ class WebServer:
 
 
 class _Connection(asyncio.Protocol):
-    """Passes the events of one connection on to aiohttp, and closes it if it stays idle."""
+    """Forwards the events of one connection to aiohttp, and closes the connection if it stays idle
+    for too long.
+    """
 
     _task: asyncio.Task[None]
     _timer: asyncio.TimerHandle
@@ -149,7 +151,9 @@ class _Connection(asyncio.Protocol):
 
 @web.middleware
 async def _track_request(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Mark a connection as busy from the end of its request's body until the handler returns."""
+    """Call the request's handler, and mark the connection as busy from when the request body has
+    fully arrived until the handler returns.
+    """
     connection = request.transport and request.transport.get_protocol()
     if not isinstance(connection, _Connection):  # The client has already disconnected.
         return await handler(request)

@@ -191,8 +191,8 @@ class SimDevice:
     def follow_windows_rules(self) -> None:
         """Make the disk behave as it would under Windows.
 
-        An open file can then not be removed, replaced or renamed, and neither can a directory that
-        holds one. Names that differ only in case are the same, and device names are reserved.
+        An open file, or a directory that contains one, can then no longer be removed, replaced or
+        renamed. File names are case-insensitive, and device names such as `con` are reserved.
         """
         self.names.follows_windows_rules = True
 
@@ -207,7 +207,9 @@ class SimDevice:
             self._handles[node.number] -= 1
 
     def require_closed(self, *paths: str) -> None:
-        """Under Windows' rules, raise `PermissionError` if a file at or below `paths` is open."""
+        """If the disk simulates Windows, raise `PermissionError` if any of `paths` is an open file
+        or a directory that contains one.
+        """
         if not self.names.follows_windows_rules:
             return
         for path in paths:

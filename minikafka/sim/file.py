@@ -15,8 +15,8 @@ class SimFile:
     """An open file on a simulated disk, which implements the broker's `DataFile` interface.
 
     As with a real file, a byte range that `region` has returned stays readable after the file is
-    closed, until that range is released. The file's descriptor is simulated too: it counts as an
-    open handle of the node, and after `close_descriptor` the file is found by its path again.
+    closed, until that range is released. The file's descriptor is simulated too, so that the disk
+    knows which files are open. After `close_descriptor`, the next use reopens the file by its path.
     """
 
     __slots__ = (

@@ -58,7 +58,7 @@ class Names:
         return next((found for found in directory.names if found.lower() == name.lower()), name)
 
     def numbers_below(self, path: str) -> Iterator[int]:
-        """Yield the number of the node at `path`, and the numbers of all nodes inside it."""
+        """Yield the inode numbers of the file or directory at `path` and of everything below it."""
         waiting = [self.find(path)]
         while waiting:
             if (node := waiting.pop()) is not None:

@@ -108,8 +108,9 @@ class ClientLoop:
 def result_of(future: Future[T]) -> T:
     """Block until the future is done, and return its result.
 
-    Under gevent, other greenlets keep running during the wait. blockbuster allows the wait inside
-    an event loop, where a `ClientProxy` has to wait briefly for each call to start.
+    Under gevent, other greenlets keep running during the wait. The wait does not trigger the
+    blockbuster library, which forbids blocking calls in an event loop. That matters because a
+    `ClientProxy` waits briefly for each call to start, even inside an event loop.
     """
     if not future.done():
         wait_until_done(future)

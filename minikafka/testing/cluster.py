@@ -257,8 +257,9 @@ class Cluster:
         """Start the cluster's schema registry, unless it is already running.
 
         The registry runs until the cluster is closed. It serves plain HTTP without authentication,
-        also for a cluster with `security`. Snapshots and resets include its schemas, but it never
-        gives an id to a second schema, because clients cache them.
+        even if the cluster has `security`. Restoring a snapshot or resetting the cluster also
+        restores the registry's schemas. A schema id is never reused for a different schema, because
+        clients cache the ids.
 
         Returns:
             The URL of the registry.
@@ -696,8 +697,8 @@ def _launch(
     """Start the nodes of a test cluster and wait until they serve requests. Closing the exit stack
     `resources` kills them.
 
-    Return the objects that control the nodes, hold the cluster's certificates and security settings
-    (None if the cluster is not secured), and control the schema registry.
+    Return the nodes, the cluster's certificates and security settings (None if the cluster is not
+    secured), and the object that controls the schema registry.
     """
     if launcher is None:
         launcher = Launcher()

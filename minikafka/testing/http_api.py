@@ -82,7 +82,9 @@ class _LimitedServer(ThreadingTCPServer):
 
 
 class _RequestReader(RawIOBase):
-    """Reads a request that must be complete within `IDLE_TIMEOUT_S`, however slowly it arrives."""
+    """Reads an HTTP request from a socket, and raises TimeoutError unless the whole request arrives
+    within `IDLE_TIMEOUT_S`.
+    """
 
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection

@@ -258,10 +258,10 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item) -> None:
-    """Record when the test starts, so that a failure report can leave out earlier events.
+    """Record when the test starts, so that a failure report can leave out earlier cluster events.
 
-    If the module `unpatched` has not been imported yet, no cluster has been started, so there are
-    no earlier events.
+    Starting a cluster imports the module `unpatched`. If that module is not loaded yet, there are
+    no earlier events, and nothing is recorded.
     """
     if unpatched := sys.modules.get("minikafka.runtime.unpatched"):
         _stash(item)[_BEGAN_S] = unpatched.monotonic_s()
@@ -399,7 +399,9 @@ def kafka_topic(_minikafka: Cluster, _minikafka_pool: ClusterPool) -> str:
 
 @pytest.fixture
 def kafka_registry(_minikafka: Cluster) -> str:
-    """Provide the URL of a schema registry for the test's cluster. It is reset after the test."""
+    """Provide the URL of a schema registry for the test's cluster. The registry's schemas are reset
+    after the test.
+    """
     return _minikafka.start_registry()
 
 

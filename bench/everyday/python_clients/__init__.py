@@ -1,1 +1,3 @@
-"""A program that generates one round of a load with confluent-kafka or aiokafka."""
+"""A program that produces and consumes the records of one benchmark round, using confluent-kafka or
+aiokafka.
+"""

@@ -1,7 +1,8 @@
-"""Runs one round. The only argument is a `Plan` as JSON.
+"""Runs one benchmark round. The only command-line argument is a `Plan` as JSON.
 
-The program prints the lines that `rounds.run_program` expects. The producers run in this process.
-The consumers run in a few other processes, so that they do not wait for the same interpreter lock.
+The program prints "begin" and "end" around the measured period, and then its results as JSON, for
+`rounds.run_program`. The producers run in this process. The consumers run in a few other processes,
+so that they do not compete with the producers for the GIL.
 """
 
 import json
@@ -36,7 +37,9 @@ Timings = dict[int, list[tuple[int, float, float]]]
 
 
 class Round:
-    """Paces the producers, announces the measured part of the round, and counts the records."""
+    """One benchmark round. It supplies the records to send, prints "begin" and "end" around the
+    measured period, and counts the records that were sent and read.
+    """
 
     def __init__(self, plan: Plan, progress: Progress) -> None:
         self._plan, self._progress = plan, progress
@@ -44,7 +47,10 @@ class Round:
         self._began_s = 0.0
 
     def wait_for_groups(self) -> None:
-        """Wait until every consumer has partitions, and each group has every partition once."""
+        """Wait until the consumer groups have finished rebalancing.
+
+        Every consumer must own a partition, and each partition must have one owner in each group.
+        """
         plan, owned = self._plan, self._progress.owned
         total = sum(map(len, plan.end_offsets.values())) * plan.groups
         if not _eventually(lambda: all(owned) and sum(owned) == total):
@@ -52,8 +58,10 @@ class Round:
         time.sleep(_SETTLING_S)
 
     def records(self) -> Iterator[Record]:
-        """Yield the records to send. The measured part begins once the backlog from the time in
-        which the producers connected has been read.
+        """Yield the records that the producers must send in this round.
+
+        A backlog builds up while the producers connect. The measurement therefore starts only when
+        the consumers have caught up, or after five seconds at the latest.
         """
         plan, started_s = self._plan, time.monotonic()
         for record in poisson_records(plan):
@@ -80,7 +88,12 @@ class Round:
         return self._sent * self._plan.groups - sum(self._progress.received)
 
     def outcome(self, timings: Timings) -> dict[str, float]:
-        """Return the fields of `rounds.Outcome`. Each group must have read each record once."""
+        """Return the round's record counts and latencies, as keyword arguments for
+        `rounds.Outcome`.
+
+        Each consumer group is expected to read each record exactly once. Missing reads are counted
+        as "unread", and extra reads as "surplus".
+        """
         reads = Counter(
             (self._plan.group_of(consumer), number)
             for consumer, read in timings.items()
@@ -113,7 +126,7 @@ def _eventually(condition: Callable[[], bool]) -> bool:
 
 
 def _exit_with_parent() -> None:
-    """Exit when the main process does, which the benchmark may have killed."""
+    """Wait until the parent process exits or is killed, and then exit this process too."""
     parent = multiprocessing.parent_process()
     assert parent is not None
     parent.join()
@@ -121,7 +134,9 @@ def _exit_with_parent() -> None:
 
 
 def _consume(library: ModuleType, plan: Plan, readers: Sequence[Reader], pipe: Connection) -> None:
-    """Run each consumer in a thread, and send their timings through the pipe."""
+    """Run each consumer in a thread. When all have finished, send the send and read times of their
+    records to the parent process through `pipe`.
+    """
     Thread(target=_exit_with_parent, daemon=True).start()
     with ThreadPoolExecutor(len(readers)) as threads:
         list(threads.map(partial(library.consume, plan), readers))

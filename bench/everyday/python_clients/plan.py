@@ -1,4 +1,6 @@
-"""The plan of one round, the records that it sends, and what its consumers report."""
+"""Data types for one benchmark round: its parameters, the records to send, and the consumers'
+progress.
+"""
 
 import math
 import time
@@ -56,7 +58,7 @@ class Record(NamedTuple):
     number: int
 
     def headers(self) -> list[tuple[str, Any]]:
-        """Return the headers with which to send the record now."""
+        """Return the record's headers, which contain its sequence number and the current time."""
         return [("trace", STAMP.pack(self.number, time.monotonic()))]
 
 
@@ -68,7 +70,10 @@ def random_values(random: Random) -> list[bytes]:
 
 
 def poisson_records(plan: Plan) -> Iterator[Record]:
-    """Yield records without end, at random times that do not depend on the broker's speed."""
+    """Yield an endless sequence of records, each with the time at which it must be sent.
+
+    The times are random (a Poisson process), and do not depend on how fast the broker responds.
+    """
     random, topics = Random(0), sorted(plan.end_offsets)
     values = random_values(random)
     due_s = time.monotonic()
@@ -80,9 +85,11 @@ def poisson_records(plan: Plan) -> Iterator[Record]:
 
 
 class Progress:
-    """The state of all consumers, in memory that the processes of a round share.
+    """The progress of all consumers of a benchmark round, in memory that is shared between
+    processes.
 
-    Each consumer writes only its own element of `owned` (partitions) and `received` (records).
+    For each consumer, `owned` has the number of its assigned partitions, and `received` has the
+    number of records that it has read. Each consumer writes only its own entries.
     """
 
     def __init__(self, context: Any, consumers: int) -> None:
@@ -92,7 +99,9 @@ class Progress:
 
 
 class Reader:
-    """Collects the records that one consumer reads, as (number, send time, read time)."""
+    """Notes the sequence number, the send time and the read time of each record that one consumer
+    reads.
+    """
 
     def __init__(self, index: int, progress: Progress) -> None:
         self.index = index

@@ -1,4 +1,4 @@
-"""The producers and consumers of a round, with aiokafka."""
+"""Implements the producers and consumers of a benchmark round with aiokafka."""
 
 import asyncio
 import time

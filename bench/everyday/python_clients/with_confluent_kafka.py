@@ -1,4 +1,4 @@
-"""The producers and consumers of a round, with confluent-kafka."""
+"""Implements the producers and consumers of a benchmark round with confluent-kafka."""
 
 import sys
 import time

@@ -158,7 +158,9 @@ class MetadataUpdater:
         self._apply(response, all_topics=topics is None)
 
     async def _describe_controllers(self, node_id: int | None, deadline: float) -> MetadataResponse:
-        """Fetch the list of controllers, and return it as if the controllers were brokers."""
+        """Fetch the list of controllers with DescribeCluster, and return it as a Metadata response
+        in which the controllers are listed as the brokers.
+        """
         request = DescribeClusterRequest(endpoint_type=CONTROLLER_ENDPOINTS)
         found = await self._ask(node_id, request, DescribeClusterResponse, deadline)
         if found.error_code:

@@ -341,9 +341,9 @@ class OffsetCommitter:
         )
 
     def _drop_recreated(self, pending: PendingOffsets) -> list[ClientError]:
-        """Remove the offsets whose topic was recreated after they were chosen from `pending`.
+        """Remove from `pending` the offsets whose topic has been recreated since they were chosen.
 
-        A broker before Kafka 4.2 would store them for the new topic.
+        A broker older than Kafka 4.2 would wrongly commit those offsets for the new topic.
         """
         refusals = []
         for topic_partition, each in list(pending.items()):

@@ -82,7 +82,11 @@ class TopicTracker:
         ]
 
     def note_missing_topics(self) -> None:
-        """Update `missing_topics`. A topic that is being created is missing in only one check."""
+        """Set `missing_topics` to the subscribed topics that did not exist in both this call and
+        the previous one.
+
+        Requiring two calls avoids reporting a topic that is just being created.
+        """
         unknown = {
             name
             for name in self.subscribed()

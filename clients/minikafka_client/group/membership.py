@@ -162,8 +162,9 @@ class Membership(ABC):
         """Handle the error of a failed request to the group coordinator.
 
         If the group has removed this member, drop its partitions and prepare to rejoin. Do the same
-        after a retriable error if the session timeout has passed. Raise any other error that is not
-        retriable, but `UNKNOWN_SERVER_ERROR` only if it persists for a session timeout.
+        after a retriable error if the session timeout has passed. Raise any other non-retriable
+        error. As an exception, `UNKNOWN_SERVER_ERROR` is treated as retriable until it has
+        persisted for a session timeout.
         """
         if isinstance(error, BrokerError) and error.code in _FENCED:
             self._fence(error, "the group has removed this member; was the event loop blocked?")

@@ -135,9 +135,11 @@ class TransactionRequests:
 
     @property
     def _commit_at_most(self) -> int:
-        """The highest version of EndTxn and TxnOffsetCommit for the transaction protocol in use.
+        """The highest version of EndTxn and TxnOffsetCommit that the producer may send: 5 with
+        version 2 of the transaction protocol, and 4 otherwise.
 
-        TxnOffsetCommit version 6 would need the ids of topics that the producer does not track.
+        TxnOffsetCommit version 6 is never used. It identifies topics by id, and the producer does
+        not know the ids of the consumed topics.
         """
         return 5 if self.is_v2 else 4
 

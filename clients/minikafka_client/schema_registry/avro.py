@@ -119,11 +119,11 @@ class AvroDeserializer(RegistryDeserializer[T]):
 
 
 def value_encoder(root: AvroType, *, validate: bool) -> Callable[[Any], bytes]:
-    """Return a function that encodes a value without a schema id.
+    """Return a function that encodes a value as Avro, without the schema id prefix.
 
     Args:
-        root: The type of the values.
-        validate: As for `AvroSerializer`.
+        root: The Avro type of the values.
+        validate: Whether to check each value against the schema, as `AvroSerializer` describes.
     """
     schema = declaration(root, set(), is_bare=validate)
     parsed = _as_record(schema)
@@ -141,13 +141,14 @@ def value_encoder(root: AvroType, *, validate: bool) -> Callable[[Any], bytes]:
 def value_decoder(
     writer: AvroType, reader: AvroType, resolution: Resolution, *, validate: bool
 ) -> Decode:
-    """Return a function that decodes a payload from which the schema id has been removed.
+    """Return a function that decodes an Avro payload from which the schema id has been removed.
 
     Args:
-        writer: The type with which the payloads were written.
-        reader: The type to convert the values to.
-        resolution: An unused `Resolution`, which determines how union branches are returned.
-        validate: As for `AvroDeserializer`.
+        writer: The Avro type with which the payloads were written.
+        reader: The Avro type to convert the values to.
+        resolution: A new `Resolution` that is not shared with another decoder. It determines
+            whether a value in a union is returned together with the name of its branch.
+        validate: Whether to reject a payload that has extra bytes after the value.
     """
     schema = resolution.of(writer, reader)
     resolution.limits.adapt_to(schema)

@@ -29,7 +29,9 @@ T = TypeVar("T")
 
 
 class _NeedsLargeStackError(Exception):
-    """A payload is nested too deeply for the caller's stack, whose size is unknown."""
+    """Signals that an Avro payload is nested so deeply that it must be decoded in a thread with a
+    large stack.
+    """
 
 
 class Limits:
@@ -45,9 +47,11 @@ class Limits:
         self._safe_depth = self._depth_max = self._allowed_depth = 0
 
     def adapt_to(self, schema: Any) -> None:
-        """Derive the limits on recursion from the height of the fastavro schema that will be read.
+        """Compute how deeply recursive records may be nested in payloads of the fastavro schema
+        `schema`.
 
-        Raise ValueError if the schema is too high for any payload to be read.
+        The more nested levels the schema itself has, the fewer recursions are allowed. Raise
+        ValueError if the schema is nested so deeply that no payload can be read.
         """
         height = _height(schema, {}) + 1
         if height > _LEVELS_MAX:
@@ -56,10 +60,11 @@ class Limits:
         self._depth_max = min(DEPTH_MAX, _LEVELS_MAX // height - 1)
 
     def apply(self, read: Callable[[bytes], T], payload: bytes) -> T:
-        """Return `read(payload)`, or raise ValueError if the payload exceeds a limit.
+        """Decode an Avro payload by calling `read(payload)`. Raise ValueError if the payload is
+        nested too deeply or has too many zero-byte array items.
 
-        A deeply nested payload is read in a thread with a large stack. The result therefore does
-        not depend on the stack of the caller, which is small on Windows and in some threads.
+        A deeply nested payload is decoded in a separate thread with a large stack, because the
+        caller's stack may be small, as it is on Windows and in some threads.
         """
         if self._safe_depth >= 0:
             self._empty_items, self._depth, self._allowed_depth = 0, 0, self._safe_depth
@@ -102,9 +107,12 @@ class Limits:
 
 
 def with_depth_limit(write: Callable[[Any], T], schema: Any) -> Callable[[Any], T]:
-    """Return a version of `write` that no value of the fastavro schema `schema` can crash.
+    """Wrap the Avro encoding function `write`, so that a deeply nested value cannot overflow the
+    stack.
 
-    Most schemas are neither recursive nor deep, and then `write` itself is returned.
+    The wrapper encodes a deep value in a thread with a large stack, and raises ValueError for a
+    value that is too deep even for that. If `schema` is neither recursive nor deeply nested,
+    `write` is returned unchanged.
     """
     if _height(schema, dict.fromkeys(PRIMITIVES, 0), _LEVELS_MAX) <= _LEVELS_ON_ANY_STACK:
         return write
@@ -118,7 +126,9 @@ def with_depth_limit(write: Callable[[Any], T], schema: Any) -> Callable[[Any], 
 
 
 def _depth(value: Any, limit: int) -> int:
-    """Return the number of nested containers in a value. Raise ValueError above `limit`."""
+    """Return how deeply the lists, dicts and other containers in a value are nested. Raise
+    ValueError if the depth exceeds `limit`.
+    """
     waiting, deepest = [(value, 1)], 0
     while waiting:
         each, depth = waiting.pop()
@@ -143,10 +153,10 @@ def _on_large_stack(work: Callable[[Any], T], argument: Any) -> T:
 
 
 def _height(node: Any, of_names: dict[str, int], of_recursion: int = 0) -> int:
-    """Return the greatest number of nested levels in a fastavro schema.
+    """Return the maximum nesting depth of the types in a fastavro schema.
 
-    `of_names` collects the heights of the named types, because later types may refer to them. A
-    recursive reference counts as `of_recursion` levels.
+    The depth of each named type is stored in `of_names`, because later types may refer to it by
+    name. A recursive reference counts as `of_recursion` levels.
     """
     if isinstance(node, str):
         return of_names.get(node, of_recursion)

@@ -94,7 +94,8 @@ def outline(file: ResolvedSchema, *, counts_maps: bool = True) -> Outline:
 
 
 def message_names(file: ResolvedSchema) -> dict[Indexes, str]:
-    """Return the full name of the message type that each path of indexes in a payload stands for.
+    """Return the full name of each message type in a Protobuf schema, keyed by the message indexes
+    that identify the type in a payload.
 
     Raise ValueError if the schema is malformed.
     """

@@ -1,4 +1,8 @@
-"""Watches the backlog of a share group, and detects partitions whose window is blocked."""
+"""Monitors the lag of a share group, and detects partitions that one unfinished record blocks.
+
+The broker delivers only the records within a fixed window after a partition's oldest unfinished
+record. Once that window is used up, later records have to wait.
+"""
 
 from __future__ import annotations
 
@@ -23,10 +27,11 @@ _SHORT_INTERVAL_S: Final = 1.5
 
 
 class Progress(NamedTuple):
-    """The facts about one partition whose start offset has not moved between two inspections.
+    """The state of a share group's partition whose start offset has not advanced since the previous
+    check.
 
-    `held` has the offsets that this worker holds. `is_starved` means that this worker's fetches
-    from the partition have acquired nothing.
+    `held` has the offsets of the records that this service is working on. `is_starved` is true if
+    this service's recent fetches from the partition returned no records.
     """
 
     start_offset: int
@@ -36,7 +41,11 @@ class Progress(NamedTuple):
     is_starved: bool
 
     def is_blocked(self, window: int) -> bool:
-        """Return whether records wait because the broker reads no further than `window` records."""
+        """Return whether the partition's oldest unfinished record keeps later records from being
+        delivered.
+
+        The broker delivers at most `window` records, counted from the oldest unfinished one.
+        """
         span = self.end_offset - self.start_offset
         if span <= window or self.lag <= len(self.held):
             return False
@@ -46,9 +55,11 @@ class Progress(NamedTuple):
 
 
 class BacklogWatch:
-    """Keeps `lag` and `blocked` up to date. Both are replaced, so any thread may read them.
+    """Periodically checks the lag of a share group, and looks for blocked partitions.
 
-    `blocked` has a message for each partition whose window is blocked.
+    `lag` maps each partition to its lag. `blocked` has a message for each partition in which an
+    unfinished record keeps later records from being delivered. Both dicts are replaced rather than
+    modified, so any thread may read them.
     """
 
     def __init__(self, consumer: QueueConsumer, in_progress: Callable[[], Sequence[Work]]) -> None:

@@ -1,4 +1,6 @@
-"""Detects the partitions that a service cannot read further because of one long record."""
+"""Detects the partitions that a service has stopped reading because one record is taking a long
+time to handle.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,11 @@ _CHECK_INTERVAL_S: Final = 1.0
 
 
 class BlockedPartitions:
-    """Logs each blocked partition once, and describes one of them in `problem`."""
+    """Detects the partitions that a service has paused because one record is taking a long time.
+
+    It logs one warning for each such record. `problem` is a message about one of the blocked
+    partitions, or None if there are none.
+    """
 
     def __init__(self) -> None:
         self.problem: str | None = None
@@ -27,7 +33,7 @@ class BlockedPartitions:
         self._logged: set[Job] = set()
 
     async def run(self, windows: Callable[[], Iterable[PartitionWindow]]) -> None:
-        """Check the partitions once per second, until cancelled."""
+        """Check for blocked partitions once per second, until cancelled."""
         while True:
             await asyncio.sleep(_CHECK_INTERVAL_S)
             self._check(windows())

@@ -75,9 +75,10 @@ class DeadLetters:
         return cls(bootstrap, topic, group, shared | {"max_request_bytes": max_request_bytes})
 
     async def watch(self) -> None:
-        """Keep checking that the topic exists, so that a mistake shows before a record fails.
+        """Check periodically that the dead-letter topic exists, so that a wrong name is reported
+        before any record needs the topic.
 
-        A broker that creates topics automatically creates this one at the first check.
+        If the broker creates topics automatically, the first check creates the topic.
         """
         while True:
             problem = await self._look_up()

@@ -1,7 +1,10 @@
-"""Decides how a `ShareService` spends the limited deliveries of its records (ADR 52).
+"""Keeps a `ShareService` from wasting the delivery attempts of its records (ADR 52).
 
-A crash costs a delivery of every record that the worker holds, and so does each failed attempt in
-an outage. This module does no I/O, and times are in seconds.
+A share group delivers each record only a limited number of times. If the process crashes, every
+record that it holds loses one delivery. If the handler fails for every record, for example because
+its database is down, each failure uses up a delivery too.
+
+This module does no I/O, and times are in seconds.
 """
 
 from __future__ import annotations
@@ -28,7 +31,9 @@ _RETRIES_AT_LEAST: Final = 32
 
 @dataclass(frozen=True)
 class DeliveryBudget:
-    """The group's delivery limit, and how many of those deliveries may call the handler."""
+    """How many times a share group delivers a record (`limit`), and how many times the service may
+    call its handler for the record (`attempts`).
+    """
 
     limit: int
     attempts: int
@@ -36,9 +41,12 @@ class DeliveryBudget:
 
     @classmethod
     def of(cls, limit: int | None, retry: Retry, *, has_dead_letters: bool) -> DeliveryBudget:
-        """Reserve the last delivery for the dead letter, if there is a dead-letter topic.
+        """Compute the number of handler attempts from the group's delivery limit and the retry
+        policy.
 
-        If the limit is unknown, assume the number of attempts in `retry`, or else Kafka's default.
+        With a dead-letter topic, the last delivery is reserved for writing the record to that
+        topic. If `limit` is None, it is assumed to equal `retry.attempts`, or Kafka's default if
+        that is not set.
         """
         limit = limit or max(_LOWEST_LIMIT, retry.attempts or _DEFAULT_LIMIT)
         attempts = min(limit - has_dead_letters, retry.attempts or limit)
@@ -46,11 +54,17 @@ class DeliveryBudget:
 
     @property
     def last_call(self) -> int:
-        """The last delivery in which the handler is called, if no earlier call has finished."""
+        """The highest delivery count at which a record can still be passed to the handler.
+
+        Without a dead-letter topic this is the group's limit, because a record can be delivered
+        again after a crash even if its attempts are used up.
+        """
         return self.attempts if self.has_dead_letters else self.limit
 
     def is_exhausted(self, record: ShareRecord) -> bool:
-        """Return whether the record goes to the dead-letter topic without another call."""
+        """Return whether the record has used up its handler attempts, and must go straight to the
+        dead-letter topic.
+        """
         return self.has_dead_letters and record.delivery_count > self.attempts
 
     def is_last(self, record: ShareRecord) -> bool:
@@ -59,17 +73,20 @@ class DeliveryBudget:
 
 
 class Stage(NamedTuple):
-    """Records that start together. Nothing else starts while an exclusive stage runs."""
+    """A set of records whose handlers are started together. If `is_exclusive` is true, no further
+    handler is started until these have finished.
+    """
 
     records: list[ShareRecord]
     is_exclusive: bool
 
 
 class Isolation:
-    """Keeps a record that crashes its worker from using up the deliveries of other records.
+    """Isolates records that may crash the process, so that other records do not lose their delivery
+    attempts in the same crashes.
 
-    A *suspect* is a record in one of its last two calls whose previous delivery ended for a reason
-    that this worker does not know.
+    A record is a *suspect* if it has at most two handler attempts left and this service does not
+    know why its previous delivery failed. Suspects are started one at a time.
     """
 
     def __init__(self) -> None:
@@ -77,24 +94,33 @@ class Isolation:
         self._single_reads = _SINGLE_READS
 
     def note_release(self, record: ShareRecord) -> None:
-        """Remember that the record's handler has raised an exception, and so has not crashed."""
+        """Remember that this service is releasing the record after an ordinary handler failure, so
+        that its next delivery is not mistaken for the result of a crash.
+        """
         self._released[record[:3]] = record.delivery_count
         if len(self._released) > _RELEASES_AT_MOST:
             del self._released[next(iter(self._released))]
 
     def reads_singly(self, budget: DeliveryBudget) -> bool:
-        """Return whether to ask for one record, because several suspects might arrive together.
+        """Return whether the next fetch should acquire only one record, so that a crash cannot
+        affect others.
 
-        With only two calls, suspects that arrive together would have no further chance.
+        This is the case for a while after startup, and after receiving a record that may have
+        crashed a process. It is always the case if records get only two handler attempts, because a
+        record would otherwise risk losing both to another record's crashes.
         """
         return self._single_reads > 0 or budget.last_call == 2
 
     def plan(self, records: Iterable[ShareRecord], budget: DeliveryBudget) -> list[Stage]:
-        """Return the order in which to start records that were acquired together.
+        """Split records that were acquired together into stages, in the order in which they must
+        start.
 
-        Last deliveries come first, because a crash would lose them. Suspects follow one by one.
-        Their order is reversed from one delivery to the next, so a record that has waited behind
-        a crashing one comes before it the next time.
+        Records in their last delivery that only need to be written to the dead-letter topic come
+        first, because a crash would lose them. Records that may have caused a crash follow one at a
+        time, and then all others together.
+
+        The order of the suspected records is reversed with each delivery. A record that was queued
+        behind the one that crashed therefore runs first the next time.
         """
         last: list[ShareRecord] = []
         suspects: list[ShareRecord] = []
@@ -118,7 +144,9 @@ class Isolation:
 
 
 class Outage:
-    """Detects that the handler fails for every record, and slows the service down meanwhile."""
+    """Detects an outage, in which the handler fails for every record, and slows the service down
+    until the handler succeeds again.
+    """
 
     def __init__(self, retry: Retry) -> None:
         self._longest_s = min(retry.backoff_max_ms, _STRETCH**2 * retry.backoff_ms) / 1000
@@ -129,7 +157,9 @@ class Outage:
 
     @property
     def is_on(self) -> bool:
-        """Whether several calls in a row have failed, and not all for the same record."""
+        """Whether there is an outage: several consecutive handler calls have failed, for at least
+        two different records.
+        """
         return self._failure_count >= _OUTAGE_AFTER_FAILURES and len(self._failed) > 1
 
     def note_success(self) -> None:
@@ -145,14 +175,18 @@ class Outage:
             self._rests_until = now + self._rest_s
 
     def backoff_s(self, usual_s: float, now: float) -> float:
-        """Return how long a failed record waits in an outage. The time grows with the outage."""
+        """Return the retry backoff of a failed record during an outage. The longer the outage has
+        lasted, the longer the backoff is, up to a limit.
+        """
         return max(usual_s, min(self._longest_s, max(_STRETCH * usual_s, now - self._since)))
 
     def capacity(self, concurrency: int, now: float) -> int:
-        """Return how many records the service may hold, including those that wait for a retry.
+        """Return how many records the service may hold, including those that are waiting for a
+        retry.
 
-        In an outage, failed records keep their handlers' slots. A further record is admitted now
-        and then, in case the failures were only a run of bad records.
+        While the handler fails for every record, the limit drops to `concurrency`, so that failed
+        records are not replaced by new ones. The limit then rises by one every two seconds, up to a
+        maximum, so that a series of bad records cannot keep the service from trying others.
         """
         if not self.is_on:
             return concurrency + max(concurrency, _RETRIES_AT_LEAST)

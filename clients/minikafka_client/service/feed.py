@@ -78,7 +78,9 @@ class Feed:
 
     @property
     def problem(self) -> str | None:
-        """The reason why the service cannot commit, or cannot find one of its topics, or None."""
+        """A message if one of the service's topics does not exist or its offsets cannot be
+        committed, and None otherwise.
+        """
         if missing := self.consumer.missing_topics():
             return f"topic {missing[0]} does not exist: check its name, or create it"
         return self._coordinator_problem
@@ -176,7 +178,9 @@ class Feed:
         return bool(offsets)
 
     async def _commit_finally(self, windows: list[PartitionWindow]) -> None:
-        """Commit partitions that the service is giving up, and only log a failure."""
+        """Commit the final offsets of partitions that the service is giving up. If the commit
+        fails, log the error instead of raising it.
+        """
         for is_last in (False, True):
             try:
                 await self._commit(windows, self._rebalance_timeout_ms / 4)

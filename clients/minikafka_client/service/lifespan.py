@@ -12,9 +12,11 @@ from minikafka.runtime.tasks import Scope
 
 
 class Lifespan:
-    """Owns the task that runs a service, and makes sure that the task does not outlive the block.
+    """Runs a service in a background task, and makes sure that the task ends with the service's
+    `async with` block.
 
-    `serve` runs the service until `stop` is called, and raises the error that has ended it, if any.
+    `serve` is the coroutine that runs the service. It returns after `stop` is called, or raises an
+    exception if the service fails.
     """
 
     def __init__(self, serve: Coroutine[Any, Any, None], stop: Callable[[], None]) -> None:
@@ -26,7 +28,7 @@ class Lifespan:
     async def wait_until(self, started: asyncio.Future[None]) -> None:
         """Wait until the service has started, or raise the error that prevented it from starting.
 
-        If the caller is cancelled, stop the service first.
+        If the calling task is cancelled, shut the service down before propagating the cancellation.
         """
         try:
             await asyncio.wait([started, self._task], return_when=asyncio.FIRST_COMPLETED)
@@ -37,10 +39,10 @@ class Lifespan:
             await self.close()
 
     async def close(self) -> None:
-        """Shut the service down gracefully, and raise the error that has ended it, if any.
+        """Shut the service down gracefully. If the service has failed, raise its error.
 
-        A cancellation of the caller is postponed until the shutdown is complete. The service's own
-        timeouts limit that wait.
+        If the calling task is cancelled, the cancellation is postponed until the shutdown is
+        complete. The service's shutdown timeouts limit how long that takes.
         """
         self._stop()
         cancellation = None

@@ -80,9 +80,9 @@ class ServiceLoop(ABC):
     async def __aenter__(self) -> Self:
         """Start the service in the background, and return it once it has connected.
 
-        No signal handlers are installed, so `stop_signals` has no effect. An error that stops the
-        service later does not interrupt the block. It is logged and reported by `health` at once,
-        and is raised when the block ends.
+        No signal handlers are installed, so `stop_signals` has no effect. If the service fails
+        later, the body of the `async with` block is not interrupted. The error is logged and
+        reported by `health` immediately, and is raised when the block exits.
 
         Raises:
             Closed: The service has already been run.
@@ -94,7 +94,8 @@ class ServiceLoop(ABC):
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        """Shut the service down gracefully, even if the block has raised or was cancelled.
+        """Shut the service down gracefully, even if the `async with` block raised an exception or
+        was cancelled.
 
         Raises:
             ClientError: An error has stopped the service. See `run`.

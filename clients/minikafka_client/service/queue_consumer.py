@@ -1,4 +1,4 @@
-"""The share consumer of a `ShareService`, with what the service needs beyond the public methods."""
+"""Extends `ShareConsumer` with the internal methods that `ShareService` needs."""
 
 from __future__ import annotations
 
@@ -37,9 +37,11 @@ _NAMES_AT_MOST: Final = 12
 
 
 class QueueConsumer(ShareConsumer[bytes, bytes]):
-    """A share consumer that follows the group's configs, and avoids wasting deliveries.
+    """The share consumer of a `ShareService`. It also reads the group's configs, such as the
+    delivery limit.
 
-    It returns an `UnreadableRecord` for each offset that it cannot decode, instead of releasing it.
+    For an offset that cannot be decoded, it returns an `UnreadableRecord` instead of releasing the
+    offset, so that the service can write a dead letter before the deliveries run out.
     """
 
     limit: int | None = None
@@ -68,27 +70,38 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
             self._isolation_level = int(configs.get(_ISOLATION) == "read_committed")
 
     def prepare_read(self, *, is_single: bool, reserved_delivery: float) -> None:
-        """Set whether a fetch asks for one record, and which delivery is kept for dead letters."""
+        """Configure the next fetches.
+
+        With `is_single`, each fetch acquires only one record. `reserved_delivery` is the delivery
+        count at which the service writes a record to the dead-letter topic. A record with that
+        count is returned even if the service still holds an earlier delivery of it.
+        """
         worker = self._open.worker
         worker.fetches_singly, worker.holdings.last_delivery = is_single, reserved_delivery
 
     def empty_since(self, since: float) -> set[TopicPartition]:
-        """Return the partitions whose last fetch was after `since` and has acquired nothing."""
+        """Return the partitions whose latest fetch returned no records and ended at or after the
+        time `since`.
+        """
         empty_at = self._open.worker.empty_at
         return {each.topic_partition for each, at in empty_at.items() if at >= since}
 
     async def end_offsets(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
-        """Return the offset up to which the group may read in each partition that can be asked."""
+        """Return the end offset of each partition under the group's isolation level. Partitions
+        whose lookup fails are omitted.
+        """
         cluster = self._open.cluster
         asked = dict.fromkeys(partitions, LATEST)
         found = await try_list_offsets(cluster, asked, cluster.deadline(), self._isolation_level)
         return {key: each.offset for key, each in found.items() if isinstance(each, FoundOffset)}
 
     async def _check_codecs(self) -> None:
-        """Raise ConfigError if the group's oldest unfinished records need a missing codec.
+        """Raise ConfigError if the group's oldest unfinished records are compressed with a codec
+        that is not installed.
 
-        A plain fetch uses up no delivery, so a supervisor may restart such a worker any number of
-        times. Partitions that cannot be checked in time are skipped.
+        The check uses Fetch rather than ShareFetch, so it does not count as a delivery, however
+        often the failing process is restarted. Partitions that cannot be checked in time are
+        skipped.
         """
         if not (missing := _missing_codecs()):
             return
@@ -110,7 +123,9 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
 async def _peek(
     cluster: Cluster, leader: int, offsets: Mapping[TopicPartition, int], missing: Mapping[int, str]
 ) -> str | None:
-    """Return a message about the first batch at `offsets` that needs a missing codec."""
+    """Fetch the batches at `offsets` from a leader, and return an error message if one of them uses
+    a compression codec in `missing`. Otherwise, or if the fetch fails, return None.
+    """
     topics = [
         FetchTopic(
             topic=topic,

@@ -36,11 +36,15 @@ _OUTAGE_RECHECK_S: Final = 0.1
 
 
 class UnfinishedDeliveries(ClientError):
-    """The cause in the dead letter of a record whose attempts ended without a result."""
+    """The error that a dead letter reports if the record ran out of delivery attempts and no
+    handler error is known, for example because the process crashed each time.
+    """
 
 
 class UnreadableBatch(ClientError):
-    """The cause in a dead letter that has only the location of a record, without its contents."""
+    """The error that a dead letter reports if the record's batch could not be decoded. Such a dead
+    letter has the record's topic, partition and offset, but not its key or value.
+    """
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -57,7 +61,8 @@ class _Job(Work):
 class QueueWorkers:
     """Runs the handler for the records of a share group, and tracks the records in progress.
 
-    Except in an outage, a record that is waiting for a retry does not count towards `concurrency`.
+    A record that is waiting for a retry does not count towards `concurrency`, except while the
+    handler is failing for every record.
     """
 
     def __init__(
@@ -93,11 +98,15 @@ class QueueWorkers:
 
     @property
     def problem(self) -> str | None:
-        """A message about a dead letter that the broker refuses. Any thread may read this."""
+        """An error message if a record cannot be written to the dead-letter topic, and None
+        otherwise. Any thread may read this property.
+        """
         return next((job.refusal for job in [*self._jobs] if job.refusal), None)
 
     def follow_limit(self) -> None:
-        """Adapt the number of attempts to the delivery limit that the consumer has read."""
+        """Recompute the number of handler attempts per record from the share group's current
+        delivery limit.
+        """
         has_dead_letters = self._processor.dead_letters is not None
         self._budget = DeliveryBudget.of(
             self._consumer.limit, self._retry, has_dead_letters=has_dead_letters
@@ -107,10 +116,11 @@ class QueueWorkers:
     # --- acquiring and starting records
 
     async def read(self) -> None:
-        """Acquire records and start a task for each, until the consumer stops.
+        """Acquire records and start a handler task for each, until the consumer stops.
 
-        Records are acquired only while they can be started. The consumer's transient errors are
-        logged. Other errors, including that of an unreadable batch, are raised.
+        Records are acquired only while the service has free capacity. The consumer's transient
+        errors are logged. All other errors are raised, including the error for a batch that cannot
+        be decoded.
         """
         self._scope.context, self._is_reading = copy_context(), True
         try:
@@ -147,7 +157,11 @@ class QueueWorkers:
         return min(free, self._outage.capacity(self._concurrency, _now()) - held)
 
     def _keeps(self, record: ShareRecord) -> bool:
-        """Release an unreadable record, unless it would be lost without a dead letter."""
+        """Return whether the service should process an acquired record. If not, release the record.
+
+        An unreadable record is released, unless this is its last delivery and it can be written to
+        a dead-letter topic. All other records are kept.
+        """
         budget = self._budget
         if isinstance(record, UnreadableRecord) and not (
             budget.has_dead_letters and budget.is_last(record)
@@ -179,13 +193,15 @@ class QueueWorkers:
         return job in self._jobs and job not in self._backing_off
 
     async def _commit(self) -> None:
-        """Wait until the finished records are stored, because the next handler may crash."""
+        """Wait until the brokers have stored the pending acknowledgements, so that they are not
+        lost if the next handler crashes the process.
+        """
         with contextlib.suppress(ClientError):  # The consumer logs failed acknowledgements.
             await self._consumer.commit(_COMMIT_TIMEOUT_MS)
 
     @staticmethod
     async def _wait(event: asyncio.Event, timeout_s: float | None = None) -> None:
-        """Wait until the event is set the next time, or until the timeout."""
+        """Clear `event`, and wait until it is set again or `timeout_s` has passed."""
         event.clear()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
@@ -246,7 +262,9 @@ class QueueWorkers:
                 return consumer.release
 
     def _known_failure(self, job: _Job) -> ClientError | None:
-        """Return why the record goes to the dead-letter topic without a call of the handler."""
+        """Return the error with which a record must go straight to the dead-letter topic, or None
+        if its handler should be called.
+        """
         if isinstance(job.record, UnreadableRecord):
             return UnreadableBatch(f"the record is only in its own topic: {job.record.error}")
         if not self._budget.is_exhausted(job.record):
@@ -269,10 +287,10 @@ class QueueWorkers:
             self._outage_ended.set()
 
     async def _back_off(self, job: _Job, delay_s: float) -> None:
-        """Wait out the retry backoff of a failed record, or less if the service is shutting down.
+        """Wait for the retry backoff of a failed record. Stop waiting if the service shuts down.
 
         The wait comes before the record is released, because the broker redelivers a released
-        record immediately. It is longer for as long as an outage lasts.
+        record immediately. While the handler is failing for every record, the backoff is extended.
         """
         self._backing_off.add(job)
         self._changed.set()

@@ -153,7 +153,9 @@ class Scheduler:
         self._changed.set()
 
     def _release_held_back(self, window: PartitionWindow, now: float) -> None:
-        """Make the records that a partition's slowdown now admits ready to start."""
+        """Queue the records that were held back after repeated handler failures in a partition, as
+        far as the partition's `Slowdown` now allows.
+        """
         held = window.held_back
         while held and window.slowdown.admit(held[0][1], now):
             heappush(self._ready, heappop(held))

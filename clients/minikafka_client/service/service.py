@@ -134,10 +134,11 @@ class Service(ServiceLoop, Generic[K, V]):
         return self._feed.lag()
 
     def health(self) -> Health:
-        """Return the service's current `Health`. This sends no request and is thread-safe.
+        """Return the service's current `Health`. This method sends no request and is thread-safe.
 
-        A partition that is blocked by one long record is reported as a problem. If
-        `handler_timeout_ms` is set, such a record is expected, and the service stays healthy.
+        If one slow record blocks its partition, the result reports that as a problem. The service
+        then counts as unhealthy, unless `handler_timeout_ms` is set, which declares that slow
+        records are expected.
         """
         health, blocked = super().health(), self._blocked.problem
         if not health.healthy or blocked is None:

@@ -127,10 +127,11 @@ class ShareService(ServiceLoop, Generic[K, V]):
         return dict(self._backlog.lag)
 
     def health(self) -> Health:
-        """Return the service's current `Health`. This sends no request and is thread-safe.
+        """Return the service's current `Health`. This method sends no request and is thread-safe.
 
-        A partition whose window is blocked by a long job is reported as a problem. If
-        `handler_timeout_ms` is set, such a job is expected, and the service stays healthy.
+        If one slow record keeps the broker from delivering the later records of its partition, the
+        result reports that as a problem. The service then counts as unhealthy, unless
+        `handler_timeout_ms` is set, which declares that slow records are expected.
         """
         health, blocked = super().health(), [*self._backlog.blocked.values()]
         if not (health.healthy and blocked):

@@ -16,11 +16,11 @@ _PROBE_INTERVAL_S: Final = 2.0
 
 
 class Slowdown:
-    """Decides whether a record of one partition may have its first attempt.
+    """Limits how many new records of a partition are started while the handler keeps failing.
 
-    After several records in a row have failed, only a few records may be using up their attempts at
-    a time. One more is admitted per probe interval, so that records that always fail cannot keep
-    the others waiting indefinitely. The first success ends the slowdown.
+    After several records in a row have failed, only a few records may be in progress at a time. One
+    additional record is started every two seconds, so that records that always fail cannot keep the
+    others waiting indefinitely. The limit is lifted as soon as the handler succeeds.
     """
 
     def __init__(self) -> None:
@@ -34,7 +34,9 @@ class Slowdown:
         return self._failures >= _FAILURES_IN_A_ROW
 
     def admit(self, work: Work, now_s: float) -> bool:
-        """Return whether a record may start now. If so, count it among the records at risk."""
+        """Return whether the handler may start on a new record now. During a slowdown, an admitted
+        record counts towards the limit on records in progress.
+        """
         if not self.is_active or work in self._at_risk:
             return True
         if len(self._at_risk) >= _AT_RISK and now_s < self.next_probe_s:
@@ -44,7 +46,9 @@ class Slowdown:
         return True
 
     def failed(self, work: Work, now_s: float) -> bool:
-        """Note that a record's first attempt has failed, and return whether the slowdown begins."""
+        """Note that a record's first attempt has failed. Return True if this failure starts a
+        slowdown of the partition.
+        """
         self._failures += 1
         self._at_risk.add(work)
         if begins := self._failures == _FAILURES_IN_A_ROW:

@@ -82,9 +82,10 @@ class PartitionWindow:
 
     @property
     def blocker(self) -> Job | None:
-        """The oldest record, if the partition is paused although most of its records are finished.
+        """The unfinished record that is blocking the partition, or None if it is not blocked.
 
-        Otherwise the value is None.
+        The oldest pending record blocks the partition if the partition is paused although at least
+        half of its pending records are finished.
         """
         return (
             self.jobs[0]
@@ -95,7 +96,8 @@ class PartitionWindow:
     def follow_topic(self, topic_id: UUID | None) -> None:
         """Forget the partition's offsets if `topic_id` shows that the topic was recreated.
 
-        The records of the deleted topic are still handled, but are never committed.
+        Records that were already read from the deleted topic are still passed to the handler, but
+        their offsets are never committed.
         """
         if topic_id is None or topic_id == self.topic_id:
             return

@@ -1,9 +1,9 @@
 """The share consumer (KIP-932), which reads topics as queues. See docs/client/queues.md.
 
-    membership ──> partitions ──> one session per leader <──> holdings <──> the application
-
-`holdings`, `locks`, `turns` and `batches` do no I/O. `runtime` connects the parts, and `consumer`
-is the public interface.
+`membership` gets the assigned partitions from the group coordinator. One `session` per partition
+leader fetches records and sends acknowledgements. `holdings` tracks the acquired records until the
+application acknowledges them. `runtime` connects these parts, and `consumer` is the public
+interface. The modules `holdings`, `locks`, `turns` and `batches` do no I/O.
 """
 
 from minikafka_client.share.consumer import ShareConsumer

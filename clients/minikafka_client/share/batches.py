@@ -48,10 +48,11 @@ class _Decoded(NamedTuple):
 
 
 class BatchReader:
-    """Extracts the acquired records from the whole batches in a ShareFetch response.
+    """Extracts the acquired records from a ShareFetch response, which contains whole batches even
+    if only some of their records were acquired.
 
-    A worker that takes a few records at a time receives the same batch many times. The reader
-    therefore keeps the decoded records of each partition's unfinished batch (ADR 52).
+    A consumer that acquires a few records at a time receives the same batch many times. To avoid
+    decoding it again, this class caches the partly consumed batch of each partition (ADR 52).
     """
 
     def __init__(self, *, check_crcs: bool) -> None:
@@ -96,7 +97,9 @@ class BatchReader:
         counts: Mapping[int, int],
         acquired: Acquired,
     ) -> None:
-        """Add the records of one batch to `acquired`. `counts` has their delivery counts."""
+        """Decode one batch, and add its acquired records to `acquired`. `counts` maps each acquired
+        offset to its delivery count.
+        """
         # The header contains the batch's checksum, so equal headers mean equal records.
         is_cached = partition in self._cache and self._cache[partition].header == header
         try:

@@ -314,9 +314,8 @@ class ShareConsumer(Generic[K, V]):
 
     @property
     def problem(self) -> str | None:
-        """A message about a missing topic, or about requests that have been failing for seconds.
-
-        The value is None if there is no such problem.
+        """A message if a subscribed topic does not exist or requests have been failing for several
+        seconds, and None otherwise.
         """
         return None if self._runtime is None else self._runtime.worker.trouble.problem
 

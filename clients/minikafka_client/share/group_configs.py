@@ -31,7 +31,9 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
     async def read(
         self, keys: list[str], deadline: float, node_id: int | None = None
     ) -> dict[str, str]:
-        """Return the values of some group configs, without those that the broker does not know."""
+        """Fetch the values of the share group's configs `keys`. Configs that the broker does not
+        report are omitted.
+        """
         backoff = self._cluster.backoff()
         while True:
             try:
@@ -46,7 +48,9 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
                 return {key: each.value for key, each in configs.items() if each.value is not None}
 
     async def set_start(self, deadline: float) -> None:
-        """Set the group's `share.auto.offset.reset` to the `start` option."""
+        """Set the group's `share.auto.offset.reset` config to the value of the consumer's `start`
+        option.
+        """
         backoff = self._cluster.backoff()
         try:
             while (await self.read([_RESET], deadline)).get(_RESET) != self._start:
@@ -71,10 +75,12 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
             raise
 
     async def wait_for_start(self, node_id: int) -> None:
-        """Wait until a broker reports the `start` option, before the first fetch from that broker.
+        """Wait until a broker reports that the group's `share.auto.offset.reset` equals the
+        consumer's `start` option. Give up after about ten seconds.
 
-        A broker that has not seen the change would start the group at the end of the log. Each
-        broker is checked separately, so that an unresponsive one delays only its own partitions.
+        Call this before the first fetch from that broker, because a broker that still has the old
+        value could start the group at the end of the log. Each broker is checked separately, so
+        that an unresponsive one delays only its own partitions.
         """
         cluster = self._cluster
         for _ in range(int(_PROPAGATION_S / _POLL_INTERVAL_S)):

@@ -36,8 +36,8 @@ class Held:
 class Holdings:
     """The records that a share consumer has acquired but not acknowledged, in order of arrival.
 
-    A delivery whose count has reached `last_delivery` is always returned to the application, even
-    if the application still has the record from an earlier delivery.
+    If the broker redelivers a record that the application still holds, the application normally
+    does not receive it again. It does once the record's delivery count has reached `last_delivery`.
     """
 
     def __init__(self, member_id: str, max_hold_s: float) -> None:
@@ -126,9 +126,11 @@ class Holdings:
         self._waiting.appendleft(held)
 
     def find(self, record: ConsumerRecord[Any, Any]) -> Held | None:
-        """Return the unacknowledged delivery that `record` came from, or None.
+        """Return the entry that tracks the delivery from which `record` came, or None if that
+        delivery is no longer tracked.
 
-        A record that the application has built itself stands for the latest delivery of its offset.
+        If the application has constructed `record` itself, return the entry for the latest delivery
+        of its offset.
         """
         held, delivery = self._held.get(key := record[:3]), getattr(record, "_delivery", None)
         if delivery is None or (held is not None and held.record._delivery == delivery):

@@ -29,11 +29,11 @@ _GONE: Final = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 @dataclass(slots=True, eq=False)
 class Lock:
-    """The acquisition lock of one delivery of an offset.
+    """The lock that a share consumer holds on one delivery of a record.
 
-    `fetch_number` identifies the response that granted the lock. `is_doubtful` means that the lock
-    was part of a request that the leader rejected as a whole. `is_settled` means that its
-    acknowledgement has succeeded or has failed for good.
+    `fetch_number` identifies the fetch that acquired the record. `is_doubtful` means that the lock
+    may be lost, because the leader has rejected a set of acknowledgements that included it.
+    `is_settled` means that the record's acknowledgement has succeeded or has failed permanently.
     """
 
     partition: SharePartition
@@ -59,9 +59,11 @@ Acknowledgements: TypeAlias = dict[SharePartition, dict[Lock, AcknowledgeType]]
 
 
 class Outbox:
-    """Holds acknowledgements until a leader has confirmed them or their locks have ended.
+    """Queues acknowledgements until the partition leader has confirmed them or their record locks
+    have expired.
 
-    `on_result` is called once for each of them, with None or with the final error.
+    `on_result` is called once for each acknowledgement, with None on success or with the final
+    error.
     """
 
     def __init__(self, on_result: Callable[[Lock, ClientError | None, float], None]) -> None:
@@ -81,12 +83,14 @@ class Outbox:
 
     @property
     def due_at(self) -> float:
-        """The time at which the acknowledgements need a request of their own."""
+        """The time at which the pending acknowledgements must be sent in a separate request, if no
+        fetch has carried them by then.
+        """
         return min((self._retry_at.get(each, self._send_at) for each in self._pending), default=inf)
 
     @property
     def retry_at(self) -> float:
-        """The time at which the first of the failed acknowledgements is to be sent again."""
+        """The earliest time at which a failed acknowledgement is due to be retried."""
         return min(self._retry_at.values(), default=inf)
 
     def add(self, lock: Lock, kind: AcknowledgeType, send_at: float) -> None:
@@ -97,10 +101,12 @@ class Outbox:
         self._send_at = -inf
 
     def take(self, now: float) -> Acknowledgements:
-        """Return the acknowledgements for the next request, and fail those whose locks have ended.
+        """Return the acknowledgements to send in the next request, and fail those whose locks have
+        expired.
 
-        The doubtful locks of different fetches go into different requests, so that a lock that the
-        leader has lost cannot make it reject the others again.
+        A leader rejects all acknowledgements of a partition if one of the locks is lost. Rejected
+        acknowledgements are therefore retried in separate requests, one for each fetch that
+        acquired their records, so that the valid ones can succeed.
         """
         for partition in [each for each in self._pending if self._retry_at.get(each, now) <= now]:
             self._retry_at.pop(partition, None)
@@ -118,7 +124,9 @@ class Outbox:
         return dict(self._in_flight)
 
     def settle(self, partition: SharePartition, error: ClientError | None, now: float) -> None:
-        """Apply a leader's result for the acknowledgements of one partition in the last request."""
+        """Complete the in-flight acknowledgements of one partition, or queue them for a retry.
+        `error` is the leader's error for the partition, or None on success.
+        """
         sent = self._in_flight.pop(partition, {})
         code = error.code if isinstance(error, BrokerError) else None
         if code in _NOT_HELD and len({lock.fetch_number for lock in sent}) > 1:
@@ -149,11 +157,14 @@ class Outbox:
 
 
 class Locks:
-    """The record locks of one share session, with their acknowledgements and renewals.
+    """Tracks the record locks of one share session, and queues their acknowledgements and renewals.
 
-    Renewals have their own outbox, because an error applies to all acknowledgements of a partition.
-    `wake` is called when the session may have to send a request earlier than planned. `on_failure`
-    is called for each final failure, with whether it concerns a renewal, and with the error.
+    Renewals are sent separately from acknowledgements, because the leader reports only one error
+    per partition, so a rejected renewal would fail the acknowledgements too.
+
+    `wake` is called when the session may have to send a request earlier than planned.
+    `on_failure(is_renewal, error)` is called when an acknowledgement or a renewal fails
+    permanently.
     """
 
     def __init__(
@@ -174,7 +185,9 @@ class Locks:
         return list(self._locks)
 
     def grant(self, partition: SharePartition, offset: int, fetch_number: int, now: float) -> Lock:
-        """Note that the broker has just delivered an offset, which ends any earlier lock on it."""
+        """Create and return the lock for a record that the broker has just delivered. Any earlier
+        lock on the same offset is marked as expired.
+        """
         locks = self._locks.setdefault(partition, {})
         if (earlier := locks.get(offset)) is not None:
             earlier.ends = -inf
@@ -183,7 +196,7 @@ class Locks:
         return lock
 
     def lose(self, partitions: Iterable[SharePartition]) -> None:
-        """End all locks in some partitions, because the broker no longer knows them."""
+        """Mark all record locks in `partitions` as expired, because the broker has dropped them."""
         for partition in partitions:
             for lock in self._locks.pop(partition).values():
                 lock.ends = -inf
@@ -196,8 +209,9 @@ class Locks:
     def queue_renewals(self, now: float, *, is_attended: bool) -> None:
         """Queue a renewal for each lock that can still be renewed, and forget the expired locks.
 
-        Locks that do not need renewing yet are included, so that one request serves all of them.
-        Unless `is_attended`, the records that the application has not received are left out.
+        Locks that do not need renewing yet are included, so that one request renews all of them.
+        `is_attended` is false if the application has stopped reading. In that case, records that it
+        has not received yet are skipped.
         """
         self.renewal_due = inf
         for lock in [lock for locks in self._locks.values() for lock in locks.values()]:
@@ -209,7 +223,9 @@ class Locks:
                 self.renewals.add(lock, AcknowledgeType.RENEW, now)
 
     def resume_renewals(self) -> None:
-        """Make up for the renewals that were left out while the application was not reading."""
+        """Renew the record locks immediately if any renewals were skipped while the application was
+        not reading.
+        """
         if self._has_skipped:
             self._has_skipped, self.renewal_due = False, -inf
             self._wake()

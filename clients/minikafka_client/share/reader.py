@@ -105,8 +105,10 @@ class ShareReader:
         """Wait for the next acquired record, and return it.
 
         Return None if `timeout_ms` passes or the consumer is stopped. Raise the error of a
-        background task if there is one. A cancelled read loses no record. Records that arrive after
-        a read has given up are kept for the next read, but their locks are not renewed until then.
+        background task if there is one.
+
+        No record is lost if this call times out or is cancelled. Records that arrive later are kept
+        for the next call, but their locks are not renewed until then.
         """
         worker = self._worker
         check_loop(self._loop)

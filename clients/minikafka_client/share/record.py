@@ -38,6 +38,8 @@ class ShareRecord(ConsumerRecord[K, V], Generic[K, V]):
 
 
 class UnreadableRecord(ShareRecord[bytes, bytes]):
-    """Stands for an acquired offset whose batch cannot be decoded. It has no key and no value."""
+    """A placeholder for an acquired record whose batch cannot be decoded. It has no key and no
+    value.
+    """
 
     error: ClientError

@@ -13,7 +13,9 @@ from minikafka_client.share.record import SharePartition
 
 
 def by_id(partitions: Iterable[SharePartition]) -> dict[tuple[UUID, int], SharePartition]:
-    """Index partitions by the topic id and the partition number, as responses name them."""
+    """Return a dict of the partitions keyed by (topic id, partition number), which is how responses
+    identify them.
+    """
     return {(each.topic_id, each.topic_partition.partition): each for each in partitions}
 
 

@@ -78,10 +78,11 @@ class ShareRuntime:
         call_in_loop(self._loop, self._stopped.set)
 
     async def _stay_in_group(self) -> None:
-        """Send heartbeats until the consumer stops, and then leave the group at once.
+        """Send heartbeats until the consumer is stopped, and then leave the group immediately.
 
-        The other members can thus take over the partitions while this one finishes its records.
-        Leaders do not check membership, so they still accept its renewals and acknowledgements.
+        The other members can then take over the partitions while this consumer finishes its
+        records. Partition leaders do not check group membership, so they still accept this
+        consumer's lock renewals and acknowledgements.
         """
         membership, backoff = self.worker.membership, self.cluster.backoff()
         heartbeats = self._spawn(membership.run(), "heartbeats")
@@ -183,7 +184,9 @@ class ShareRuntime:
         return sum(map(len, by_leader.values())) == len(worker.membership.assignment)
 
     def _has_moved(self, partition: SharePartition, node_id: int) -> bool:
-        """Return whether another broker has become the leader, which does not know the locks."""
+        """Return whether a broker other than `node_id` now leads the partition. Record locks do not
+        survive a change of leader.
+        """
         info = self.cluster.topics.get(partition.topic_partition.topic)
         is_same_topic = info is not None and info.topic_id == partition.topic_id
         return is_same_topic and 0 <= self.cluster.leader(*partition.topic_partition) != node_id

@@ -1,11 +1,11 @@
 """A share session with one broker, which sends one ShareFetch or ShareAcknowledge at a time.
 
 Both requests advance the same session epoch, so nothing can be acknowledged while a fetch is
-waiting. Records are fetched only while a reader waits for them, because acquiring a record uses up
-one of its deliveries.
+waiting. Records are fetched only while the application is waiting for them, because each
+acquisition counts towards a record's delivery limit.
 
-Record locks last as long as the connection. After an error response, the session is therefore
-opened again on the same connection, and the broker lets the member keep its records.
+The broker releases a member's records when its connection closes. After an error response, the
+consumer therefore reopens the session on the same connection, which preserves its record locks.
 """
 
 from __future__ import annotations
@@ -112,7 +112,9 @@ class ShareSession:
                 await self._acknowledge(self.locks.acknowledgements, _CLOSE_EPOCH)
 
     async def _step(self, now: float) -> float | None:
-        """Send the most urgent request. If none is due, return the time to check again."""
+        """Send the most urgent request and return None. If no request is due, return the time at
+        which to check again.
+        """
         worker, locks, node_id = self._worker, self.locks, self._node_id
         if self._channel is not None and self._channel.closed is not None:
             self._reset(NotConnected(f"the connection to broker {node_id} has closed"))
@@ -154,7 +156,7 @@ class ShareSession:
     # --- requests
 
     async def _fetch(self, max_records: int, wait_s: float) -> bool:
-        """Send one ShareFetch request, and return whether it has acquired anything."""
+        """Send one ShareFetch request, and return whether it acquired any records."""
         worker, settings, outbox = self._worker, self._worker.settings, self.locks.acknowledgements
         wanted = dict.fromkeys(self.wanted)
         acknowledgements = {} if self._epoch == _OPEN_EPOCH else outbox.take(worker.now())
@@ -217,7 +219,9 @@ class ShareSession:
             worker.back_off(partition, acquired.unreadable[0].error)
 
     async def _acknowledge(self, outbox: Outbox, epoch: int) -> None:
-        """Send the acknowledgements or the renewals that are due in a ShareAcknowledge request."""
+        """Send a ShareAcknowledge request with the acknowledgements or lock renewals that are due
+        in `outbox`.
+        """
         worker, is_renewal = self._worker, outbox is self.locks.renewals
         if not (acknowledgements := outbox.take(worker.now())) and epoch != _CLOSE_EPOCH:
             return
@@ -280,10 +284,12 @@ class ShareSession:
             logger.warning("record locks could not be renewed: %s", error)
 
     def _reset(self, cause: ClientError) -> None:
-        """Make the next fetch open a new session, and decide whether the locks have survived.
+        """Discard the share session after the error `cause`, so that the next fetch opens a new
+        one.
 
-        They survive a transient error response. Otherwise the unconfirmed acknowledgements fail,
-        and the connection is closed, which makes the broker release the records.
+        If the broker responded with a transient error, the record locks are kept. After any other
+        error, the unconfirmed acknowledgements fail and the connection is closed, which makes the
+        broker release the records.
         """
         locks, now = self.locks, self._worker.now()
         self._epoch, self._partitions = _OPEN_EPOCH, {}

@@ -1,7 +1,8 @@
-"""Decides which share session may fetch, so that a consumer asks one leader at a time.
+"""Makes a share consumer fetch from one partition leader at a time.
 
-`max_records` limits one request. If every leader were asked at once, a consumer could acquire that
-many records from each of them (KIP-1206). This module does no I/O, and times are in seconds.
+`max_records` applies to a single request (KIP-1206). If the consumer fetched from all leaders
+concurrently, it could acquire that many records from each of them. This module does no I/O, and
+times are in seconds.
 """
 
 from __future__ import annotations
@@ -18,10 +19,11 @@ _GRACE_S: Final = 2.0
 
 
 class FetchTurns:
-    """A first-come, first-served queue of the brokers whose sessions want to fetch.
+    """Lets a consumer's share sessions take turns to fetch, in first-come, first-served order.
 
     `leader_count` is the number of brokers that lead assigned partitions. `wake` is called when
-    another session may be able to fetch. Unless `is_exclusive`, all sessions may fetch at once.
+    another session may be able to fetch. If `is_exclusive` is false, all sessions may fetch
+    concurrently.
     """
 
     def __init__(self, wake: Callable[[], None], *, is_exclusive: bool) -> None:
@@ -35,17 +37,24 @@ class FetchTurns:
 
     @property
     def is_idle(self) -> bool:
-        """Whether no leader had any records when it was last asked."""
+        """Whether the latest fetch from each partition leader returned no records."""
         return self._empty_count >= self.leader_count
 
     def longest_wait_s(self) -> float:
-        """Return how long a fetch may wait for records without delaying those of other leaders."""
+        """Return how long a fetch may wait for records. The wait is limited because the consumer
+        cannot fetch from other leaders in the meantime.
+        """
         if not self._is_exclusive or self.leader_count <= 1:
             return inf
         return max(_SHORTEST_WAIT_S, _ROUND_S / (self.leader_count - 1)) if self.is_idle else 0.0
 
     def claim(self, node_id: int, now: float, wait_s: float) -> bool:
-        """Give the turn to a session for a fetch that waits `wait_s`, or else queue the session."""
+        """Return whether the share session with the broker `node_id` may fetch now. If not, the
+        session is queued until it is its turn.
+
+        `wait_s` is how long the fetch may wait for records. If the response is much later than
+        that, the next session may fetch.
+        """
         if not self._is_exclusive:
             return True
         self._queue.setdefault(node_id)
@@ -56,11 +65,15 @@ class FetchTurns:
         return True
 
     def recheck_at(self, now: float) -> float:
-        """Return when a queued session should claim the turn again if nothing wakes it earlier."""
+        """Return the time at which a share session that is waiting to fetch should call `claim`
+        again, unless it is woken earlier.
+        """
         return self._ends if self._ends > now else now + _GRACE_S
 
     def finish(self, node_id: int, *, has_records: bool) -> None:
-        """End the turn of a session whose fetch has been answered or has failed."""
+        """Note that a share session's fetch has completed or failed, and let the next session
+        fetch.
+        """
         self._empty_count = 0 if has_records else self._empty_count + 1
         if self._holder == node_id:
             self._holder, self._ends = None, -inf
@@ -68,7 +81,9 @@ class FetchTurns:
                 self._wake()
 
     def withdraw(self, node_id: int) -> None:
-        """Remove a session from the queue, because it has no partitions or is busy otherwise."""
+        """Remove a share session from the queue of sessions that are waiting to fetch, because it
+        has no partitions or must send another request first.
+        """
         if node_id in self._queue:
             del self._queue[node_id]
             self._wake()

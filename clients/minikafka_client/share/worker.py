@@ -84,7 +84,9 @@ class Worker:
         return min(asked_count, 1 if is_single else self.settings.max_records)
 
     def longest_wait_s(self, now: float) -> float:
-        """Return how long the next fetch may wait, so that it does not outlast the reads."""
+        """Return how long the next fetch may wait for records on the broker. The wait ends no later
+        than the last timeout of the application's pending reads.
+        """
         deadline = max((deadline for _, deadline in self.reads), default=inf)
         return min(
             self.settings.fetch_max_wait_ms / 1000,

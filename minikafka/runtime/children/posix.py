@@ -1,4 +1,7 @@
-"""Child processes on Linux and macOS, where they are forked. `windows` defines the same names."""
+"""Manages the test kit's child processes on Linux and macOS, using `fork`.
+
+The module `windows` provides the same interface for Windows.
+"""
 
 import errno
 import gc
@@ -24,9 +27,10 @@ import fcntl
 def start_helper(
     arguments: Sequence[str], environment: Mapping[str, str], control: socket.socket
 ) -> subprocess.Popen[bytes]:
-    """Start Python with `arguments`. The process gets `control` by calling `helper_socket`.
+    """Start the test kit's helper process, a Python interpreter with the given `arguments`.
 
-    It survives a signal to this process's group, so that it can clean up afterwards.
+    The helper obtains the socket `control` by calling `helper_socket`. It runs in its own session,
+    so that it survives a signal to the caller's process group and can clean up afterwards.
     """
     return subprocess.Popen(
         [sys.executable, *arguments],
@@ -45,9 +49,10 @@ def helper_socket() -> socket.socket:
 
 
 def is_orphaned(parent: int) -> bool:
-    """Return whether the process `parent` has exited, although its socket may still be open.
+    """Return whether this process's parent, which had the pid `parent`, has exited.
 
-    The socket stays open if that process has forked.
+    Waiting for the parent's socket to close is not enough, because a process that the parent has
+    forked may keep the socket open.
     """
     return os.getppid() != parent
 
@@ -56,12 +61,16 @@ def is_orphaned(parent: int) -> bool:
 
 
 def share_socket(sock: socket.socket, pid: int) -> tuple[bytes, Sequence[int]]:
-    """Return the token and the descriptors that the process `pid` needs for `adopt_socket`."""
+    """Prepare to pass a socket to the process `pid`. Return a token and file descriptors, which the
+    caller must send to that process as the arguments for `adopt_socket`.
+    """
     return b"", [sock.fileno()]
 
 
 def send_descriptors(channel: socket.socket, data: bytes, descriptors: Sequence[int]) -> int:
-    """Send descriptors with the first part of `data`, and return the number of bytes sent."""
+    """Send file descriptors over a Unix socket together with the first byte of `data`, and return
+    the number of bytes sent.
+    """
     return socket.send_fds(channel, [data[:1]], descriptors)
 
 
@@ -70,7 +79,9 @@ def receive_with_descriptors(channel: socket.socket, size: int) -> tuple[bytes, 
 
 
 def adopt_socket(token: bytes, descriptors: list[int]) -> socket.socket:
-    """Return a socket that another process has shared. This uses up a received descriptor."""
+    """Return the socket that another process has passed to this one with `share_socket`. Its file
+    descriptor is removed from the list `descriptors`.
+    """
     return socket.socket(fileno=descriptors.pop())
 
 
@@ -78,10 +89,11 @@ def adopt_socket(token: bytes, descriptors: list[int]) -> socket.socket:
 
 
 class Children:
-    """The running children of the helper process, which must have no threads and no event loop.
+    """Forks, pauses and kills child processes. The calling process must have no other threads and
+    no event loop.
 
-    The module `preloaded` is imported now, so that no child has to import it. The children do not
-    keep the socket `private` open.
+    The constructor imports the module `preloaded`, so that the children need not import it. Each
+    child closes its inherited copy of the socket `private`.
     """
 
     def __init__(self, preloaded: str, private: socket.socket) -> None:
@@ -93,9 +105,10 @@ class Children:
     def start(
         self, module: str, function: str, control: socket.socket, arguments: Sequence[object]
     ) -> int:
-        """Call a function with `control` and `arguments` in a new process, and return its pid.
+        """Start a child process that calls `module.function(control, *arguments)`, and return its
+        pid.
 
-        The arguments must be built-in values. The process exits when the function returns.
+        The arguments must be of built-in types. The process exits when the function returns.
         """
         pid = os.fork()
         if pid == 0:
@@ -122,7 +135,9 @@ class Children:
             os.kill(pid, signal.SIGCONT)
 
     def kill(self, pid: int) -> None:
-        """Kill a child, and wait until it has exited. Close its socket first."""
+        """Kill a child process, and wait until it has exited. The caller must close the child's
+        control socket beforehand.
+        """
         if pid in self._pids:
             self._pids.remove(pid)
             os.kill(pid, signal.SIGKILL)
@@ -153,8 +168,9 @@ def claim_directory(path: str) -> int:
 
 
 def atomic_appends(directory: str) -> AbstractContextManager[None]:
-    """Return a context in which appends to the files in `directory` are atomic among processes.
+    """Return a context manager that makes appends to the files in `directory` atomic across
+    processes.
 
-    With `O_APPEND` they always are, so this does nothing. Windows needs a lock.
+    On POSIX systems it does nothing, because `O_APPEND` already guarantees that.
     """
     return nullcontext()

@@ -1,6 +1,7 @@
-"""Child processes on Windows, which has no `fork`. `posix` defines and documents the same names.
+"""Manages the test kit's child processes on Windows, which has no `fork`.
 
-A new process reads a token for its socket, and its other arguments, from standard input.
+The module `posix` has the same interface and documents it. A new process reads its arguments from
+standard input, together with the data that it needs to recreate its control socket.
 """
 
 import ctypes
@@ -71,7 +72,9 @@ def helper_socket() -> socket.socket:
 
 
 def is_orphaned(parent: int) -> bool:
-    """Return False, because without `fork` the socket always closes when the parent exits."""
+    """Always return False. On Windows, a process notices its parent's exit when their socket
+    closes, because no forked process can keep that socket open.
+    """
     return False
 
 
@@ -155,9 +158,11 @@ class Children:
             _winapi.CloseHandle(process)
 
     def kill(self, pid: int) -> None:
-        """Give the child a moment to notice its closed socket, on which it exits without cleanup.
+        """Give a child process a moment to exit by itself, and then kill it.
 
-        Wine leaks the ports of a process that is terminated just as `select` returns.
+        The caller has closed the child's control socket, which makes the child exit. That is
+        preferable to killing it, because Wine leaks the ports of a process that is killed just as
+        `select` returns.
         """
         if process := self._processes.pop(pid, None):
             with suppress(subprocess.TimeoutExpired):
@@ -172,7 +177,11 @@ class Children:
 
 
 def run_child() -> None:
-    """Call the function that `Children.start` names. Only Windows has this function."""
+    """Run a new child process: call the function that was passed to `Children.start`, and then
+    exit.
+
+    This entry point exists only on Windows.
+    """
     try:
         control, (module, function, arguments) = _read_start()
         getattr(import_module(module), function)(control, *arguments)
@@ -187,7 +196,11 @@ def run_child() -> None:
 
 
 def claim_directory(path: str) -> int:
-    """Lock a file in the directory. Each user has a private directory for temporary files."""
+    """Lock a directory by locking a file inside it, and return the file's descriptor.
+
+    The directory's owner is not checked, because each Windows user has a private temporary
+    directory.
+    """
     fd = os.open(f"{path}/lock", os.O_RDWR | os.O_CREAT | OPEN_FLAGS)
     try:
         lock_file(fd)
@@ -199,10 +212,12 @@ def claim_directory(path: str) -> int:
 
 @contextmanager
 def atomic_appends(directory: str) -> Iterator[None]:
-    """Hold a mutex, because the C library implements `O_APPEND` as a seek and then a write.
+    """Hold a system-wide mutex that makes appends to the files in `directory` atomic across
+    processes.
 
-    Windows releases the mutex of a process that is killed, but not of one that is paused. So pause
-    a process only while you hold the mutex.
+    `O_APPEND` is not enough, because the Windows C library implements it as a seek followed by a
+    write. Windows releases the mutex if its holder is killed, but not if its holder is paused. Hold
+    the mutex while you pause another process, so that the paused process cannot be the holder.
     """
     mutex = _KERNEL32.CreateMutexW(None, False, f"minikafka-{os.path.basename(directory)}")
     if mutex is None:

@@ -1,7 +1,8 @@
 """The system calls that differ between operating systems (ADR 59).
 
-`posix` and `windows` define the same names, and `posix` documents them. Import those names from
-this package. mypy checks every use against both modules.
+The modules `posix` and `windows` implement the same interface, which is documented in `posix`.
+Import the functions from this package, which selects the right module. mypy checks every use
+against both modules.
 """
 
 import sys

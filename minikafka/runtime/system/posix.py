@@ -1,4 +1,4 @@
-"""The system calls of Linux and macOS. `windows` defines the same names."""
+"""The system calls for Linux and macOS. The module `windows` implements the same interface."""
 
 import errno
 import mmap
@@ -37,7 +37,9 @@ def sendfile(socket_fd: int, fd: int, position: int, size: int) -> int:
 
 
 def change_name(change: Callable[..., None], *paths: str) -> None:
-    """Call a function that renames or deletes `paths`, such as `os.replace`."""
+    """Rename or delete files by calling `change(*paths)`, where `change` is a function such as
+    `os.replace`.
+    """
     change(*paths)
 
 
@@ -73,7 +75,7 @@ def sync_path(path: str) -> None:
 
 
 def start_syncing_everything() -> None:
-    """Flush all file systems where that is possible. Errors are not reported."""
+    """Ask the operating system to flush all file systems. Errors are not reported."""
     os.sync()
 
 
@@ -107,7 +109,9 @@ def path_of_file_url(url_path: str) -> str:
 
 
 def has_lost_backslashes(path: str) -> bool:
-    """Return whether `path` looks like a Windows path whose backslashes were read as escapes."""
+    """Return whether `path` looks like a Windows path whose backslashes were mistaken for escape
+    characters. On POSIX systems, the result is always False.
+    """
     return False
 
 
@@ -120,7 +124,7 @@ def write_to_stream(fd: int, data: memoryview) -> int:
 
 
 def prepare_standard_streams() -> None:
-    """Make stdout and stderr behave as they do on Linux."""
+    """Do nothing. The Windows version makes stdout and stderr write UTF-8 with LF line endings."""
 
 
 def is_broken_stdout(error: OSError) -> bool:
@@ -139,7 +143,7 @@ _MACOS_OPEN_MAX: Final = 10_240
 
 
 def descriptor_limits() -> tuple[int, int]:
-    """Return the soft and the hard limit on open files. Both are at most 2 to the power of 20."""
+    """Return the soft and the hard limit on open files, each capped at 1,048,576."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     return _bounded(soft), _bounded(hard)
 
@@ -147,7 +151,8 @@ def descriptor_limits() -> tuple[int, int]:
 def raise_descriptor_limit() -> None:
     """Raise the soft limit on open files to the hard limit, as the JVM does.
 
-    The usual soft limit, 1,024 on Linux and 256 on macOS, only protects programs that use `select`.
+    The default soft limit, 1,024 on Linux and 256 on macOS, is low only for the sake of programs
+    that use `select`, which cannot handle high descriptor numbers.
     """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     for wanted in (_bounded(hard), min(_bounded(hard), _MACOS_OPEN_MAX)):
@@ -162,7 +167,7 @@ def _bounded(limit: int) -> int:
 
 
 def confine_process(memory_max_bytes: int) -> None:
-    """Disable core dumps and limit the memory of this process, where the system enforces that."""
+    """Disable core dumps and limit the memory of this process. This has an effect only on Linux."""
     if sys.platform == "linux":
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
         with suppress(ValueError):  # A lower limit is already in force.
@@ -189,7 +194,9 @@ SHIELDED_CHILD: Final[dict[str, Any]] = {"start_new_session": True}
 
 
 def allow_background_output() -> None:
-    """Keep a terminal with `stty tostop` from suspending a background job that writes output."""
+    """Let this process write to the terminal as a background job without being suspended, even if
+    `stty tostop` is set.
+    """
     signal.signal(signal.SIGTTOU, signal.SIG_IGN)
 
 

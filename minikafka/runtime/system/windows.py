@@ -1,4 +1,4 @@
-"""The system calls of Windows. `posix` defines and documents the same names."""
+"""The system calls for Windows. The module `posix` has the same interface and documents it."""
 
 import ctypes
 import errno
@@ -45,10 +45,10 @@ _EXTENDED: Final = "\\\\?\\"
 
 
 def native_path(path: str) -> str:
-    """Return a long path in the extended-length form, which has no limit on its total length.
+    """Convert a long path to Windows' extended-length form, which has no limit on its total length.
 
-    A short path is not converted, because that form also allows the names of devices, and most
-    programs cannot remove a directory with such a name.
+    A short path is returned unchanged. The extended form would allow creating a directory with a
+    reserved device name such as `con`, which most programs cannot remove.
     """
     full = os.path.abspath(path)
     if len(full.encode("utf-16-le", "surrogatepass")) <= 2 * _SHORT_PATH_MAX:
@@ -77,7 +77,11 @@ def sendfile(socket_fd: int, fd: int, position: int, size: int) -> int:
 
 
 def change_name(change: Callable[..., None], *paths: str) -> None:
-    """Retry for up to a second, because virus scanners and indexers open new files briefly."""
+    """Rename or delete files by calling `change(*paths)`, and retry for up to a second while a file
+    is in use.
+
+    Virus scanners and indexers briefly open new files, which makes such a call fail.
+    """
     for delay_s in _RETRY_DELAYS_S:
         try:
             return change(*paths)
@@ -109,7 +113,7 @@ def sync_path(path: str) -> None:
 
 
 def start_syncing_everything() -> None:
-    """Do nothing, because only an administrator may flush a volume."""
+    """Do nothing, because on Windows only an administrator may flush a whole file system."""
 
 
 def lock_file(fd: int) -> None:
@@ -151,22 +155,28 @@ _PIPE_CLOSING_STATE: Final = 4
 
 
 def write_to_stream(fd: int, data: memoryview) -> int:
-    """Write through `open`, because `os.write` would pass the bytes to a console in its code page,
-    and would translate line breaks.
+    """Write UTF-8 text to a file, pipe or console, and return the number of bytes written.
+
+    `os.write` is not used, because it would translate line breaks, and a console would interpret
+    the bytes in its own code page.
     """
     with open(fd, "wb", buffering=0, closefd=False) as stream:
         return stream.write(data)
 
 
 def prepare_standard_streams() -> None:
-    """Write UTF-8 and plain line feeds. By default, pipes get the ANSI code page and CRLF."""
+    """Make stdout and stderr write UTF-8 with LF line endings. By default, Python on Windows writes
+    to pipes in the ANSI code page with CRLF.
+    """
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(encoding="utf-8", errors="backslashreplace", newline="\n")
 
 
 def is_broken_stdout(error: OSError) -> bool:
-    """Also accept EINVAL, which the C library reports for a write to a closed pipe."""
+    """Return whether `error` means that the reader of stdout has closed the pipe. On Windows,
+    writing to a closed pipe can also fail with EINVAL.
+    """
     return isinstance(error, BrokenPipeError) or (error.errno == errno.EINVAL and is_pipe_closed(1))
 
 
@@ -195,11 +205,13 @@ def descriptor_limits() -> tuple[int, int]:
 
 
 def raise_descriptor_limit() -> None:
-    """Do nothing, because the limit is fixed."""
+    """Do nothing, because the limit on open files cannot be raised on Windows."""
 
 
 def confine_process(memory_max_bytes: int) -> None:
-    """Do nothing, because Windows has no resource limits of this kind."""
+    """Do nothing. The Linux version limits memory and core dumps with `setrlimit`, which Windows
+    lacks.
+    """
 
 
 def map_memory(size: int) -> mmap.mmap:
@@ -221,7 +233,9 @@ _PARENT_ID_FIELD: Final = 5
 
 
 def allow_background_output() -> None:
-    """Do nothing, because Windows has no job control."""
+    """Do nothing, because Windows never suspends a background process for writing to the
+    terminal.
+    """
 
 
 def is_detached() -> bool:
@@ -229,10 +243,11 @@ def is_detached() -> bool:
 
 
 def parent_exit_check() -> Callable[[], bool]:
-    """Watch the nearest ancestor that is not one of this program's launchers.
+    """Return a function that reports whether the parent of this process has exited.
 
-    A virtual environment's `python.exe` and a command's `minikafka.exe` only start the interpreter
-    and wait for it, so they never exit first.
+    Launchers, such as a virtual environment's `python.exe` or `minikafka.exe`, are skipped, and the
+    process that started them counts as the parent. A launcher only waits for the interpreter, so it
+    never exits first.
     """
     launchers = [sys.executable] if sys.prefix != sys.base_prefix else []
     launchers += [sys.argv[0], f"{sys.argv[0]}.exe"]

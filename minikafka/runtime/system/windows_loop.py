@@ -26,9 +26,10 @@ _WORD: Final = "Q" if ctypes.sizeof(ctypes.c_void_p) == 8 else "I"
 
 
 class _LargeSelector(selectors.SelectSelector):
-    """Calls Winsock's `select` directly, because only Python's wrapper limits the sockets to 512.
+    """A selector that calls Winsock's `select` directly, to avoid the limit of 512 sockets in
+    Python's `select` module.
 
-    Winsock's `fd_set` is a count that is followed by that many sockets, so it can have any size.
+    Winsock itself has no such limit, because its `fd_set` is a count followed by that many sockets.
     """
 
     def _select(
@@ -59,7 +60,9 @@ class WindowsLoop(asyncio.SelectorEventLoop):
         return time.perf_counter()
 
     def add_signal_handler(self, sig: int, callback: Callable[[*Ts], object], *args: *Ts) -> None:
-        """Run `callback` on the loop for each signal `sig`. Call this in the main thread."""
+        """Run `callback` on the event loop whenever the signal `sig` arrives. This method must be
+        called in the main thread.
+        """
         if not self._wakeup:
             # Python runs signal handlers only after `select` has returned.
             self._wakeup = reader, writer = socket.socketpair()

@@ -1,5 +1,5 @@
-"""Simulation of a cluster whose disks follow Windows' rules for open files and for names.
+"""Simulation of a cluster whose disks follow Windows' rules for open files and file names.
 
-`clients` keeps the brokers deleting, compacting and moving logs while those logs are being read,
-and `scenario` runs one simulation and checks that no broker was hindered by the rules.
+`clients` makes the brokers delete, compact and move logs while those logs are being read.
+`scenario` runs one simulation, and checks that these rules cause no errors in the brokers.
 """

@@ -79,8 +79,8 @@ class Client:
 
 
 class Writer(Client):
-    """A producer of numbered values. `latest` has the last acknowledged number of each key in the
-    compacted topic.
+    """A producer that writes increasing numbers as values. `latest` maps each key in the compacted
+    topic to its last acknowledged number.
     """
 
     def __init__(self, cluster: SimCluster, name: str) -> None:
@@ -105,10 +105,11 @@ class Writer(Client):
 
 
 class SlowReader(Client):
-    """A consumer that requests the oldest segments of a broker and reads the response late.
+    """A consumer that fetches the oldest records of a broker's partitions, and waits before it
+    reads the response.
 
-    Those are the segments that retention and compaction remove next, so the broker holds their
-    files open at the worst moment.
+    The broker must then keep the oldest segments open just when retention and compaction want to
+    remove them.
     """
 
     async def _step(self) -> None:

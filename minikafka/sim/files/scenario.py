@@ -1,7 +1,9 @@
-"""The `files` workload, which deletes, compacts and moves logs during reads, under Windows' rules.
+"""The `files` workload, which deletes, compacts and moves logs while they are being read, on disks
+that behave as under Windows.
 
-Apache Kafka takes a log directory offline when Windows refuses such a change. Here, no refusal may
-reach the code above the disk, no record may be lost, and every deleted file must disappear.
+Windows refuses to rename or delete an open file, and Apache Kafka then takes the log directory
+offline. This workload checks that minikafka's disk layer handles every such refusal, that no record
+is lost, and that every deleted file eventually disappears.
 """
 
 import asyncio
@@ -70,7 +72,9 @@ async def _compare(cluster: SimCluster, writer: Writer) -> None:
 
 
 def _describe_leftovers(cluster: SimCluster) -> str:
-    """Describe up to three deleted files or directories that are still on a broker's disk."""
+    """Return a message that lists up to three files that are marked for deletion but are still on a
+    broker's disk, or an empty string if there are none.
+    """
     paths = [
         path
         for node in cluster.nodes.values()
@@ -94,7 +98,7 @@ class _RefusalReporter(logging.Handler):
 
 @contextmanager
 def _report_refusals(cluster: SimCluster) -> Iterator[None]:
-    """Report a violation for each refusal that a broker logs inside the `with` block."""
+    """Report a violation for each `PermissionError` that a broker logs inside the `with` block."""
     logger, handler = logging.getLogger("minikafka"), _RefusalReporter(cluster)
     logger.addHandler(handler)
     try:

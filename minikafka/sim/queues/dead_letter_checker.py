@@ -1,7 +1,8 @@
 """Checks the dead letters of a simulated share group (KIP-1191).
 
-The checker compares the batches that are committed to the dead-letter topic with those of
-`__share_group_state`, and reads the brokers' logs for the dead letters that they have given up on.
+The checker compares the records in the dead-letter topic with the record states in
+`__share_group_state`. It also watches the brokers' error messages for records that were archived
+without a dead letter.
 """
 
 import asyncio
@@ -34,7 +35,9 @@ Job = tuple[int, int]
 
 
 class DeadLetterChecker(logging.Handler):
-    """Checks that each failed record gets a dead letter, or an error if the topic is unusable."""
+    """Checks that each failed record is written to the dead-letter topic, or that the broker logs
+    an error if that topic is unusable.
+    """
 
     def __init__(
         self, cluster: SimCluster, workload: WorkloadParameters, queue: QueueChecker
@@ -53,7 +56,9 @@ class DeadLetterChecker(logging.Handler):
         self._became_due = asyncio.Event()
 
     async def aim(self, random: Random) -> None:
-        """Delay half of the faults until a dead letter is due but has not been written yet."""
+        """With a probability of 50%, delay the next injected fault until a broker is about to write
+        a dead letter. The delay is at most one second.
+        """
         if self._workload.dead_letter_topic is not None and random() < 0.5:
             self._became_due.clear()
             with suppress(TimeoutError):
@@ -62,7 +67,9 @@ class DeadLetterChecker(logging.Handler):
 
     @contextmanager
     def reading_logs(self) -> Iterator[None]:
-        """Receive the brokers' errors inside the `with` block. The level ERROR must be enabled."""
+        """Pass the brokers' error log messages to this checker while the `with` block runs. Logging
+        must be enabled for the level ERROR.
+        """
         logger = logging.getLogger("minikafka.share")
         logger.addHandler(self)
         try:

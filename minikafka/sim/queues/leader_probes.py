@@ -84,7 +84,9 @@ def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
 
 @contextmanager
 def inject_dead_letter_outages(context: QueueContext) -> Iterator[None]:
-    """While the `with` block runs, fail the writes of dead letters during each outage."""
+    """While the `with` block runs, make writes to the dead-letter topic fail with
+    `NOT_ENOUGH_REPLICAS` whenever `context.dead_letter_outages` is above zero.
+    """
 
     async def append(original: Any, *arguments: Any) -> None:
         if context.dead_letter_outages:

@@ -54,9 +54,11 @@ class QueueOperator:
         }
 
     async def set_up(self) -> None:
-        """Set up the share group and its dead-letter topic, and then create the clients' topics.
+        """Configure the share group and its dead-letter topic, and then create the topics that the
+        clients use.
 
-        In this order, every broker that knows the topics also knows the configs.
+        This order ensures that a broker knows the group's configs by the time it learns of those
+        topics.
         """
         workload = self._context.workload
         isolation = "read_committed" if workload.read_committed else "read_uncommitted"
@@ -124,7 +126,9 @@ class QueueOperator:
         context.alterations -= 1
 
     async def _interrupt_dead_letters(self, random: Random) -> None:
-        """Make only the dead-letter topic unavailable, which the other faults rarely do."""
+        """Make writes to the dead-letter topic fail for a random time, while all other topics keep
+        working. The other injected faults rarely cause that situation.
+        """
         self._context.dead_letter_outages += 1
         await asyncio.sleep(0.1 + self._context.cluster.parameters.longest_fault_s * random())
         self._context.dead_letter_outages -= 1

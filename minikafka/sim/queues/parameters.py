@@ -93,8 +93,11 @@ class WorkloadParameters(NamedTuple):
     `workers` has the client type of each share consumer, and `threads` has the process id of each
     streams group member. A client dies, hangs or loses its connections about every
     `client_fault_interval_s` seconds. A batch has up to `batch_size` records, and processing always
-    fails for the fraction `poison_share` of the records. `dead_letter_topic` is the kind of the
-    group's dead-letter topic, or None if it has none, and `copies` puts the values into it.
+    fails for the fraction `poison_share` of the records.
+
+    `dead_letter_topic` says how the group's dead-letter topic is set up, for example as missing or
+    compacted. It is None if the group has no such topic. If `copies` is true, each dead letter
+    includes the value of the failed record.
     """
 
     workers: tuple[str, ...]

@@ -133,7 +133,9 @@ class QueueChecker:
         return sorted(self._cluster.metadata.image.topics[JOBS].partitions)
 
     def was_rejected(self, index: int, offset: int) -> bool:
-        """Return whether a worker that has held a record has rejected it."""
+        """Return whether the record at `offset` in partition `index` was rejected by a share
+        consumer that had acquired it.
+        """
         return offset in self._partition(index).rejected
 
     def describe_unfinished(self) -> str:

@@ -116,7 +116,10 @@ class Logs:
 
 
 def _saved_path(directory: str, partition: Partition) -> str:
-    """Name the file after the topic's id, because not every file system can hold every name."""
+    """Return the path of the file in `directory` in which a partition's log is saved.
+
+    The file name uses the topic's id, because some topic names are not valid on every file system.
+    """
     return f"{directory}/{partition.topic_id.hex}-{partition.index}"
 
 

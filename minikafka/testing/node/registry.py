@@ -34,7 +34,7 @@ class _Events(logging.Handler):
 
 
 class _Commands:
-    """The commands that the test process sends."""
+    """The commands that the test process can send to the schema registry's process."""
 
     _server: RegistryServer
 
@@ -63,7 +63,11 @@ class _Commands:
 
 
 def run_registry(control: socket.socket, directory: str) -> None:
-    """Execute the commands that arrive on `control`. `directory` holds the cluster's event log."""
+    """Run the schema registry's process, which executes the commands that arrive on the socket
+    `control`.
+
+    Warnings are written to the cluster's event log in `directory`.
+    """
     gc.enable()
     logging.getLogger().addHandler(_Events(EventLog(directory)))
     # The SDK warns about every fault that a test injects into a broker.

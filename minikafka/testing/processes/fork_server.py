@@ -92,7 +92,9 @@ class ForkServer:
             return self._children.start(_NODE, "run_node", control, arguments)
 
     def start_registry(self, token: bytes, *arguments: Any) -> int:
-        """Start the process of a schema registry, in the same way as a node."""
+        """Start a schema registry process and return its pid. Like a node, it receives its commands
+        on the socket that the test process has shared along with this command.
+        """
         with adopt_socket(token, self._descriptors) as control:
             return self._children.start(_REGISTRY, "run_registry", control, arguments)
 
@@ -122,8 +124,8 @@ def _remove_abandoned(temporary: str) -> None:
 
 
 def main(parent: str, temporary: str) -> None:
-    """Run the helper process that forks test nodes on behalf of the test process with the pid
-    `parent`.
+    """Run the fork server, the helper process that starts the nodes of test clusters. `parent` is
+    the pid of the test process.
     """
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
     server = ForkServer(helper_socket(), temporary)

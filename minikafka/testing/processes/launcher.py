@@ -73,12 +73,12 @@ class Launcher:
             return self._channel.receive()
 
     def start_child(self, command: str, *arguments: object) -> tuple[int, ControlChannel]:
-        """Call a method of `ForkServer` that starts a process. This is for the test kit's internal
-        use.
+        """Ask the helper process to start a child process. This is for the test kit's internal use.
 
         Args:
-            command: The name of the method.
-            *arguments: The method's arguments after the token, which this method supplies.
+            command: The name of the `ForkServer` method that starts the child.
+            *arguments: The arguments of that method, except for the first, `token`, which is added
+                automatically.
 
         Returns:
             The id of the new process, and the channel for sending commands to it.

@@ -50,8 +50,8 @@ class ClusterOptions(NamedTuple):
         return any(each.port for each in self.listeners)
 
     def listener(self, name: str | None) -> ClientListener:
-        """Return the listener `name`, or the main one for None. Raises ValueError if there is no
-        such listener.
+        """Return the client listener called `name`, or the main listener if `name` is None. Raises
+        ValueError if there is no such listener.
         """
         by_name = {each.name: each for each in self.listeners}
         if name is not None and name.upper() not in by_name:

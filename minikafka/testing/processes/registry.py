@@ -15,11 +15,11 @@ from minikafka.testing.processes.layout import HOST
 
 
 class RegistryProcess:
-    """The schema registry of one cluster, which runs only once it has been asked for.
+    """Controls the schema registry of one test cluster, which is started on demand.
 
-    `bootstrap` names the listeners that the brokers use among themselves. The registry therefore
-    needs no credentials, does not appear among the clients, and consumes no faults that a test
-    injects into client requests. The methods are thread-safe.
+    `bootstrap` has the addresses of the inter-broker listeners. The registry therefore needs no
+    credentials, is not listed as a client, and does not trigger the faults that a test injects into
+    client requests. The methods are thread-safe.
 
     Attributes:
         url: The registry's URL, or None if it has not been started.
@@ -36,7 +36,9 @@ class RegistryProcess:
         self._is_closed = False
 
     def launch(self) -> None:
-        """Start the process, which then loads its code, unless it is already running."""
+        """Start the schema registry's process, unless it is already running. The process loads its
+        code, but serves no requests until `start` is called.
+        """
         with self._lock:
             if self._is_closed:
                 raise ClusterError("the cluster is closed")
@@ -47,7 +49,7 @@ class RegistryProcess:
                 self._process = self._launcher.start_child("start_registry", self._directory)
 
     def start(self) -> str:
-        """Start serving unless that has already happened, and return the URL."""
+        """Start the schema registry unless it is already serving requests, and return its URL."""
         with self._lock:
             self.launch()
             if self.url is None:
@@ -55,13 +57,15 @@ class RegistryProcess:
             return self.url
 
     def reload(self) -> None:
-        """Make a running registry read its topic again, after the cluster has been restored."""
+        """Make the schema registry, if it is running, reload its schemas from its topic. Call this
+        after restoring a snapshot of the cluster.
+        """
         with self._lock:
             if self.url is not None:
                 self._call("reload")
 
     def close(self) -> None:
-        """Kill the process and prevent it from being started again."""
+        """Kill the schema registry's process, and prevent it from being started again."""
         with self._lock:
             process, self._process, self._is_closed = self._process, None, True
             if process is not None:

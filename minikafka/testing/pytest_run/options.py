@@ -29,12 +29,14 @@ class RunOptions(NamedTuple):
 
     @property
     def exports_registry(self) -> bool:
-        """Whether an environment variable contains the URL of the schema registry."""
+        """Whether one of the environment variables that the plugin sets uses the `{registry}`
+        placeholder for the schema registry's URL.
+        """
         return any("{registry}" in template for template in self.env.values())
 
     def variables(self, bootstrap: str, registry: str = "") -> dict[str, str]:
-        """Return the environment variables with their templates filled in for the cluster at
-        `bootstrap`, whose schema registry has the URL `registry`.
+        """Return the environment variables to set for the tests, with placeholders such as
+        `{bootstrap}` and `{registry}` replaced by the cluster's addresses.
         """
         host, port = bootstrap.split(",")[0].split(":")
         parts = dict(zip(_ADDRESS_PARTS, (bootstrap, host, port, registry), strict=True))
@@ -45,7 +47,9 @@ class RunOptions(NamedTuple):
 
 
 def with_free_ports(cluster: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the run's `Cluster` arguments without fixed ports, which clusters cannot share."""
+    """Return a copy of the `Cluster` arguments with every port set to 0, so that several clusters
+    can run at the same time.
+    """
     listeners = {name: {**each, "port": 0} for name, each in cluster.get("listeners", {}).items()}
     return {**cluster, "port": 0, "registry_port": 0, "listeners": listeners}
 

@@ -35,7 +35,9 @@ class Acl(NamedTuple):
 
 
 class ClientListener(NamedTuple):
-    """A listener for clients. `port` is that of the first node, or 0 for free ports."""
+    """A client listener of a test cluster. `port` is its port on the first node, or 0 to let the
+    operating system choose free ports.
+    """
 
     name: str
     kind: str
@@ -49,7 +51,7 @@ class ClientListener(NamedTuple):
 
     @property
     def protocol(self) -> str:
-        """The security protocol."""
+        """The listener's security protocol, such as "SASL_SSL"."""
         transport = "SSL" if self.has_tls else "PLAINTEXT"
         return transport if self.mechanism is None else f"SASL_{transport}"
 
@@ -80,7 +82,9 @@ class SecurityOptions(NamedTuple):
         return sorted({each.kind.upper() for each in self.listeners if "scram" in each.kind})
 
     def of_kind(self, *kinds: str) -> list[ClientListener]:
-        """Return the listeners that have one of the given kinds."""
+        """Return the listeners whose kind of security is one of `kinds`, such as "mtls" or
+        "plain".
+        """
         return [each for each in self.listeners if each.kind in kinds]
 
     def require_user(self, user: str) -> str:
@@ -152,7 +156,9 @@ def _listener_name(name: object, earlier: Iterable[ClientListener]) -> str:
 def _users_and_acls(
     dicts: Iterable[Mapping[str, Any]],
 ) -> tuple[dict[str, str], frozenset[Acl] | None]:
-    """Merge the keys "users" and "rights" of all listeners."""
+    """Return the passwords by user and the ACLs, collected from the "users" and "rights" options of
+    all listeners. The ACLs are None if no listener has "rights".
+    """
     names: list[Any] = []
     passwords: dict[Any, Any] = {}
     acls: frozenset[Acl] | None = None
