@@ -266,7 +266,9 @@ class QueueWorkers:
         if its handler should be called.
         """
         if isinstance(job.record, UnreadableRecord):
-            return UnreadableBatch(f"the record is only in its own topic: {job.record.error}")
+            return UnreadableBatch(
+                f"the record is unreadable and was not copied: {job.record.error}"
+            )
         if not self._budget.is_exhausted(job.record):
             return None
         return UnfinishedDeliveries(

@@ -23,7 +23,11 @@ from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
 from minikafka.sim.scheduler import Order
 
 FAULTS: Final = ("kill", "kill at an operation", "clean stop", "pause", "isolate", "slow disk")
-BRANCHES: Final = ("change of an open file refused", "slow read completed", "topic deleted")
+BRANCHES: Final = (
+    "disk refused to rename or delete an open file",
+    "slow read completed",
+    "topic deleted",
+)
 NO_REFUSAL: Final = "Windows' file rules never hinder a broker"
 
 _SETTINGS: Final = {
@@ -54,7 +58,7 @@ async def _run(cluster: SimCluster, writer: Writer, schedule: list[Fault]) -> No
     await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_down_nodes)
     await cluster.until(RECOVERY_TIMEOUT_S, lambda: _describe_leftovers(cluster))
     if any(node.disk.refusals for node in cluster.nodes.values()):
-        cluster.findings.reach("change of an open file refused")
+        cluster.findings.reach("disk refused to rename or delete an open file")
     if not cluster.findings.violations:
         last = loop.machine("last").start(lambda: _compare(cluster, writer))
         await cluster.within(RECOVERY_TIMEOUT_S, [last], "the logs cannot be read")
