@@ -1,7 +1,9 @@
-"""The `files` workload, which deletes, compacts and moves logs during reads, under Windows' rules.
+"""The `files` workload, which deletes, compacts and moves logs while they are being read, on disks
+that behave as under Windows.
 
-Apache Kafka takes a log directory offline when Windows refuses such a change. Here, no refusal may
-reach the code above the disk, no record may be lost, and every deleted file must disappear.
+Windows refuses to rename or delete an open file, and Apache Kafka then takes the log directory
+offline. This workload checks that minikafka's disk layer handles every such refusal, that no record
+is lost, and that every deleted file eventually disappears.
 """
 
 import asyncio
@@ -21,7 +23,11 @@ from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
 from minikafka.sim.scheduler import Order
 
 FAULTS: Final = ("kill", "kill at an operation", "clean stop", "pause", "isolate", "slow disk")
-BRANCHES: Final = ("change of an open file refused", "slow read completed", "topic deleted")
+BRANCHES: Final = (
+    "disk refused to rename or delete an open file",
+    "slow read completed",
+    "topic deleted",
+)
 NO_REFUSAL: Final = "Windows' file rules never hinder a broker"
 
 _SETTINGS: Final = {
@@ -52,7 +58,7 @@ async def _run(cluster: SimCluster, writer: Writer, schedule: list[Fault]) -> No
     await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_down_nodes)
     await cluster.until(RECOVERY_TIMEOUT_S, lambda: _describe_leftovers(cluster))
     if any(node.disk.refusals for node in cluster.nodes.values()):
-        cluster.findings.reach("change of an open file refused")
+        cluster.findings.reach("disk refused to rename or delete an open file")
     if not cluster.findings.violations:
         last = loop.machine("last").start(lambda: _compare(cluster, writer))
         await cluster.within(RECOVERY_TIMEOUT_S, [last], "the logs cannot be read")
@@ -70,7 +76,9 @@ async def _compare(cluster: SimCluster, writer: Writer) -> None:
 
 
 def _describe_leftovers(cluster: SimCluster) -> str:
-    """Describe up to three deleted files or directories that are still on a broker's disk."""
+    """Return a message that lists up to three files that are marked for deletion but are still on a
+    broker's disk, or an empty string if there are none.
+    """
     paths = [
         path
         for node in cluster.nodes.values()
@@ -94,7 +102,7 @@ class _RefusalReporter(logging.Handler):
 
 @contextmanager
 def _report_refusals(cluster: SimCluster) -> Iterator[None]:
-    """Report a violation for each refusal that a broker logs inside the `with` block."""
+    """Report a violation for each `PermissionError` that a broker logs inside the `with` block."""
     logger, handler = logging.getLogger("minikafka"), _RefusalReporter(cluster)
     logger.addHandler(handler)
     try:
