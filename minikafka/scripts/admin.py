@@ -11,11 +11,7 @@ from typing import Final
 
 from minikafka.cli.exits import UsageError
 from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.messages.consumer_group_describe import (
-    ConsumerGroupDescribeRequest,
-    ConsumerGroupDescribeResponse,
-    DescribedGroup,
-)
+from minikafka.protocol.messages.consumer_group_describe import DescribedGroup
 from minikafka.protocol.messages.describe_topic_partitions import (
     Cursor,
     DescribeTopicPartitionsRequest,
@@ -77,19 +73,7 @@ class ScriptAdmin(Admin):
         """Describe a consumer group that uses the KIP-848 protocol, including its epochs and target
         assignments. Return None for a classic group or a group that does not exist.
         """
-        try:
-            answer = await self._ask_coordinator(
-                group_id,
-                ConsumerGroupDescribeRequest(group_ids=[group_id]),
-                ConsumerGroupDescribeResponse,
-                lambda answer: answer.groups[0].error_code,
-                None,
-            )
-        except BrokerError as error:
-            if error.code in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION):
-                return None
-            raise
-        return answer.groups[0]
+        return await self._describe_consumer_group(group_id, None)
 
     async def committed_epochs(self, group_id: str) -> dict[TopicPartition, int]:
         """Return the leader epochs that a group has committed with its offsets."""

@@ -7,6 +7,7 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
+    DescribedGroup,
 )
 from minikafka.protocol.messages.consumer_group_describe import Member as ConsumerGroupMember
 from minikafka.protocol.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -164,7 +165,13 @@ class GroupAdmin(AdminCalls):
             found = await self._describe_consumer_group(group_id, self._broker_ms(deadline))
             if found is None:
                 raise
-            return found
+        return GroupDescription(
+            found.group_id,
+            found.group_state,
+            _CONSUMER,
+            found.assignor_name,
+            [_consumer_member(each) for each in found.members],
+        )
 
     async def _describe_classic_group(
         self, group_id: str, timeout_ms: float | None
@@ -192,7 +199,7 @@ class GroupAdmin(AdminCalls):
 
     async def _describe_consumer_group(
         self, group_id: str, timeout_ms: float | None
-    ) -> GroupDescription | None:
+    ) -> DescribedGroup | None:
         """Describe a group that uses the consumer protocol (KIP-848).
 
         Return None if there is no such group, or if the broker does not support that protocol.
@@ -209,14 +216,7 @@ class GroupAdmin(AdminCalls):
             if error.code in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION):
                 return None
             raise
-        (group,) = answer.groups
-        return GroupDescription(
-            group.group_id,
-            group.group_state,
-            _CONSUMER,
-            group.assignor_name,
-            [_consumer_member(each) for each in group.members],
-        )
+        return answer.groups[0]
 
     async def delete_group(self, group_id: str, *, timeout_ms: float | None = None) -> None:
         """Delete an empty group of any type, together with its offsets.
