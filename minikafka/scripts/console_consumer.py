@@ -16,6 +16,7 @@ from minikafka.cli.connecting.client_configs import CONSUMER, Arguments
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, UsageError
 from minikafka.runtime.entropy import random_source
+from minikafka.runtime.system import is_broken_stdout
 from minikafka.scripts.connecting import (
     Table,
     client_arguments,
@@ -115,8 +116,9 @@ class _Consumption:
             await self._print_records()
         except ClientError as error:
             log_error(error, _STOPPING)
-        except BrokenPipeError:
-            print("Unable to write to standard out, closing consumer.", file=sys.stderr)
+        except OSError as error:
+            if is_broken_stdout(error):
+                print("Unable to write to standard out, closing consumer.", file=sys.stderr)
             raise
         finally:
             await self._consumer.close()  # This revokes the partitions, which commits them.

@@ -21,6 +21,7 @@ from minikafka.runtime.ports import is_port_taken
 from minikafka.runtime.system import change_name, raise_descriptor_limit
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.node.configuration import load
+from minikafka.server.node.configuration_files import write_properties
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.presets import ALONE
 from minikafka.server.settings.properties import parse_properties
@@ -109,6 +110,22 @@ def test_deletion_is_retried_while_another_program_reads_the_file(tmp_path: Path
 def test_path_with_single_backslashes_is_refused(written: str) -> None:
     with pytest.raises(SettingError, match="double each backslash"):
         load(parse_properties(f"log.dirs={written}"), defaults=ALONE).settings()
+
+
+def test_settings_can_name_files_by_their_absolute_paths(tmp_path: Path) -> None:
+    (tmp_path / "secret").write_bytes(b"rack=a\r\n")
+    given = {
+        "config.providers": "file",
+        "config.providers.file.class": "org.apache.kafka.common.config.provider.FileConfigProvider",
+        "broker.rack": f"${{file:{tmp_path / 'secret'}:rack}}",
+    }
+    values = load(given, environ={"KAFKA_SSL_KEY_CREDENTIALS": str(tmp_path / "secret")}).values
+    assert (values["broker.rack"], values["ssl.key.password"]) == ("a", "rack=a")
+
+
+def test_written_properties_have_plain_line_feeds(tmp_path: Path) -> None:
+    write_properties(str(tmp_path / "file"), {"log.dirs": r"C:\kafka"})
+    assert (tmp_path / "file").read_bytes().endswith(b".\nlog.dirs=C:\\\\kafka\n")
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0"])

@@ -116,5 +116,5 @@ def topic_pattern(given: str | re.Pattern[str] | None) -> re.Pattern[str] | None
     """Compile the `pattern` option. Raise ConfigError if it is not a regular expression."""
     try:
         return None if given is None else re.compile(given)
-    except (re.error, TypeError) as error:
+    except (re.error, TypeError, RecursionError, OverflowError) as error:
         raise ConfigError(f"pattern {given!r} is not a valid regular expression: {error}") from None

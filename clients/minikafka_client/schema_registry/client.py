@@ -432,18 +432,23 @@ async def _follow_references(
 ) -> dict[str, Schema]:
     resolved: dict[str, Schema] = {}
     seen: set[str] = set()
-
-    async def visit(referrer: Schema, referrer_subject: str | None) -> None:
-        for name, target, version in referrer.references:
+    # This is a stack, because a chain of references can be longer than Python's recursion limit.
+    referrers = [("", schema, subject, iter(schema.references))]
+    while True:
+        referrer_name, referrer, referrer_subject, remaining = referrers[-1]
+        for name, target, version in remaining:
             if name not in seen:
                 seen.add(name)
                 asked = qualified(target, referrer_subject)
                 found = await fetch(asked, version)
-                await visit(found.schema, qualified(found.subject, asked))
-                resolved[name] = found.schema
-
-    await visit(schema, subject)
-    return resolved
+                inner = iter(found.schema.references)
+                referrers.append((name, found.schema, qualified(found.subject, asked), inner))
+                break
+        else:
+            referrers.pop()
+            if not referrers:
+                return resolved
+            resolved[referrer_name] = referrer
 
 
 async def _with_subject(

@@ -1,7 +1,8 @@
 """JSON Schema serializers that use a schema registry and are compatible with Confluent's."""
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any
 from urllib.parse import urljoin
 
@@ -46,8 +47,9 @@ class JsonSchemaSerializer(DocumentSerializer[T]):
 
     def _check(self, schema: Schema) -> None:
         if self._validate:
-            root = _document(schema)
-            _draft(root).check_schema(root)
+            with _bounded_recursion("schema"):
+                root = _document(schema)
+                _draft(root).check_schema(root)
 
     def _compile(self, writer: ResolvedSchema) -> Callable[[Any], bytes]:
         if not self._validate:
@@ -100,14 +102,16 @@ def validating_parser(writer: ResolvedSchema) -> Decode:
     Args:
         writer: The schema, with the schemas that it refers to.
     """
-    root = _document(writer.schema)
-    draft = _draft(root)
-    validator = draft(root, registry=_resources(writer, root, draft))
+    with _bounded_recursion("schema"):
+        root = _document(writer.schema)
+        draft = _draft(root)
+        validator = draft(root, registry=_resources(writer, root, draft))
 
     def parse(payload: bytes) -> Any:
-        document = json.loads(payload)
         try:
-            error = best_match(validator.iter_errors(document))
+            with _bounded_recursion("document"):
+                document = json.loads(payload)
+                error = best_match(validator.iter_errors(document))
         except Unresolvable as missing:
             text = (
                 f"$ref {missing.ref} is not in the schema or its references; none is downloaded, "
@@ -119,6 +123,22 @@ def validating_parser(writer: ResolvedSchema) -> Decode:
         return document
 
     return parse
+
+
+@contextmanager
+def _bounded_recursion(what: str) -> Iterator[None]:
+    """Raise ValueError if the block reaches Python's recursion limit.
+
+    If that happens inside jsonschema's Rust extension, the result is a `PanicException`. That class
+    cannot be imported, and it is not an `Exception`, so it would end the application.
+    """
+    try:
+        yield
+    except BaseException as error:
+        is_panic = type(error).__name__ == "PanicException" and "RecursionError" in str(error)
+        if is_panic or isinstance(error, RecursionError):
+            raise ValueError(f"the {what} is nested too deeply") from None
+        raise
 
 
 def _document(schema: Schema) -> Any:

@@ -110,6 +110,6 @@ def as_schema(source: SchemaSource, schema_type: SchemaType) -> Schema:
         if not isinstance(source, Schema):
             source = Schema(source if isinstance(source, str) else json.dumps(source))
         json.loads(source.text)
-    except (TypeError, ValueError) as error:
+    except (TypeError, ValueError, RecursionError) as error:
         raise ConfigError(f"the schema is not JSON: {error}") from error
     return source._replace(schema_type=schema_type)

@@ -162,7 +162,7 @@ class Transport:
 def _read_response(where: str, status: int, content: bytearray) -> Any:
     try:
         document = json.loads(content)
-    except ValueError:
+    except (ValueError, RecursionError):
         document = None
     if status < 300 and document is not None:
         return document

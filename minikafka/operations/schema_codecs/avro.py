@@ -28,6 +28,8 @@ from minikafka_client.schema_registry.schemas import ResolvedSchema
 _FLOAT: Final = struct.Struct("<f")
 _NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
 _EMPTY: Final = {"boolean": False, "int": 0, "long": 0, "float": 0.0, "double": 0.0, "string": ""}
+_REASONS_CHARACTERS: Final = 500
+"""The limit for the reasons why no branch fits, which can double in length at each level."""
 
 
 class AvroFormat:
@@ -41,12 +43,20 @@ class AvroFormat:
         self._decode = value_decoder(root, root, resolution, validate=True)
         self._encode = value_encoder(root, validate=True)
         self._checks = Checks()
+        # The key holds the id of a value, and the entry keeps that value alive.
+        self._chosen: dict[tuple[AvroType, int], tuple[Any, tuple[str, Any] | str]] = {}
 
     def to_json(self, payload: bytes) -> str:
-        return json.dumps(self._plain(self._root, self._decode(payload)), ensure_ascii=False)
+        try:
+            return json.dumps(self._plain(self._root, self._decode(payload)), ensure_ascii=False)
+        finally:
+            self._chosen.clear()
 
     def from_json(self, text: str, message: str | None) -> bytes:
-        return self._encode(self._typed(self._root, json.loads(text, parse_float=Decimal)))
+        try:
+            return self._encode(self._typed(self._root, json.loads(text, parse_float=Decimal)))
+        finally:
+            self._chosen.clear()
 
     def message_of(self, payload: bytes) -> None:
         return None
@@ -112,7 +122,23 @@ class AvroFormat:
         return typed
 
     def _typed_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
-        """Return the name of the branch that fits a value best, and the converted value."""
+        """Return the name of the branch that fits a value best, and the converted value.
+
+        Each enclosing union converts a nested value once per branch. The outcome is kept for the
+        current document, because the time would otherwise grow exponentially with the depth.
+        """
+        if not isinstance(value, dict | list):
+            return self._best_branch(union, value)
+        if (key := (union, id(value))) not in self._chosen:
+            try:
+                self._chosen[key] = value, self._best_branch(union, value)
+            except ValueError as error:
+                self._chosen[key] = value, str(error)[:_REASONS_CHARACTERS]
+        if isinstance(outcome := self._chosen[key][1], str):
+            raise ValueError(outcome)  # The string is the reason for the failure.
+        return outcome
+
+    def _best_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
         if value is None and any(each.kind == "null" for each in union.members):
             return "null", None
         branches = _branches(union)

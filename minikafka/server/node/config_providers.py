@@ -18,8 +18,9 @@ from minikafka.server.node.configuration_files import read_properties, read_text
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.kinds import parse_list
 
-#: This pattern is compiled on first use, because most nodes never need it.
-_REFERENCE: Final = r"\$\{([^}]*?):(([^}]*?):)?([^}]*?)\}"
+#: This pattern is compiled on first use, because most nodes never need it. The colon after a drive
+#: letter does not end the path.
+_REFERENCE: Final = r"\$\{([^}]*?):(((?:[A-Za-z]:[/\\])?[^}]*?):)?([^}]*?)\}"
 _PACKAGE: Final = "org.apache.kafka.common.config.provider."
 
 #: A provider takes a path (or "") and a key, and returns the value or None if there is none.
@@ -83,7 +84,7 @@ def _provider(name: str, values: Mapping[str, str], environ: Mapping[str, str]) 
 def _environment(key: str, values: Mapping[str, str], environ: Mapping[str, str]) -> Provider:
     try:
         pattern = re.compile(values.get(key, ".*"))
-    except re.error as error:
+    except (re.error, RecursionError, OverflowError) as error:
         raise SettingError(key, values[key], f"invalid regular expression: {error}") from None
 
     def variable(path: str, wanted: str) -> str | None:

@@ -4,6 +4,7 @@ import os
 from collections.abc import Mapping
 from typing import Final
 
+from minikafka.runtime.system import OPEN_FLAGS
 from minikafka.server.settings.properties import (
     PropertiesError,
     format_properties,
@@ -41,8 +42,8 @@ def read_properties(path: str) -> dict[str, str]:
 
 def write_text(path: str, text: str) -> None:
     """Write a file. If it is new, only its owner can read it. Raises `OSError`."""
-    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(descriptor, "w", encoding="utf-8") as file:
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | OPEN_FLAGS, 0o600)
+    with os.fdopen(descriptor, "w", encoding="utf-8", newline="\n") as file:
         file.write(text)
 
 

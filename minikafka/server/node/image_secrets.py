@@ -48,7 +48,7 @@ def image_secrets(environ: Mapping[str, str], directory: str = SECRETS) -> Image
             found.values[key] = path if is_store else read_text(path).rstrip("\r\n")
         else:
             # A password may have been given instead of its file, so show only an absolute path.
-            is_shown = is_store or environ[variable].startswith("/")
+            is_shown = is_store or _is_absolute(environ[variable])
             found.missing[key] = f"{variable}={path if is_shown else f'{directory}/[hidden]'}"
     # Without its store, a password would only cause another error.
     for store in ("ssl.keystore", "ssl.truststore"):
@@ -62,4 +62,8 @@ def _path(directory: str, name: str) -> str:
     that does not exist below that directory, return it unchanged, for use outside containers.
     """
     within = f"{directory}/{name}"
-    return name if name.startswith("/") and not os.access(within, os.F_OK) else within
+    return name if _is_absolute(name) and not os.access(within, os.F_OK) else within
+
+
+def _is_absolute(path: str) -> bool:
+    return path.startswith("/") or os.path.isabs(path)  # noqa: PTH117  # pathlib loads slowly.

@@ -1,5 +1,6 @@
 """Tests `${…}` references in settings against the behavior of Kafka 4.3's KafkaConfig."""
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -48,6 +49,18 @@ def loaded(rack: str, **params: str) -> LoadedConfig:
 def test_references(secrets: Path, written: str, expected: str) -> None:
     values = loaded(written.replace("DIR", str(secrets))).values
     assert values["broker.rack"] == expected.replace("DIR", str(secrets))
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="it would write outside its directory")
+@pytest.mark.parametrize("directory", ["C:/secrets", "c:\\secrets"])
+def test_path_may_start_with_a_drive_letter(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, directory: str
+) -> None:
+    monkeypatch.chdir(tmp_path)  # Here, these paths are relative.
+    Path(directory).mkdir(parents=True)
+    Path(directory, "rack").write_text("rack=a")
+    written = f"${{file:{directory}/rack:rack}} ${{dir:{directory}:rack}}"
+    assert loaded(written).values["broker.rack"] == "a rack=a"
 
 
 def test_references_are_unchanged_without_providers() -> None:

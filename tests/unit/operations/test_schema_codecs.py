@@ -135,3 +135,14 @@ async def test_json_schema_validates_and_keeps_every_digit():
     assert codec.from_json(codec.example()) == b'{"n":0}'
     with pytest.raises(ValueError, match=r"\$\.n: 'x' is not of type 'number'"):
         codec.from_json('{"n": "x"}')
+
+
+def test_nested_unions_of_similar_records_do_not_take_exponential_time() -> None:
+    wider = record("Wider", f=["null", "Wider", "R"])
+    wider["fields"].append({"name": "more", "type": "int", "default": 0})
+    codec = avro(["null", wider, "R"])
+    payload, text = b"\4" * 60 + b"\0", '{"f": ' * 61 + "null" + "}" * 61
+    assert codec.to_json(payload) == text
+    assert codec.from_json(text) == payload
+    with pytest.raises(ValueError, match=r"^R\.f: Wider\.f: "):
+        codec.from_json(text.replace("null", "1"))

@@ -51,11 +51,13 @@ def compile_java(pattern: str) -> re.Pattern[str]:
     """
     unquoted = _QUOTED.sub(lambda m: m[0] if m[1] is None else re.escape(m[1]), pattern)
     translator = _Translator(unquoted)
-    translated = translator.alternatives()
-    if translator.take(")"):
-        raise re.error("unmatched closing parenthesis")
     try:
+        translated = translator.alternatives()
+        if translator.take(")"):
+            raise re.error("unmatched closing parenthesis")
         return re.compile(translated, re.ASCII)
+    except RecursionError:
+        raise re.error("the expression is nested too deeply") from None
     except OverflowError as error:
         raise re.error(str(error)) from None
 
