@@ -33,7 +33,7 @@ from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import BrokerNode
-from minikafka_client import Admin, NewTopic
+from minikafka_client import Admin, BrokerError, NewTopic
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -231,6 +231,58 @@ def test_levels_stay_after_an_older_voter_or_an_update_by_the_operator(record: o
         await append(nodes, record)
         await start(nodes[2])
         assert quorum(nodes[2]).image.features == PROVISIONAL_LEVELS
+
+    play("3", scenario)
+
+
+def test_operator_cannot_raise_a_level_before_every_voter_has_registered() -> None:
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        for node in nodes:
+            node.replace_files({})
+        await start(*nodes[:2])
+        async with Admin(nodes[0].address) as admin:
+            with pytest.raises(BrokerError, match="controller 3 has not registered") as refused:
+                await admin.update_features({"metadata.version": 33})
+            assert refused.value.code == ErrorCode.INVALID_UPDATE_VERSION
+            await admin.update_features({"share.version": 0}, downgrade=True)
+            await start(nodes[2])
+            await admin.update_features(dict(BOOTSTRAP_LEVELS))
+        await eventually(lambda: quorum(nodes[2]).image.features == dict(BOOTSTRAP_LEVELS))
+
+    play("3", scenario)
+
+
+def test_unregistered_voter_registers_again_only_if_it_runs() -> None:
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        await start(*nodes)
+        by_id = dict(enumerate(nodes, 1))
+        leader, running, stopped = sorted(by_id, key=lambda n: not quorum(by_id[n]).is_leader)
+        await stop(by_id[stopped])
+        async with Admin(by_id[running].address) as admin:
+            await admin.unregister_controller(stopped)
+            await admin.unregister_controller(running)
+            await asyncio.sleep(3)
+            assert quorum(by_id[running]).image.controllers.keys() == {leader, running}
+            with pytest.raises(BrokerError) as refused:
+                await admin.unregister_controller(stopped)
+            assert refused.value.code == ErrorCode.CONTROLLER_ID_NOT_REGISTERED
+        await start(by_id[stopped])
+        assert quorum(by_id[leader]).image.controllers.keys() == by_id.keys()
+
+    play("3", scenario)
+
+
+def test_static_voters_are_ignored_once_the_quorum_is_dynamic() -> None:
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        await start(*nodes)
+        async with Admin(nodes[0].address) as admin:
+            await admin.update_features({"kraft.version": 1})
+            await admin.update_features({"share.version": 1}, downgrade=True)
+            await stop(nodes[2])
+            await asyncio.sleep(5)
+            await admin.unregister_controller(3)
+            await admin.update_features({"share.version": 2})
+        await eventually(lambda: quorum(nodes[0]).image.features["share.version"] == 2)
 
     play("3", scenario)
 

@@ -1,7 +1,8 @@
 """Handles UpdateFeatures, which upgrades and downgrades finalized feature levels (KIP-584).
 
 The updates in a request are applied atomically. A level is finalized only if this controller and
-every registered broker and controller support it.
+every registered broker and controller support it, and is raised only if every voter of a static
+quorum is registered.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from minikafka.server.metadata.features import (
     SUPPORTED,
 )
 from minikafka.server.metadata.image import BROKER_RESOURCE
-from minikafka.server.metadata.record_versions import FEATURE_4_0_IV1
+from minikafka.server.metadata.record_versions import FEATURE_3_7_IV0, FEATURE_4_0_IV1
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -147,6 +148,10 @@ def _check(
         raise _UpdateRefused(update, "Can't downgrade the version of this feature.")
     if name == KRAFT_VERSION and not state.can_upgrade_kraft_version(wanted):
         raise _VotersUnknown(wanted)
+    if name != KRAFT_VERSION and wanted > current and (unknown := _unregistered_voters(state)):
+        raise _UpdateRefused(
+            update, f"controller {unknown[0]} has not registered, and may not support this feature"
+        )
     if name == METADATA_VERSION and wanted < current:
         _check_metadata_downgrade(current, wanted, upgrade_type)
     if name == ELIGIBLE_LEADER_REPLICAS and wanted and levels[METADATA_VERSION] < FEATURE_4_0_IV1:
@@ -171,6 +176,19 @@ def _not_supported(state: ControllerState, name: str, level: int) -> str | None:
         if not lowest <= level <= highest:
             return _range_text(who, lowest, highest)
     return None
+
+
+def _unregistered_voters(state: ControllerState) -> list[int]:
+    """Return the other voters of a static quorum whose supported levels are unknown.
+
+    Such a voter may run an older version, which a higher level would lock out. As in Kafka, the
+    voters of a dynamic quorum are not checked.
+    """
+    image, settings = state.image, state.settings
+    if state.metadata_version < FEATURE_3_7_IV0 or image.features.get(KRAFT_VERSION):
+        return []
+    voters = {voter.id for voter in settings.controller_quorum_voters}
+    return sorted(voters - image.controllers.keys() - {settings.node_id})
 
 
 def _range_text(who: str, lowest: int, highest: int) -> str:

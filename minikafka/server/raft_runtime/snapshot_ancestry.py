@@ -51,8 +51,8 @@ def _has_same_registration(own: MetadataImage, snapshot: MetadataImage, node_id:
     """Return whether two metadata images both contain a registration of controller `node_id` with
     the same incarnation id.
 
-    A controller process registers only once, so a match proves that the images have a common
-    history.
+    A controller process registers again only after its own metadata shows that it was unregistered,
+    so a match proves that the images have a common history.
     """
     ours, theirs = own.controllers.get(node_id), snapshot.controllers.get(node_id)
     return ours is not None and theirs is not None and ours.incarnation_id == theirs.incarnation_id
