@@ -53,12 +53,17 @@ def main() -> int:
     parser.add_argument(
         "--only", action="append", choices=[each.name for each in limits], help=ONLY_HELP
     )
-    parser.add_argument("--first", type=int, metavar="SIZE", help="start the search at this size")
+    parser.add_argument(
+        "--first",
+        type=int,
+        metavar="SIZE",
+        help="the first size (a rate, or a number of partitions or clients) to try for each limit",
+    )
     parser.add_argument(
         "--steps",
         type=int,
         default=DEFAULT_STEPS,
-        help="try at most this many sizes in each search (default: %(default)s)",
+        help="try at most this many sizes to find each limit (default: %(default)s)",
     )
     parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
     parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)

@@ -139,7 +139,7 @@ class Arguments:
         if not self.has("sort"):
             return list(rows)
         if (key := keys.get(self.sort_field)) is None:
-            raise RequestError(f"The argument sort must be one of {', '.join(keys)}.")
+            raise RequestError(f"The argument “sort” must be one of {', '.join(keys)}.")
         keyed = [(key(row), row) for row in rows]
         known = [each for each in keyed if each[0] is not None]
         known.sort(key=itemgetter(0), reverse=self.text("sort").startswith("-"))

@@ -138,9 +138,12 @@ class PackedFetchCodec:
         entries = b"".join(map(itemgetter(1), runs))
         count, tail_bytes = len(entries) // size, len(body) - end
         if not 0 <= tail_bytes < _MAX_TAIL_BYTES:
-            raise ValueError("the request is truncated, or has many bytes after its topics")
+            raise ValueError(
+                "the request is truncated, or has too many bytes after its topics for the fast "
+                "decoder"
+            )
         if not MIN_PARTITIONS <= count <= _MAX_ELEMENTS - len(runs) - tail_bytes:
-            raise ValueError("the request has too few or too many partitions")
+            raise ValueError("the request has too few or too many partitions for the fast decoder")
         if self._is_flexible and entries[size - 1 :: size].strip(b"\0"):
             raise ValueError("a partition has tagged fields")
         return PackedTopics(self, runs, count), end
@@ -154,7 +157,7 @@ class PackedFetchCodec:
             name_end = at + 2 + name_bytes
             (count,) = read_int32(body, name_end)
             if count <= 0 or not 0 < name_bytes <= _MAX_NAME_BYTES:
-                raise ValueError("a topic is empty or has an invalid name")
+                raise ValueError("a topic in the request has no partitions or an invalid name")
             name, at = body[at + 2 : name_end], name_end + 4 + count * size
             runs.append((name, body[name_end + 4 : at]))
         return runs, at
@@ -174,7 +177,9 @@ class PackedFetchCodec:
                 count, first = uvarint(body, first, count)
             end = first + (count - 1) * size
             if count <= 1 or not 0 < name_bytes <= _MAX_NAME_BYTES or body[end]:
-                raise ValueError("a topic is empty, has an invalid name or has tagged fields")
+                raise ValueError(
+                    "a topic in the request has no partitions, an invalid name or tagged fields"
+                )
             runs.append((body[at:name_end], body[first:end]))
             at = end + 1
         return runs, at

@@ -174,7 +174,9 @@ def _listed(values: Any) -> list[Any]:
 def _record(found: Json) -> Line:
     unknown = found.keys() - _FIELDS
     if unknown & {"keySchema", "valueSchema"}:
-        raise ValueError("the line was decoded with a schema registry; add --encode both")
+        raise ValueError(
+            "the line was decoded with a schema registry; to encode it again, add `--encode both`"
+        )
     if unknown:
         raise ValueError(
             f"unknown field {min(unknown)!r}; a line may have the fields {', '.join(_FIELDS)}; "

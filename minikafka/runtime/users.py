@@ -14,7 +14,7 @@ if sys.platform == "win32":
 
     def user_id_of(name: str) -> int:
         if name.casefold() != describe_user(0)[0].casefold():
-            raise KeyError("on Windows, only the current user can be checked")
+            raise KeyError("on Windows, only the current user can be looked up")
         return 0
 
     def describe_user(user_id: int) -> tuple[str, frozenset[int]]:

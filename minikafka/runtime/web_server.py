@@ -69,7 +69,7 @@ class WebServer:
         await self._connections.close()
 
     def _admit(self, client: socket.socket) -> None:
-        assert self._runner.server is not None, "the runner must be set up"
+        assert self._runner.server is not None, "aiohttp's runner must be set up first"
         connection = _Connection(self._runner.server(), self._table, self._idle_timeout_s)
         surplus = self._table.admit(connection)
         if surplus is connection:

@@ -28,7 +28,7 @@ _TYPES: Final = (*_RESOURCES, *QUOTA_TYPES)
 _NAME_OPTIONS: Final = {kind if kind == "client-metrics" else kind[:-1]: kind for kind in _TYPES}
 _DEFAULT_OPTIONS: Final = {f"{kind[:-1]}-defaults": kind for kind in ("brokers", *QUOTA_TYPES)}
 SYNTAX: Final = Syntax(
-    "Describe or alter the configs of topics, brokers, groups, users, clients and addresses.",
+    "Describe or alter the configs of topics, brokers, groups, users, clients and IP addresses.",
     {
         **CONNECTION,
         **CONTROLLER,
@@ -37,12 +37,19 @@ SYNTAX: Final = Syntax(
         "all": "also print defaults and static configs",
         "entity-type TYPE": ", ".join(_TYPES),
         "entity-name NAME": "the entity's name",
-        "entity-default": "the default of all entities of the type",
+        "entity-default": "select the default configs for all entities of --entity-type, instead "
+        "of one named entity",
         "add-config K=V,K=[V,V]": "the configs to set",
         "add-config-file FILE": "a properties file with the configs to set",
         "delete-config K,K": "the configs to remove",
-        **{f"{name} NAME": f"an entity of the type {kind}" for name, kind in _NAME_OPTIONS.items()},
-        **{name: f"the default of all {kind}" for name, kind in _DEFAULT_OPTIONS.items()},
+        **{
+            f"{name} NAME": f"select the entity of type {kind} with this name"
+            for name, kind in _NAME_OPTIONS.items()
+        },
+        **{
+            name: f"select the default configs for all {kind}"
+            for name, kind in _DEFAULT_OPTIONS.items()
+        },
         "force": "has no effect",
     },
 )

@@ -38,16 +38,19 @@ SYNTAX: Final = Syntax(
         "group ID": "the consumer group, whose offsets are committed",
         "from-beginning": "start at the first record, unless the group has an offset",
         "partition NUMBER": "the only partition to read",
-        "offset OFFSET": "where to start in that partition: a number, earliest or latest",
+        "offset OFFSET": "the offset at which to start reading --partition: a number, earliest or "
+        "latest",
         "max-messages COUNT": "exit after this many records",
         "timeout-ms MS": "exit when no record has arrived for this long",
         "isolation-level LEVEL": "read_uncommitted (the default) or read_committed",
         "command-property KEY=VALUE": "a property of the consumer; may be repeated",
         "formatter-property KEY=VALUE": "print.key, print.timestamp, key.separator, ...",
-        "formatter-config FILE": "a file with such properties",
+        "formatter-config FILE": "a file with properties for the formatter",
         "formatter CLASS": "only DefaultMessageFormatter is supported",
-        "key-deserializer CLASS": "one of Kafka's deserializers for strings and numbers",
-        "value-deserializer CLASS": "one of Kafka's deserializers for strings and numbers",
+        "key-deserializer CLASS": "the deserializer for keys: one of Kafka's classes for strings "
+        "and numbers",
+        "value-deserializer CLASS": "the deserializer for values: one of Kafka's classes for "
+        "strings and numbers",
         "skip-message-on-error": "skip records that a deserializer cannot read",
         "new-consumer": "has no effect",
     },

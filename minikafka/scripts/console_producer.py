@@ -42,11 +42,14 @@ SYNTAX: Final = Syntax(
         "topic NAME": "the topic to write to",
         "command-property KEY=VALUE": "a property of the producer; may be repeated",
         "reader-property KEY=VALUE": "parse.key, key.separator, parse.headers, null.marker, ...",
-        "reader-config FILE": "a file with such properties",
-        "sync": "wait for each record, and exit with status 1 if one fails",
-        "compression-codec [CODEC]": "none, gzip (without a value), snappy, lz4 or zstd",
+        "reader-config FILE": "a file with properties for the line reader",
+        "sync": "send each record synchronously, and exit with status 1 if one fails",
+        "compression-codec [CODEC]": "none, gzip, snappy, lz4 or zstd; gzip if CODEC is omitted",
         "line-reader CLASS": "only LineMessageReader is supported",
-        **{f"{name} VALUE": f"the property {key}" for name, key in _PROPERTY_OF_OPTION.items()},
+        **{
+            f"{name} VALUE": f"set the producer property {key}"
+            for name, key in _PROPERTY_OF_OPTION.items()
+        },
     },
     {
         "broker-list": "bootstrap-server",

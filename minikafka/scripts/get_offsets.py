@@ -20,8 +20,10 @@ SYNTAX: Final = Syntax(
         **CONNECTION,
         "topic PATTERN": "the topics, as a regular expression (default: all)",
         "partitions 0,1": "the partitions of those topics (default: all)",
-        "topic-partitions a:1,b:0-3": "topic patterns, each with a partition or a half-open range",
-        "time TIME": "latest (the default), earliest, max-timestamp or a time in milliseconds",
+        "topic-partitions a:1,b:0-3": "topic patterns, each optionally with a partition or a "
+        "range of partitions; a range excludes its end",
+        "time TIME": "which offsets to print: latest (the default), earliest, max-timestamp or a "
+        "time in milliseconds",
         "exclude-internal-topics": "omit internal topics",
         "offsets COUNT": "has no effect",
         "max-wait-ms MS": "has no effect",

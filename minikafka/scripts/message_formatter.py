@@ -106,7 +106,7 @@ def _deserializer(part: str, java_class: str | None) -> Callable[[bytes], bytes]
     name = java_class.strip().removeprefix("org.apache.kafka.common.serialization.")
     if (found := _DESERIALIZERS.get(name.removesuffix("Deserializer"))) is None:
         raise UsageError(
-            f"the {part} deserializer {java_class} is not supported; the supported ones are "
-            f"Kafka's for {', '.join(_DESERIALIZERS)}"
+            f"the {part} deserializer {java_class} is not supported; use one of Kafka's own "
+            f"deserializers for {', '.join(_DESERIALIZERS)}"
         )
     return found

@@ -21,7 +21,9 @@ CONNECTION: Final = {
     "bootstrap-server HOST:PORT": "the brokers to connect to, separated by commas",
     "command-config FILE": "a client properties file, for example with TLS and SASL settings",
 }
-CONTROLLER: Final = {"bootstrap-controller HOST:PORT": "the controllers to connect to instead"}
+CONTROLLER: Final = {
+    "bootstrap-controller HOST:PORT": "the controllers to connect to, instead of --bootstrap-server"
+}
 _STANDARD: Final = {"help": "print this text", "version": "print the version of Kafka"}
 _ZOOKEEPER_OPTIONS: Final = ("zookeeper", "authorizer-properties")
 

@@ -34,8 +34,12 @@ SYNTAX: Final = Syntax(
         "if-exists": "do not fail if the topic is missing",
         "if-not-exists": "do not fail if the topic exists",
         "exclude-internal": "omit internal topics",
-        "topics-with-overrides": "describe only the configs, of topics that override a default",
-        **{name: f"describe only such {name.rpartition('-')[2]}" for name in PARTITION_FILTERS},
+        "topics-with-overrides": "describe only topics that override a default config, and omit "
+        "their partitions",
+        **{
+            name: f"describe only {name.removesuffix('-partitions')} partitions"
+            for name in PARTITION_FILTERS
+        },
         "partition-size-limit-per-response N": "has no effect on the output",
     },
 )

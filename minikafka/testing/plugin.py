@@ -50,7 +50,8 @@ _OPTIONS = {
     ),
     "listeners": (
         "NAME:KIND[:PORT] [tls=false]",
-        "Add a client listener, whose kind is plaintext or a kind of security. Can be repeated.",
+        "Add a client listener. KIND is plaintext, tls, mtls, plain, scram-sha-256, "
+        "scram-sha-512 or oauthbearer. Can be repeated.",
     ),
     "env": (
         "NAME[=TEMPLATE]",

@@ -118,7 +118,7 @@ async def test_constructor_calls_of_other_clients_work(shared_broker: RunningBro
         (Consumer, {"auto_offset_reset": "none"}, "on_out_of_range='error'"),
         (Admin, {"bootstrap_servers": NEVER_CONNECTED}, "given twice"),
         (Admin, {"ssl.keystore.type": "JKS"}, "convert the store to PEM"),
-        (Admin, {"ssl": "ca.pem"}, "a file as ssl_cafile"),
+        (Admin, {"ssl": "ca.pem"}, "a CA file as ssl_cafile"),
         (Admin, {"client_id": 5}, "must be a string"),
         (Producer, {"tracer": object()}, "such as W3CTracer"),
         (Consumer, {"topics": ["a"]}, "follow its bootstrap servers"),

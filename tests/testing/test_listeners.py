@@ -76,7 +76,7 @@ def test_faults_apply_on_every_listener(cluster):
         ({"A": {"kind": "plaintext", "users": ["a"]}}, "does not authenticate"),
         ({"A": {"kind": "tls", "port": "1"}}, "the port of listener A"),
         ({n: {"kind": "plain", "users": {"a": n}} for n in "AB"}, "the same password"),
-        (["A"], "must map each name"),
+        (["A"], "must be a mapping from listener names"),
     ],
 )
 def test_invalid_listeners_are_rejected(listeners, expected):

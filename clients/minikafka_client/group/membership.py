@@ -177,7 +177,7 @@ class Membership(ABC):
         if not is_transient(error):
             return False
         if self._server_errors_end is None:
-            logger.warning("trying again after an error of the coordinator: %s", error)
+            logger.warning("retrying after an error from the group coordinator: %s", error)
             timeout_s = self._settings.session_timeout_ms / 1000
             self._server_errors_end = self._cluster.deadline(timeout_s)
         return self._cluster.deadline(0) < self._server_errors_end

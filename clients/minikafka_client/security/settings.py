@@ -137,7 +137,8 @@ def tls_context(options: TlsOptions) -> SSLContext:
     ready: object = options.get("ssl")
     if not isinstance(ready, SSLContext | bool | None):
         raise ConfigError(
-            f"ssl is a {type(ready).__name__}: pass an SSLContext, or a file as ssl_cafile"
+            f"the ssl option cannot be a {type(ready).__name__}: pass an SSLContext, or pass the "
+            "path of a CA file as ssl_cafile"
         )
     if isinstance(ready, SSLContext):
         if any(map(options.get, _TLS_FILES)):
@@ -146,7 +147,9 @@ def tls_context(options: TlsOptions) -> SSLContext:
                 "ssl_keyfile, but not both"
             )
         if options.get("ssl_check_hostname") and not ready.check_hostname:
-            raise ConfigError("ssl_check_hostname is true, but the SSLContext does not check names")
+            raise ConfigError(
+                "ssl_check_hostname is true, but the SSLContext does not check hostnames"
+            )
         return ready
     for name in ("ssl_cafile", "ssl_certfile", "ssl_keyfile"):
         if "-----BEGIN " in str(options.get(name)):  # Later messages would quote a private key.

@@ -50,8 +50,8 @@ class BlockedPartitions:
                 continue
             text = (
                 "{}-{} is blocked at offset {}: ".format(*job.record[:3])
-                + "the records behind it have reached max_pending or 8 MiB, and "
-                + (job.obstacle or "its handler is still running")
+                + "the records after that one have reached the limit of max_pending records or "
+                "8 MiB, and " + (job.obstacle or "its handler is still running")
             )
             if job not in self._logged:
                 self._logged.add(job)

@@ -28,11 +28,12 @@ class Health(NamedTuple):
     """A snapshot of a service's condition. `_asdict()` returns a dict that can be dumped as JSON.
 
     Attributes:
-        healthy: Whether the service is running, can reach its group's coordinator, and has no stuck
-            record or partition.
+        healthy: Whether the service is running, can reach its group's coordinator, can use its
+            dead-letter topic, and has no stuck record, partition or event loop.
         state: `new`, `starting`, `running`, `draining`, `stopped` or `failed`.
-        problem: A description of what is wrong, or None. A healthy service has a problem only if a
-            record that is within `handler_timeout_ms` blocks its partition.
+        problem: A description of what is wrong, or None. If `handler_timeout_ms` is set, a slow
+            record that blocks its partition is reported here, but the service still counts as
+            healthy.
         assignment: The partitions that are assigned to the service.
         lag: The sum of the service's `lag()` over all partitions.
         in_progress: The number of records that are being handled or are waiting for a retry.

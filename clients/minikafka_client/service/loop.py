@@ -100,7 +100,7 @@ class ServiceLoop(ABC):
         Raises:
             ClientError: An error has stopped the service. See `run`.
         """
-        assert self._lifespan is not None, "the block must have been entered"
+        assert self._lifespan is not None, "the service's `async with` block must have been entered"
         await self._lifespan.close()
 
     async def run(self) -> None:

@@ -109,7 +109,10 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
         try:
             backlog = await self.backlog(1000 * _LOOKUP_TIMEOUT_S)
         except ClientError as error:
-            logger.debug("could not check the codecs of the waiting records: %s", error)
+            logger.debug(
+                "could not check which compression codecs the group's unfinished records need: %s",
+                error,
+            )
             return
         for partition, (start_offset, lag) in backlog.items():
             if lag and start_offset is not None and (leader := cluster.leader(*partition)) >= 0:

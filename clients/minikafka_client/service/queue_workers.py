@@ -267,7 +267,8 @@ class QueueWorkers:
         """
         if isinstance(job.record, UnreadableRecord):
             return UnreadableBatch(
-                f"the record is unreadable and was not copied: {job.record.error}"
+                "the record is unreadable, so its content was not copied into the dead letter: "
+                f"{job.record.error}"
             )
         if not self._budget.is_exhausted(job.record):
             return None

@@ -160,7 +160,9 @@ class ShareService(ServiceLoop, Generic[K, V]):
             logger.warning(text, self._group)
         if self._queue.limit is None and self._retry.attempts is None:
             text = "the group's delivery limit is unknown; pass it as Retry(attempts=...): %s"
-            logger.warning(text, self._queue.config_refusal or "the broker does not report it")
+            logger.warning(
+                text, self._queue.config_refusal or "the broker does not report the delivery limit"
+            )
 
     def _begin_drain(self, timeout_s: float) -> None:
         self._workers.begin_drain(timeout_s)

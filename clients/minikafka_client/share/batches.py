@@ -64,7 +64,7 @@ class BatchReader:
         ranges = sorted(data.acquired_records, key=lambda each: each.first_offset)
         lasts = [each.last_offset for each in ranges]
         acquired, read_to = Acquired([], [], []), 0
-        reason = "the response ends before the acquired records"
+        reason = "the ShareFetch response lacks some of the records that it lists as acquired"
         # Decoded records are always bytes.
         view = memoryview(data.records or b"")  # type: ignore[arg-type]
         try:
@@ -127,7 +127,7 @@ class BatchReader:
         topic_partition, first = partition.topic_partition, header.base_offset
         if self._check_crcs and not has_valid_crc(raw):
             where = describe([topic_partition])
-            raise CorruptData(f"{where}: wrong CRC of the batch at offset {first}")
+            raise CorruptData(f"{where}: the batch at offset {first} has a wrong CRC")
         if header.is_control:
             return {}
         batch: FetchedBatch = FetchedBatch(topic_partition, raw, header, first, header.next_offset)

@@ -44,9 +44,7 @@ class FailureTracker:
         """
         now = self._now()
         if what not in self._since and getattr(reason, "code", 0) is ErrorCode.UNKNOWN_SERVER_ERROR:
-            logger.warning(
-                "group %s: %s are repeated after an error: %s", self._group, what, reason
-            )
+            logger.warning("group %s: retrying %s after an error: %s", self._group, what, reason)
         if now - self._since.setdefault(what, now) >= _WARN_AFTER_S:
             if what not in self._lasting:
                 logger.warning("group %s: %s keep failing: %s", self._group, what, reason)

@@ -72,9 +72,10 @@ def add_schema_registry(parser: ArgumentParser, purpose: str) -> None:
     parser.add_argument(
         "--schema-registry",
         metavar="URL",
-        help=f"{purpose}. Without this option, the URL is the setting schema.registry.url, "
-        f"${REGISTRY_VARIABLE} or {DEFAULT_REGISTRY}. For a secured registry, set "
-        "basic.auth.user.info and schema.registry.ssl.ca.location with -F or -X.",
+        help=f"{purpose}. Without this option, the URL comes from the setting "
+        f"schema.registry.url, or else from ${REGISTRY_VARIABLE}, and defaults to "
+        f"{DEFAULT_REGISTRY}. For a secured registry, set basic.auth.user.info and "
+        "schema.registry.ssl.ca.location with -F or -X.",
     )
 
 

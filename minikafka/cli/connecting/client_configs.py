@@ -88,7 +88,10 @@ def _from_file(path: str, table: _Table) -> tuple[Arguments, dict[str, str]]:
         if key in table or is_security_key(key):
             words.append(f"{key}={value}")
             if _QUOTED.fullmatch(value):
-                sys.stderr.write(f"minikafka: {path}: the quotes are part of {shown[key]}\n")
+                sys.stderr.write(
+                    f"minikafka: {path}: the quotes are treated as part of the value of "
+                    f"{shown[key]}\n"
+                )
         elif key not in PRODUCER and key not in CONSUMER and key not in REGISTRY:
             sys.stderr.write(f"minikafka: {path}: {shown[key]} is ignored\n")
     try:

@@ -48,7 +48,9 @@ class RegistryReader:
             if self._unknown[part] < _UNKNOWN_IDS_MAX:
                 self._found[part, head] = await self._look_up(head, part)
             elif part == "value":
-                self.problem = "Too many values start with an unknown schema id."
+                self.problem = (
+                    "Too many record values have unknown schema ids, so no more ids are looked up."
+                )
 
     def codec(self, head: bytes, part: Part) -> Codec:
         """Return the codec for the schema whose id is encoded in the bytes `head`. Raises

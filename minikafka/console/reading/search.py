@@ -92,8 +92,9 @@ def _header_line(name: str, decoded: Decoded | None) -> str:
 
 
 def _collapsed(text: str) -> str:
-    """Replace each run of white space with one space. This avoids `str.split`, whose list of words
-    would need far more memory for a large text.
+    """Replace each run of spaces, tabs and line breaks with one space.
+
+    This avoids `str.split`, whose list of words would need far more memory for a large text.
     """
     text = text.replace("\n", " ").replace("\r", " ").replace("\t", " ")
     while "  " in text:

@@ -38,5 +38,8 @@ class Selection:
         if self.is_narrowed and (problem := self.decoder.problem):
             found.append(f"Some records were searched without their schema: {problem.rstrip('.')}.")
         if self._too_large_count:
-            found.append("Some records are too large for their fields to be filtered.")
+            found.append(
+                "The filter could not be applied to the fields of some records, because they are "
+                "too large."
+            )
         return found

@@ -154,7 +154,7 @@ def _chosen(arguments: Arguments, before: dict[int, int]) -> Selection:
     if places := arguments.places("places"):
         return Selection(ranges=[OffsetRange(number, at, at) for number, at in places])
     if not before:
-        raise RequestError("Either the argument places or the argument before is required.")
+        raise RequestError("Either the argument “places” or the argument “before” is required.")
     # A range of one offset would require a dead letter there, so the ranges start below zero.
     return _selection(arguments, [OffsetRange(n, -2, end - 1) for n, end in before.items()])
 
@@ -184,7 +184,7 @@ def _client(session: Session) -> dict[str, Any]:
 
 def _row(letter: DeadLetter) -> Json:
     record, origin = letter.record, letter.origin
-    assert origin is not None, "only records with an origin are listed"
+    assert origin is not None, "a listed dead letter must name its original record"
     key = None if letter.key is None else letter.key[:_CHARACTERS].decode(errors="backslashreplace")
     return {
         "partition": record.partition,

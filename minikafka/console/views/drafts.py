@@ -71,7 +71,9 @@ def _encoding(codec: Codec, payload: bytes, text: str) -> Json:
         message = codec.message_of(payload)
         again = codec.from_json(text, message)
     except ValueError as error:
-        return {"note": f"This text cannot be encoded again as it is: {error}."}
+        return {
+            "note": f"Unless you change this text, it cannot be encoded with its schema: {error}."
+        }
     # Only Protobuf skips unknown fields. It may encode the known ones in another order.
     is_complete = message is None or Counter(again) == Counter(payload)
     warning = "The record may have fields that its schema does not know. Editing drops them."

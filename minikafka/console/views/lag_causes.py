@@ -76,7 +76,10 @@ def lag_causes(
         yield Cause("no members", "No consumer is running in this group, so nothing is consumed.")
         return
     if group.group.state in _REBALANCING:
-        text = "The group is rebalancing. A partition is not consumed while it changes its owner."
+        text = (
+            "The group is rebalancing. A partition is not consumed while it moves to another "
+            "member."
+        )
         yield Cause("rebalancing", text)
     elif unassigned := [each for each in behind if each.member_id is None]:
         yield Cause(
@@ -127,7 +130,8 @@ def _speed(group: GroupLag, trend: Trend) -> Iterator[Cause]:
     advice = (
         "Add members, or process records faster."
         if has_room
-        else "More members would get no partition, so process records faster."
+        else "Process records faster. Adding members would not help, because they would get no "
+        "partitions."
     )
     # The lag rises and falls by this much between two commits.
     usual = consumed * _COMMIT_INTERVAL_S

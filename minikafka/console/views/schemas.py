@@ -150,7 +150,7 @@ def _registry(session: Session) -> SchemaRegistry:
 
 def _subject(arguments: Arguments) -> str:
     if not (name := arguments.text("name")):
-        raise RequestError("The argument name must not be empty.")
+        raise RequestError("The argument “name” must not be empty.")
     return name
 
 

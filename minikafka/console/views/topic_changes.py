@@ -17,8 +17,10 @@ from minikafka.operations.topics import partition_name
 from minikafka_client import BrokerError, ErrorCode, NewTopic, ResourceType, TopicPartition
 
 PROTECTED_TOPICS: Final = {
-    **dict.fromkeys(INTERNAL_TOPICS, "the brokers store the state of groups or transactions"),
-    "_schemas": "the schema registry stores its schemas",
+    **dict.fromkeys(
+        INTERNAL_TOPICS, "the brokers store the state of groups or transactions in that topic"
+    ),
+    "_schemas": "the schema registry stores its schemas in that topic",
 }
 """The topics whose records the console neither writes nor deletes, each with the reason."""
 
@@ -105,7 +107,7 @@ def ordinary_topic(name: str, action: str) -> str:
     """
     if name in PROTECTED_TOPICS:
         raise RequestError(
-            f"The console does not {action} {name}, because {PROTECTED_TOPICS[name]} in it.",
+            f"The console does not {action} {name}, because {PROTECTED_TOPICS[name]}.",
             HTTPStatus.FORBIDDEN,
         )
     return name

@@ -59,10 +59,10 @@ def changes_between(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
 def _of_responsiveness(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
     for broker in sorted(new.unresponsive - old.unresponsive):
         why = (
-            "There is no controller to fence it, so the metadata still lists it as running."
+            "There is no controller to fence the broker, so the metadata still lists it as running."
             if new.has_lost_quorum
-            else "The controller has not fenced it. Either it has just failed, or only the "
-            "console cannot reach it."
+            else "The controller has not fenced the broker. Either the broker has just failed, or "
+            "only the console cannot reach it."
         )
         yield TimelineEvent("bad", f"Broker {broker} does not respond.", why)
     for broker in sorted(old.unresponsive - new.down):
@@ -84,7 +84,7 @@ def _of_the_quorum(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
         elif before.leader_id == now.leader_id:
             why = f"The voters ended epoch {before.leader_epoch} and elected the same node again."
         else:
-            why = f"The voters elected it to replace node {before.leader_id}."
+            why = f"The voters elected this node to replace node {before.leader_id}."
         text = f"Node {now.leader_id} is the active controller, in epoch {now.leader_epoch}."
         yield TimelineEvent("info", text, why)
 
@@ -98,7 +98,9 @@ def _of_fencing(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
         )
         yield TimelineEvent("bad", f"Broker {broker} is fenced.", why)
     for broker in sorted(set(new.live) - set(old.live)):
-        why = "It sends heartbeats to the controller and has caught up with the metadata log."
+        why = (
+            "The broker sends heartbeats to the controller and has caught up with the metadata log."
+        )
         yield TimelineEvent("good", f"Broker {broker} is unfenced.", why)
 
 
@@ -114,7 +116,10 @@ def _of_a_partition(old: Topology, new: Topology, name: TopicPartition) -> Itera
             f"Broker {broker} is not fenced, but it did not catch up with the leader within "
             "replica.lag.time.max.ms."
         )
-        why = f"{cause} The high watermark no longer waits for it."
+        why = (
+            f"{cause} The leader can now advance the high watermark without waiting for that "
+            "broker."
+        )
         yield "warn", f"Broker {broker} has left the ISR of {{}}.", why
     leader = new.partitions[name].leader
     if leader != old.partitions[name].leader:

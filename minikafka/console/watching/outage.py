@@ -33,7 +33,12 @@ def unreachable(error: ClientError) -> list[Failure]:
     """Return the failure to display when the console cannot fetch metadata from any broker."""
     problem = "No broker responds." if error.retriable else "The cluster rejects the console."
     reason = str(error).rstrip(".")
-    return [Failure(problem, f"Its state is unknown, and any data shown is old ({reason}).")]
+    return [
+        Failure(
+            problem,
+            f"The cluster's state is unknown, and any data shown is out of date ({reason}).",
+        )
+    ]
 
 
 def failures_of(topology: Topology) -> list[Failure]:

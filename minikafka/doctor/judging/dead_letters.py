@@ -104,13 +104,13 @@ def _compacted(setup: DeadLetterSetup, topic: str, groups: list[str]) -> Finding
     """
     keyless = [each for each in groups if setup.groups[each].get(_COPY) != "true"]
     loss = (
-        f"all dead letters of {named('group', keyless)}, because they have no key"
+        f"rejects all dead letters of {named('group', keyless)}, because they have no key"
         if keyless
-        else "dead letters without a key, and keeps only the last one for each key"
+        else "rejects dead letters without a key, and keeps only the last dead letter for each key"
     )
     return Finding(
         "dead-letter-topic",
-        f"The dead-letter topic {topic} is compacted, so it rejects {loss}.",
+        f"The dead-letter topic {topic} is compacted, so it {loss}.",
         f"Run {set_config(topic, _POLICY, 'delete')}.",
         (topic, *(keyless or groups)),
         is_note=not keyless,

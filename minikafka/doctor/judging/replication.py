@@ -127,8 +127,8 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
     if lagging := [each for each in health.lagging_voters if each not in (*down, *replaced)]:
         removal = command("cluster", "remove-voter", lagging[0])
         if quorum is not None and is_static(quorum):
-            removal += ' after converting the quorum as in "From one node to three" in '
-            removal += "docs/operating.md"
+            removal += " after converting the static quorum to a dynamic one, as described under "
+            removal += '"From one node to three" in docs/operating.md'
         yield Finding(
             "voter-behind",
             f"{named('Voter', lagging)} {'is' if len(lagging) == 1 else 'are'} not replicating "

@@ -78,7 +78,10 @@ class ProtobufFormat:
     def message_of(self, payload: bytes) -> str:
         indexes = read_indexes(payload)[0]
         if indexes not in self._names:
-            raise ValueError(f"the schema has no message at the indexes {list(indexes[:10])}")
+            raise ValueError(
+                "the Protobuf schema has no message type for the record's message indexes "
+                f"{list(indexes[:10])}"
+            )
         return self._names[indexes]
 
     def example(self, message: str | None) -> object:
@@ -94,7 +97,9 @@ class ProtobufFormat:
             raise ValueError(self._problem)
         name = message or next(iter(self.messages), "")
         if name not in self._indexes:
-            raise ValueError(f"the schema has no message {name}, only {', '.join(self.messages)}")
+            raise ValueError(
+                f"the schema has no message {name}; its messages are {', '.join(self.messages)}"
+            )
         return GetMessageClass(self._pool.FindMessageTypeByName(name))
 
     def _load(self, compiled: ResolvedSchema) -> None:

@@ -32,7 +32,7 @@ class Access:
     def check(self, headers: Mapping[str, str]) -> None:
         """Raise `FORBIDDEN` or `UNAUTHORIZED` unless a request with these headers is allowed."""
         if is_from_other_site(headers):
-            text = "The registry does not accept requests from other sites."
+            text = "The registry does not accept cross-site requests from browsers."
             raise RegistryError(Code.FORBIDDEN, text)
         if self._credentials is not None:
             shown = _basic_credentials(headers.get("Authorization", ""))
@@ -41,7 +41,10 @@ class Access:
         # After DNS rebinding, another site's page appears to have the registry's origin. On a
         # public address any name is possible, but only browsers send Origin.
         elif (self._is_local or "Origin" in headers) and not names_loopback(headers):
-            text = "Without authentication, this request must address the registry as localhost."
+            text = (
+                "The registry has no authentication configured, so this request must use "
+                "localhost as the host name."
+            )
             raise RegistryError(Code.FORBIDDEN, text)
 
 

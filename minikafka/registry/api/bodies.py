@@ -148,7 +148,10 @@ def _metadata(body: Json, name: str) -> Json | None:
     lists = [*(_field(metadata, "tags", dict) or {}).values(), metadata.get("sensitive", [])]
     has_lists = all(type(each) is list and all(type(s) is str for s in each) for each in lists)
     if not has_lists or any(isinstance(each, dict | list) for each in properties.values()):
-        text = f"In '{name}', tags and sensitive must list strings, and properties must be strings"
+        text = (
+            f"In '{name}', 'sensitive' and each value in 'tags' must be lists of strings, and "
+            "each value in 'properties' must be a string"
+        )
         raise RegistryError(Code.INVALID_SCHEMA, text)
     if not properties:
         return metadata
@@ -166,7 +169,7 @@ def _rule_set(body: Json, name: str) -> Json | None:
         rules = _field(rule_set or {}, kind, list, code) or []
         names = {_field(each, "name", str, code) for each in rules if isinstance(each, dict)}
         if len(names - {None, ""}) < len(rules):
-            raise RegistryError(code, f"Each rule in '{kind}' must have a name of its own")
+            raise RegistryError(code, f"Each rule in '{kind}' must have a unique name")
     return rule_set
 
 

@@ -104,7 +104,7 @@ class RegistryServer:
         If the background task that reads the registry's topic crashes, raise its exception.
         """
         await asyncio.shield(self._following)
-        raise AssertionError("the store follows its topic until it is cancelled")
+        raise AssertionError("the task that reads the registry's topic must not return")
 
     async def _respond(self, request: web.Request) -> web.Response:
         try:

@@ -39,7 +39,9 @@ class Budget:
     def spend(self, step_count: int = 1) -> None:
         self._step_count += step_count
         if self._step_count > MAX_STEP_COUNT:
-            raise SchemaTooLargeError(f"The check needs more than {MAX_STEP_COUNT:,} steps.")
+            raise SchemaTooLargeError(
+                f"Checking the schema takes more than {MAX_STEP_COUNT:,} steps."
+            )
 
     @contextmanager
     def nested(self) -> Iterator[None]:

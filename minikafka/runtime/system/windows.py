@@ -136,7 +136,7 @@ def is_mounted_read_only(path: str) -> bool:
 
 
 def open_unnamed_file() -> int:
-    raise OSError(errno.ENOTSUP, "Windows has no files without a name")
+    raise OSError(errno.ENOTSUP, "Windows does not support unnamed files")
 
 
 def path_of_file_url(url_path: str) -> str:
@@ -193,7 +193,7 @@ def is_pipe_closed(fd: int) -> bool:
 
 # -- limits and memory --------------------------------------------------------------------------
 
-DESCRIPTOR_LIMIT_ADVICE: Final = "The limit cannot be raised on Windows."
+DESCRIPTOR_LIMIT_ADVICE: Final = "The limit on open files cannot be raised on Windows."
 _DESCRIPTORS_MAX: Final = 8192
 """The C library's limit on open files. It does not count sockets, but the same budget also bounds
 the time that `select` takes.

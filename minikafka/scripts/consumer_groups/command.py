@@ -22,16 +22,19 @@ SYNTAX: Final = Syntax(
         "list": "list the groups",
         "describe": "describe groups",
         "delete": "delete groups",
-        "reset-offsets": "plan or execute a change of the offsets of groups without members",
-        "delete-offsets": "delete a group's offsets in some topics",
+        "reset-offsets": "reset the offsets of groups that have no members; this is only a "
+        "preview unless --execute is given",
+        "delete-offsets": "delete a group's offsets for the topics given with --topic",
         "group ID": "a group; may be repeated",
         "all-groups": "select all groups",
         "topic NAME:0,1": "a topic, optionally with partitions; may be repeated",
         "all-topics": "select all partitions in which the group has offsets",
         "offsets": "describe the offsets and the lag (the default)",
         "members": "describe the members",
-        "state [STATES]": "describe the state; with --list, show or select states",
-        "type [TYPES]": "with --list, show or select types",
+        "state [STATES]": "with --describe, show the group's state; with --list, show each "
+        "group's state, and list only the groups in STATES if given",
+        "type [TYPES]": "with --list, show each group's type, and list only the groups of TYPES "
+        "if given",
         "verbose": "also describe epochs and assignments",
         "timeout MS": "the time limit of each request",
         "dry-run": "only print the new offsets (the default)",

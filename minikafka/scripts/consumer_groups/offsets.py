@@ -39,7 +39,7 @@ RESET_OPTIONS: Final = {
     "to-offset OFFSET": "reset to an offset",
     "shift-by COUNT": "move the offsets forward, or back if COUNT is negative",
     "to-datetime TIME": "reset to a time such as 2026-01-31T12:00:00.000, by default in UTC",
-    "by-duration PnDTnHnMnS": "reset to this long ago",
+    "by-duration PnDTnHnMnS": "reset to the offsets from this long ago",
     "from-file FILE": "reset to the offsets in a CSV file",
 }
 _TIMEOUT_S: Final = 30.0

@@ -186,7 +186,7 @@ def atomic_refusal(
     code = ErrorCode.POLICY_VIOLATION if limits.is_command else ErrorCode.INVALID_REQUEST
     limit = limits.atomic_max + (allowance_for_cluster(image) if limits.grows else 0)
     if count > limit:
-        return KafkaError(code, f"The request has more than {limit} elements.")
+        return KafkaError(code, f"The request has more than {limit} array elements in total.")
     if limits.is_command and sum(len(each) for _, each in arrays_of(request)) > MAX_ENTRIES:
         return KafkaError(code, f"The request has more than {MAX_ENTRIES} entries.")
     return None

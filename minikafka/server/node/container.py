@@ -107,7 +107,9 @@ def _write_client_settings(settings: Mapping[str, str]) -> None:
             if GENERATED.startswith(read_text(path)[: len(GENERATED)]):
                 write_properties(path, settings)
         except (OSError, TextFileError) as error:
-            _LOG.warning("cannot write the settings for clients: %s", error)
+            _LOG.warning(
+                "cannot write a properties file for the container's command-line clients: %s", error
+            )
 
 
 def _report_ready(translation: Translation, node_id: int, metrics_address: str | None) -> None:

@@ -75,7 +75,7 @@ class RegistryProcess:
                     self._launcher.call("kill", process[0])
 
     def _call(self, command: str, *arguments: object) -> Any:
-        assert self._process is not None, "the process must have been started"
+        assert self._process is not None, "the registry's process must have been started"
         try:
             self._process[1].send(command, *arguments)
             return self._process[1].receive()

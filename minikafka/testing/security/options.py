@@ -103,7 +103,10 @@ def security_options(
     if security is None and not listeners:
         return None
     if not isinstance(listeners, Mapping | None):
-        raise ValueError(f"listeners must map each name to its security, not {listeners!r}")
+        raise ValueError(
+            "listeners must be a mapping from listener names to security settings, not "
+            f"{listeners!r}"
+        )
     found, dicts = [PLAINTEXT], []
     if security is not None:
         dicts.append(_fields("security", security, _KEYS))
@@ -146,7 +149,10 @@ def _listener(what: str, fields: Mapping[str, Any], kinds: tuple[str, ...]) -> C
 
 def _listener_name(name: object, earlier: Iterable[ClientListener]) -> str:
     if not (isinstance(name, str) and re.fullmatch(r"[A-Za-z][\w-]*", name, re.ASCII)):
-        raise ValueError(f"a listener's name must have letters, digits, '_' or '-', not {name!r}")
+        raise ValueError(
+            "a listener's name must start with a letter and contain only letters, digits, '_' "
+            f"and '-', not {name!r}"
+        )
     taken = [*(each.name for each in earlier), *NODE_LISTENERS]
     if name.upper() in taken:
         raise ValueError(f"listener {name} needs another name; these exist: {', '.join(taken)}")

@@ -31,7 +31,7 @@ def test_topics_are_sorted_across_pages(console, topic, producer):
     listed(first(name=name, policy="compact"), "topics", sort="-retention")
     listed(first(name=f"{name}-00", retentionMs="900000"), "topics", sort="retention")
     listed(first(name=name, partitions=2), "topics", sort="-partitions")
-    with pytest.raises(Refused, match="sort must be one of"):
+    with pytest.raises(Refused, match="“sort” must be one of"):
         console.get("topics", sort="__class__")
     for number in range(51):
         console.post("topic/delete", name=f"{name}-{number:02}", confirm=f"{name}-{number:02}")
@@ -159,7 +159,7 @@ def test_resend_sends_exactly_the_previewed_dead_letters(console, topic, produce
     done = console.post("dead-letters/resend", name=dead, cause="keyerror", before=plan["before"])
     assert (done["total"], done["failure"], values(console, name)) == (2, None, ["0", "50"])
     assert console.post("dead-letters/plan", name=dead)["withoutOrigin"] == 1
-    with pytest.raises(Refused, match="places or the argument before"):
+    with pytest.raises(Refused, match="“places” or the argument “before”"):
         console.post("dead-letters/resend", name=dead)
     with pytest.raises(Refused, match="other than the dead-letter topic"):
         console.post("dead-letters/resend", name=dead, places="1:0", to=dead)

@@ -138,7 +138,9 @@ def test_invalid_filter_is_explained(condition, reason):
 def test_record_that_is_too_large_to_filter_is_reported():
     selection = Selection(Decoder("t"), "", "id = 5")
     assert not selection.includes(Record(0, 0, None, b'{"id":5}' + b" " * PARSED_MAX_BYTES))
-    assert selection.omissions() == ["Some records are too large for their fields to be filtered."]
+    assert selection.omissions() == [
+        "The filter could not be applied to the fields of some records, because they are too large."
+    ]
 
 
 def test_columns_keep_digits_and_collect_the_fields_of_arrays():

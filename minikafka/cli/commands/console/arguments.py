@@ -33,7 +33,7 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--schema-registry",
         metavar="URL",
-        help="the schema registry for records and schemas; the URL may start with "
-        "https://USER:PASSWORD@",
+        help="the schema registry with which the console shows schemas and decodes and encodes "
+        "records; to authenticate, start the URL with https://USER:PASSWORD@",
     )
     return found

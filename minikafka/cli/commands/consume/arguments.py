@@ -94,7 +94,7 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--decode",
         choices=("key", "value", "both"),
-        help="the parts of a record to decode (default: both with --schema-registry)",
+        help="the parts of a record to decode (default: both, if --schema-registry is given)",
     )
     return found
 

@@ -45,18 +45,21 @@ def _add_selection(action: ArgumentParser) -> None:
         metavar="PARTITION:OFFSET",
         help="a position in the dead-letter topic, as shown by list, or a range such as 0:5-9",
     )
-    action.add_argument("--origin", metavar="TOPIC", help="only records that came from this topic")
-    action.add_argument("--group", help="only records that failed in this group")
+    action.add_argument(
+        "--origin", metavar="TOPIC", help="select only records that came from this topic"
+    )
+    action.add_argument("--group", help="select only records that failed in this group")
     action.add_argument(
         "--cause",
         metavar="TEXT",
-        help="only records whose error class or message contains this text, ignoring case",
+        help="select only records whose error class or message contains this text, ignoring case",
     )
     action.add_argument(
         "--since",
         metavar="TIME",
-        help="only dead letters written at or after this time, such as -2h or 2026-01-31T12:00",
+        help="select only dead letters written at or after this time, such as -2h or "
+        "2026-01-31T12:00",
     )
     action.add_argument(
-        "--until", metavar="TIME", help="only dead letters written before this time"
+        "--until", metavar="TIME", help="select only dead letters written before this time"
     )

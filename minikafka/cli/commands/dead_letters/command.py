@@ -134,7 +134,11 @@ def _print_skipped(plan: ResendPlan) -> None:
     for count, noun, reason in (
         (plan.duplicates, "dead letter", "that only repeated another one"),
         (plan.without_origin, "record", "without dead-letter headers"),
-        (plan.without_content, "dead letter", "with only the location of an unreadable record"),
+        (
+            plan.without_content,
+            "dead letter",
+            "whose original record was unreadable and was therefore not copied",
+        ),
         (plan.without_original, "dead letter", "whose original record is not available"),
         (plan.undeliverable, "dead letter", "for unavailable topics (--to selects another topic)"),
     ):

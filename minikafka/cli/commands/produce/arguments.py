@@ -116,7 +116,8 @@ def _add_schemas(found: ArgumentParser) -> None:
         found.add_argument(
             f"--{field}-message",
             metavar="NAME",
-            help=f"the full name of the {field}'s Protobuf message (default: the schema's first)",
+            help=f"the full name of the {field}'s Protobuf message (default: the first message in "
+            "the schema)",
         )
 
 

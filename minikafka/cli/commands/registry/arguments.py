@@ -39,7 +39,8 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--tls-key",
         metavar="FILE",
-        help="the certificate's unencrypted private key (default: in the file of --tls-cert)",
+        help="the file with the certificate's unencrypted private key (default: the --tls-cert "
+        "file)",
     )
     found.add_argument(
         "--topic", default="_schemas", help="the topic that stores the schemas (default: _schemas)"

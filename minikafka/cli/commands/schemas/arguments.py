@@ -46,18 +46,23 @@ def parser() -> ArgumentParser:
     registering.add_argument("--normalize", action="store_true", help="normalize the schema first")
 
     checking = actions.add_parser(
-        "check", help="exit with status 1 and the reasons if a schema is incompatible"
+        "check",
+        help="check whether a schema is compatible with a subject; if it is not, print the "
+        "reasons and exit with status 1",
     )
     _add_schema_file(checking)
     checking.add_argument(
         "--version",
         type=schema_version,
         metavar="N",
-        help="compare with this version only (default: as for a registration)",
+        help="compare with this version only (default: the versions that the subject's "
+        "compatibility level requires)",
     )
 
     level = actions.add_parser("compatibility", help="print or set a compatibility level")
-    _add_subject(level, "the subject (default: the level of the whole registry)", "?")
+    _add_subject(
+        level, "the subject; if it is omitted, print or set the registry's global level", "?"
+    )
     level.add_argument("--set", type=str.upper, choices=_LEVELS, help="the new level")
 
     deleting = actions.add_parser("delete", help="delete a subject or one of its versions")
@@ -87,7 +92,7 @@ def _add_subject(action: ArgumentParser, text: str, count: str | None = None) ->
 def _subject(name: str) -> str:
     # In a URL, these names would address the whole registry instead of one subject.
     if name in ("", ".", ".."):
-        raise ArgumentTypeError(f"{name!r} is not the name of a subject")
+        raise ArgumentTypeError(f"{name!r} is not a valid subject name")
     return name
 
 

@@ -60,7 +60,8 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--exit-with-stdin",
         action="store_true",
-        help="stop when standard input, a pipe to which nothing is written, is closed",
+        help="stop when standard input is closed; it must be a pipe, and nothing may be written "
+        "to it",
     )
     return found
 

@@ -64,8 +64,8 @@ async def _keys(stage: Stage) -> Steps:
     ]
     yield Step(
         "Adding a partition moves keys",
-        f"Dividing by four leaves other remainders, so {listed(moves)}. Their earlier orders stay "
-        "where they are. A consumer could now read bob:3 before bob:1.",
+        f"The producer now divides each hash by four instead of three, so {listed(moves)}. Their "
+        "earlier orders stay where they are. A consumer could now read bob:3 before bob:1.",
     )
 
 
@@ -184,8 +184,8 @@ KEYS: Final = Scene(
         "Partitions let several brokers and consumers share the work of one topic. The price is "
         "that Kafka keeps records in order only within a partition.",
         "Give the same key to records that must stay in order. Records without a key are spread "
-        "over all partitions. Choose the number of partitions early, because adding some moves "
-        "keys, and none can be removed.",
+        "over all partitions. Choose the number of partitions early, because adding partitions "
+        "sends some keys to a different partition, and partitions cannot be removed.",
     ),
     brokers=1,
     prologue="",

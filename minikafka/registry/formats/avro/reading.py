@@ -113,7 +113,9 @@ class SchemaReader:
             self._check_name(part, _NAMESPACE_PART)
         self._check_name(simple_name)
         if name in PRIMITIVE_TYPES:
-            raise InvalidSchemaError(f"A named type cannot have the name {name!r}.")
+            raise InvalidSchemaError(
+                f"A named type cannot have the name {name!r}, which is a primitive type."
+            )
         if name in self._own_names:
             raise InvalidSchemaError(f"The type {name!r} is defined twice.")
         self._own_names.add(name)
@@ -124,7 +126,7 @@ class SchemaReader:
         if aliases := self._aliases(source, namespace_of(name)):
             node["aliases"] = aliases
         if earlier != node:
-            raise InvalidSchemaError(f"A reference defines the type {name!r} differently.")
+            raise InvalidSchemaError(f"A referenced schema defines the type {name!r} differently.")
         return node
 
     def _body(self, source: dict[str, Any], namespace: str) -> dict[str, Any]:

@@ -213,7 +213,10 @@ class _Checker(ReaderWriterCompatibilityChecker):
                 problem = f"The reader's {_name(reader)} lacks {', '.join(sorted(missing))}"
             case SchemaIncompatibilityType.fixed_size_mismatch:
                 sizes = _property(reader, "size"), _property(writer, "size")
-                problem = f"The reader's size is {sizes[0]}, but the writer's is {sizes[1]}"
+                problem = (
+                    f"The reader's fixed type has size {sizes[0]}, but the writer's has size "
+                    f"{sizes[1]}"
+                )
             case _:
                 problem = f"The reader's {_name(reader)} cannot read the writer's {_name(writer)}"
         return [self._reason(kind.name.upper(), problem)]
@@ -223,7 +226,9 @@ class _Checker(ReaderWriterCompatibilityChecker):
             for branch in writer.schemas:
                 yield from self.get_compatibility(reader, branch).messages
             return
-        assert isinstance(reader, UnionSchema), "Only a reader's union can lack a branch."
+        assert isinstance(reader, UnionSchema), (
+            "the reader's schema must be a union if a branch is missing"
+        )
         name = _name(writer)
         yield self._reason("MISSING_UNION_BRANCH", f"The reader's union cannot read {name}")
         for branch in reader.schemas:

@@ -100,7 +100,10 @@ class Comparison:
     def _compare_with_union(self, reader: Node, writer: Combination) -> Iterable[str]:
         """Return the incompatibilities when the writer's schema is an `anyOf` or a `oneOf`.
 
-        The reader's schema must accept every branch of the writer's schema.
+        The reader's schema must accept every branch of the writer's schema. If the reader has a
+        `oneOf` and the writer an `anyOf`, a value could match several of the reader's branches. The
+        schemas are then compatible only if one of those branches is itself a combination that
+        accepts the whole `anyOf`.
         """
         if isinstance(reader, Constraints) or (reader.keyword, writer.keyword) != (
             "oneOf",

@@ -75,7 +75,10 @@ class KeywordRules:
         if allowed is None:
             return
         if written is None and self._writer.types - _FINITE_TYPES.keys():
-            yield self._reason("ENUM_ADDED", "Only the reader limits the values to a list")
+            yield self._reason(
+                "ENUM_ADDED",
+                "The reader allows only a fixed list of values, but the writer has no such list",
+            )
             return
         possible = written or set[str]().union(*(_FINITE_TYPES[t] for t in self._writer.types))
         if missing := sorted(value for value in possible if value not in allowed):
@@ -140,8 +143,9 @@ class KeywordRules:
             if name not in writer.properties:
                 yield self._reason(
                     "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
-                    f"The reader adds the property '{name}', for which the writer allows other "
-                    'values. A writer with "additionalProperties": false would allow the addition',
+                    f"The reader adds the property '{name}', but the writer already allows it "
+                    'with other values. A writer with "additionalProperties": false would allow '
+                    "the addition",
                 )
             elif name not in reader.properties:
                 yield self._reason(
@@ -189,7 +193,10 @@ class KeywordRules:
                 yield self._reason("REQUIRED_PROPERTY_ADDED", problem)
         for name, needed in reader.dependent_required.items():
             if needed - writer.required - writer.dependent_required.get(name, frozenset()):
-                problem = f"The reader requires more properties together with '{name}'"
+                problem = (
+                    f"If the property '{name}' is present, the reader requires other properties "
+                    "that the writer does not require"
+                )
                 yield self._reason("DEPENDENCY_NARROWED", problem)
         for name, schema in reader.dependent_schemas.items():
             if not self._accepts(schema, writer.dependent_schemas.get(name, writer)):

@@ -97,8 +97,9 @@ class Linker:
         target = self._documents.target(str(reference), source)
         if target is None and self._strict and not is_meta_schema(str(reference)):
             raise InvalidSchemaError(
-                f"The $ref {reference!r} at {source.location} has no target. The registry reads no "
-                "files or URLs, so another schema must be listed as a reference of that name."
+                f"The $ref {reference!r} at {source.location} cannot be resolved. The registry "
+                "reads no files or URLs. To refer to another schema, list it under that name in "
+                "this schema's references."
             )
         return self._node(target)
 

@@ -137,7 +137,10 @@ def _oneof_differences(
         names = ", ".join(f"'{field.name}'" for field in moved)
         if oneof not in written:
             if len({field.oneof or field.name for field in moved}) > 1:
-                problem = f"The writer can set {names} together, unlike the oneof '{oneof}'"
+                problem = (
+                    f"The writer can set {names} together, but the reader's oneof '{oneof}' keeps "
+                    "only one of them"
+                )
                 yield "MULTIPLE_FIELDS_MOVED_TO_ONEOF", problem
             continue
         if moved:

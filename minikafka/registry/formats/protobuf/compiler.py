@@ -57,7 +57,9 @@ def compile_schema(text: str, dependencies: Sequence[Dependency]) -> list[FileDe
     for dependency in dependencies:
         with inside(dependency):
             if not all(_PATH_SEGMENT.fullmatch(part) for part in dependency.name.split("/")):
-                raise InvalidSchemaError("Its name must be a relative path without '.' or '..'.")
+                raise InvalidSchemaError(
+                    "The name of a reference must be a relative path without '.' or '..'."
+                )
             sources[dependency.name] = _source(dependency.name, dependency.text)
     sources[_ROOT_NAME] = _source(_ROOT_NAME, text)
     with TemporaryDirectory(prefix="minikafka-protoc-") as directory:

@@ -166,7 +166,10 @@ def delete_acls(
     examined_count = listed_count = 0
     for wanted in request.filters:
         if examined_count > _MAX_EXAMINED or listed_count > _MAX_LISTED:
-            text = "The earlier filters cover too many ACLs. Send this filter in another request."
+            text = (
+                "The earlier filters in this request cover too many ACLs. Send this filter in "
+                "another request."
+            )
             results.append(
                 DeleteAclsFilterResult(error_code=ErrorCode.INVALID_REQUEST, error_message=text)
             )

@@ -138,7 +138,7 @@ class NodeSasl:
             ignored = ignored_options(config)
             if ignored and ignored != self._ignored.get(config.prefix):
                 logger.warning(
-                    "%s on the listener %s does not use these options: %s",
+                    "the SASL mechanism %s on the listener %s does not use these options: %s",
                     config.mechanism,
                     name,
                     ", ".join(ignored),

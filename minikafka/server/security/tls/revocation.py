@@ -49,8 +49,8 @@ def require_complete_chains(trusted: Sequence[Certificate]) -> None:
     for each in trusted:
         if each.issuer not in subjects:
             raise StoreError(
-                f"with revocation lists, the store must also contain {each.issuer}, the issuer of "
-                f"{each.subject}"
+                "when revocation lists are used, the trust store must also contain "
+                f"{each.issuer}, the issuer of {each.subject}"
             )
 
 

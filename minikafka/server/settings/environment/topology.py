@@ -110,7 +110,10 @@ def choose_data_directory(draft: Draft, *, is_bitnami: bool) -> None:
     known = (usual, DATA, BITNAMI_DATA, *_APACHE_DATA)
     chosen = next((path for path in known if draft.files.exists(f"{path}/meta.properties")), usual)
     if chosen != usual:
-        draft.warnings.append(f"using {chosen} instead of {usual}, because it already holds data")
+        draft.warnings.append(
+            f"using {chosen} as the log directory instead of {usual}, because {chosen} already "
+            "holds data"
+        )
     draft.values["log.dirs"] = chosen
 
 
@@ -183,8 +186,9 @@ def expected_brokers(draft: Draft, *, is_bitnami: bool) -> int:
     count = _number(draft, "default.replication.factor")
     if count == 1:
         draft.warnings.append(
-            "the internal topics get one replica unless a file says otherwise; if the cluster has "
-            "several brokers, set KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR"
+            "the internal topics get one replica unless a configuration file sets their "
+            "replication factor; if the cluster has several brokers, set "
+            "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR"
         )
     return count
 

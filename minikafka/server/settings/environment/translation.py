@@ -202,7 +202,7 @@ def _mounted_file(draft: Draft) -> tuple[Mapping[str, str], bool]:
     except PropertiesError as error:
         raise PropertiesError(f"{path}: {error}") from None
     if path == exclusive:
-        draft.warnings.append(f"the settings come from {path}, and not from variables")
+        draft.warnings.append(f"the settings come from {path}, and not from environment variables")
     return found, path == exclusive
 
 

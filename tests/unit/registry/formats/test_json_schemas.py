@@ -49,8 +49,8 @@ def test_printed_form_has_no_spaces_and_is_sorted_only_by_normalization() -> Non
         ({"pattern": "(a"}, "missing closing"),
         ({"exclusiveMinimum": True, "minimum": 1}, "#/exclusiveMinimum"),
         (DRAFT_2020 | {"items": [TEXT]}, "#/items"),
-        ({"definitions": {"unused": {"$ref": "#/absent"}}}, "has no target"),
-        ({"$ref": "http://[bad"}, "is invalid|has no target"),
+        ({"definitions": {"unused": {"$ref": "#/absent"}}}, "cannot be resolved"),
+        ({"$ref": "http://[bad"}, "is invalid|cannot be resolved"),
         ({"anyOf": [TEXT, {"$ref": "#"}]}, "endless loop"),
     ],
 )
