@@ -78,13 +78,17 @@ async def _compare(cluster: SimCluster, writer: Writer) -> None:
 def _describe_leftovers(cluster: SimCluster) -> str:
     """Return a message that lists up to three files that are marked for deletion but are still on a
     broker's disk, or an empty string if there are none.
+
+    Stray directories are not checked. A broker keeps such a directory unchanged for the operator,
+    for example if the replica was reassigned while the broker was down.
     """
     paths = [
         path
         for node in cluster.nodes.values()
         for directory in node.log_dirs
         for path in node.copy_files(directory)
-        if "__cluster_metadata" not in path and (path.endswith(".deleted") or "-delete/" in path)
+        if "__cluster_metadata" not in path and "-stray/" not in path
+        if path.endswith(".deleted") or "-delete/" in path
     ]
     return f"these deleted files remain: {paths[:3]}" if paths else ""
 
