@@ -19,7 +19,9 @@ _WRITER: Final = json.JSONEncoder(ensure_ascii=False)
 
 
 def check_json(text: str) -> None:
-    """Raise ValueError, with the line and column of the mistake, unless `text` is JSON."""
+    """Raise ValueError if `text` is not valid JSON or is nested too deeply. For a syntax error, the
+    message gives the line and the column.
+    """
     try:
         _CHECKER.decode(text)
     except json.JSONDecodeError as error:

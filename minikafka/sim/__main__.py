@@ -154,10 +154,10 @@ def _options() -> argparse.Namespace:
         "--workload",
         choices=(RECORDS, TRANSACTIONS, QUEUES, RIGHTS, DISKS, FILES),
         default=RECORDS,
-        help="what to simulate: producers and consumers (records, the default), transactions and "
-        "KIP-848 groups (transactions), share and streams groups (queues), changing ACLs "
-        "(rights), voters that lose their disks (disks), or logs that are deleted and moved "
-        "during reads, under Windows' file rules (files)",
+        help="what to simulate. records (the default): producers and consumers; transactions: "
+        "transactions and KIP-848 groups; queues: share and streams groups; rights: ACL changes; "
+        "disks: voters that lose their disks; files: logs that are deleted or moved during reads, "
+        "on disks that refuse to rename or delete open files, as Windows does",
     )
     parser.add_argument(
         "--durability",

@@ -110,7 +110,8 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
             backlog = await self.backlog(1000 * _LOOKUP_TIMEOUT_S)
         except ClientError as error:
             logger.debug(
-                "could not check which compression codecs the group's unfinished records need: %s",
+                "could not check whether the records that the share group has yet to process use "
+                "a compression codec that is not installed: %s",
                 error,
             )
             return

@@ -228,11 +228,11 @@ class Resender:
             self.last_position = letter.position
 
     async def _acknowledged(self, delivery: Delivery, letter: DeadLetter, topic: str) -> None:
-        """Wait until a record is acknowledged. If it is rejected as too large, send it again with
-        each installed compression codec in turn.
+        """Wait until the broker acknowledges a resent dead letter. If the broker rejects it as too
+        large, send it again with each installed compression codec in turn.
 
-        A topic's size limit applies after compression, so the original record may have been
-        accepted only because it was compressed.
+        A topic's size limit applies after compression, so the record may have fitted the first time
+        only because its producer compressed it.
         """
         codecs = iter(_CODECS)
         while True:

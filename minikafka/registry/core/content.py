@@ -1,5 +1,5 @@
-"""Defines the content that a schema id identifies: the schema's text, references, metadata and
-rules.
+"""Defines the content that a schema id identifies: the schema's type, text, references, metadata
+and rules.
 """
 
 from __future__ import annotations

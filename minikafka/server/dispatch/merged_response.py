@@ -31,9 +31,10 @@ class MergedResponse:
         self.size_bytes = 0
 
     def add(self, part: Any, continued_levels: int) -> Steps[None]:
-        """Merge the next part's response into the combined response.
+        """Merge `part`, the response to the next part of a split request, into the combined
+        response.
 
-        The first top-level error of any part becomes the top-level error of the combined response.
+        The combined response keeps the first top-level error that any of these responses has.
         """
         if self.response is None:
             self.response = part

@@ -67,9 +67,9 @@ def arrays_of(struct: Struct) -> list[tuple[str, list[Any]]]:
 def split(struct: Struct, depth: int, weight: int = 1) -> Iterator[Part]:
     """Split a request into smaller requests of about `ELEMENTS_PER_PART` array elements each.
 
-    An element that is too large for one part is split too, down to `depth` levels of arrays. When
-    the size of a part is computed, each element counts `weight` times. Long strings in a struct,
-    such as a topic's name, add to the weight of that struct and of every element inside it.
+    An element that is too large for one request is split too, down to `depth` levels of arrays.
+    Each element counts as `weight` elements. For every 256 characters in a struct's string fields,
+    that struct and each element inside it count as one element more.
     """
     weight += _string_weight(struct)
     arrays = arrays_of(struct)

@@ -93,7 +93,7 @@ def _report_other_cluster_id(translation: Translation, path: str) -> None:
     stored = stored_properties(path).get("cluster.id")
     if stored and translation.cluster_id not in (None, stored):
         _LOG.warning(
-            "ignoring %s, because %s belongs to the cluster %s",
+            "ignoring %s, because the directory %s already belongs to a different cluster, %s",
             translation.cluster_id_variable,
             path,
             stored,

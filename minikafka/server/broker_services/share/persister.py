@@ -57,10 +57,11 @@ class _Call:
 
 
 def _element_count(call: _Call) -> int:
-    """Return how much a call to the share coordinator adds to the element count of a request.
+    """Return the size of a call to the share coordinator, in array elements. Calls are batched into
+    one request until their sizes add up to `MAX_ELEMENTS_PER_REQUEST`.
 
-    The call's topic, its partition and each of its state batches count as one element. That total
-    is added again for every 256 bytes in the group id.
+    The topic, the partition and each state batch count as one element. The receiving broker counts
+    long strings too, so that total is added again for every 256 bytes in the group id.
     """
     weight = 1 + len(call.key.group_id.encode()) // STRING_BYTES_PER_ELEMENT
     return weight * (2 + len(getattr(call.data, "state_batches", ())))

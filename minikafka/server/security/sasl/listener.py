@@ -112,11 +112,12 @@ def unverified_claims(config: MechanismConfig) -> list[str]:
 
 
 def _require_expected_claims(config: MechanismConfig) -> None:
-    """Raise `SecurityConfigError` if no expected audience or issuer is configured for OAuth tokens,
-    although the matching `sasl.oauthbearer.allow.unverified.*` setting is false.
+    """Raise `SecurityConfigError` if the configuration requires a check of an OAuth token's
+    audience or issuer, but does not give the expected value.
 
-    In Kafka 4.4 these settings are false by default. Here only an explicit `false` causes the
-    error, so that configurations written for earlier versions keep working.
+    The check is required if the matching `sasl.oauthbearer.allow.unverified.*` setting is
+    explicitly `false`. Kafka 4.4 also requires it if that setting is unset. minikafka does not, so
+    that configurations written for earlier versions keep working.
     """
     for claim in unverified_claims(config):
         flag = ALLOW_UNVERIFIED[claim]
