@@ -1,6 +1,7 @@
 """SCRAM users and quotas that an earlier release stored but ignored now take effect."""
 
 import shutil
+import tarfile
 from pathlib import Path
 
 import pytest
@@ -18,7 +19,9 @@ REFUSED = ErrorCode.SASL_AUTHENTICATION_FAILED
 
 
 async def test_stored_scram_users_authenticate_and_stored_quotas_throttle(tmp_path: Path) -> None:
-    shutil.unpack_archive(ARCHIVE, tmp_path, filter="data")
+    # Python has extraction filters only since 3.11.4, and later versions warn without one.
+    filtering = {"filter": "data"} if hasattr(tarfile, "data_filter") else {}
+    shutil.unpack_archive(ARCHIVE, tmp_path, **filtering)
     broker, port = RunningBroker(tmp_path, software=Software.MINIKAFKA), free_port()
     broker.configure(on_ports(broker, port))
     with broker, Peer(broker.host, broker.port) as peer:
