@@ -7,6 +7,7 @@
 """
 
 import logging
+from contextlib import suppress
 from errno import EIO
 from typing import NamedTuple
 from uuid import UUID
@@ -87,11 +88,14 @@ def create_partition_directory(disk: Disk, path: str, topic_id: UUID) -> None:
 
 
 def _accepts_directories(disk: Disk, log_directory: str) -> bool:
-    # After a crash, the suffix makes the next startup remove this directory.
+    # A crash can leave this directory behind. Because of its suffix, the next startup removes it
+    # in the background, so it may already exist here and may disappear at any moment.
     path = f"{log_directory}/probe.0{DELETE_SUFFIX}"
     try:
-        disk.mkdir(path)
-        disk.rmdir(path)
+        with suppress(FileExistsError):
+            disk.mkdir(path)
+        with suppress(FileNotFoundError):
+            disk.rmdir(path)
     except OSError:
         return False
     return True

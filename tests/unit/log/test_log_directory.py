@@ -11,6 +11,7 @@ from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.checkpoints import MetaProperties, decode_offsets
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError, UnusableNameError
+from minikafka.server.log.partition_directories import create_partition_directory
 from minikafka.server.log.partition_log import PartitionLog
 
 CLUSTER = "Nj5GKOPgT4q9kBth5aocGg"
@@ -285,6 +286,25 @@ async def test_creating_an_existing_log_fails(tmp_path: Path) -> None:
     with pytest.raises(UnusableNameError):
         create(directory, "t")
     await directory.close(clean=False)
+
+
+async def test_probe_left_by_a_crash_does_not_turn_an_unusable_name_into_a_disk_failure(
+    tmp_path: Path,
+) -> None:
+    formatted(tmp_path)
+    (tmp_path / "probe.0-delete").mkdir()
+    directory = opened(tmp_path)
+    directory.scan(NOW_MS)
+    create(directory, "t")
+    with pytest.raises(UnusableNameError):
+        create(directory, "t")
+    await directory.close(clean=False)
+
+
+async def test_missing_log_directory_is_not_blamed_on_the_name(tmp_path: Path) -> None:
+    with pytest.raises(FileNotFoundError):
+        create_partition_directory(LocalDisk(), f"{tmp_path}/unmounted/t-0", TOPIC_ID)
+    assert not (tmp_path / "unmounted").exists()
 
 
 async def test_flushed_log_start_offset_survives_a_crash(tmp_path: Path) -> None:
