@@ -1,5 +1,7 @@
 """Input that is nested beyond Python's recursion limit gets the reader's usual error."""
 
+import json
+
 import pytest
 
 from minikafka.server.node.configuration import load
@@ -53,6 +55,13 @@ def test_pattern_of_a_config_provider_is_refused(pattern: str) -> None:
 def test_pattern_of_a_consumer_is_refused(pattern: str) -> None:
     with pytest.raises(ConfigError, match="not a valid regular expression"):
         Consumer("localhost:9092", pattern=pattern)
+
+
+@patterns
+def test_pattern_of_a_json_schema_is_refused(pattern: str) -> None:
+    schema = Schema(json.dumps({"pattern": pattern}), "JSON")
+    with pytest.raises(ValueError, match=r"nested too deeply|too large"):
+        validating_parser(ResolvedSchema(schema, {}))
 
 
 def test_schema_of_a_serializer_is_refused() -> None:

@@ -102,7 +102,7 @@ def _pattern(original: str) -> str:
     pattern.original = original
     try:
         re.compile(pattern)
-    except re.error as error:
+    except (re.error, OverflowError) as error:
         raise ValueError(f"pattern {original!r}: {error}; see validate=False") from None
     return pattern
 
