@@ -7,7 +7,6 @@ been parsed (ADR 16).
 
 from __future__ import annotations
 
-import os
 import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Final, TextIO
@@ -22,6 +21,7 @@ from minikafka.cli.exits import (
     USAGE,
     IncompleteError,
     ToolError,
+    discard_stdout,
 )
 from minikafka.runtime.printable import printable
 from minikafka.runtime.system import is_broken_stdout, prepare_standard_streams
@@ -160,7 +160,8 @@ def _run_tool(command: str, words: Sequence[str]) -> int:
         return INTERRUPTED
     except OSError as error:
         if is_broken_stdout(error):
-            return _handle_broken_pipe()
+            discard_stdout()
+            return BROKEN_PIPE
         where = f"{error.filename}: " if error.filename else ""
         return _print_errors(command, [f"{where}{error.strerror or error}"], FAILED)
 
@@ -171,19 +172,10 @@ def _print_errors(command: str, lines: list[str], code: int) -> int:
     except OSError as error:
         if not is_broken_stdout(error):
             raise
-        _handle_broken_pipe()
+        discard_stdout()
     for line in lines:
         sys.stderr.write(f"minikafka {command}: {printable(' '.join(line.split()))}\n")
     return code
-
-
-def _handle_broken_pipe() -> int:
-    """Return the exit status for SIGPIPE, without printing an error. This is used when the reader
-    of stdout has closed the pipe, as `head` does.
-    """
-    # The interpreter flushes stdout again at exit, so discard the remaining output.
-    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-    return BROKEN_PIPE
 
 
 def _use_utf8(stream: TextIO) -> None:

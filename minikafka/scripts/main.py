@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Sequence
 from importlib import import_module
 from io import TextIOWrapper
 
 from minikafka.cli.commands.scripts.names import CLASS_OF_SCRIPT, SCRIPTS
-from minikafka.cli.exits import FAILED, INTERRUPTED, OK, ToolError
+from minikafka.cli.exits import FAILED, INTERRUPTED, OK, ToolError, discard_stdout
 from minikafka.runtime.printable import printable
 from minikafka.runtime.system import is_broken_stdout
 
@@ -35,7 +34,7 @@ def main(words: Sequence[str]) -> int:
     except (ToolError, OSError) as error:
         if isinstance(error, OSError) and is_broken_stdout(error):
             # Java ignores a closed pipe, so `kafka-topics --list | grep -q X` passes with pipefail.
-            os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+            discard_stdout()
             return OK
         print(printable(str(error)), file=sys.stderr)
         return FAILED

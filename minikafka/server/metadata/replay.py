@@ -75,13 +75,14 @@ def _features(listed: Iterable[_FeatureFields]) -> dict[str, tuple[int, int]]:
 def _register_broker(
     image: MetadataImage, record: register_broker_record.RegisterBrokerRecord
 ) -> None:
-    image.has_provisional_levels &= supports_bootstrap_levels(_features(record.features))
+    features = _features(record.features)
+    image.has_provisional_levels &= supports_bootstrap_levels(features)
     image.brokers[record.broker_id] = BrokerImage(
         broker_id=record.broker_id,
         epoch=record.broker_epoch,
         incarnation_id=record.incarnation_id,
         endpoints=_endpoints(record.end_points),
-        features=_features(record.features),
+        features=features,
         rack=record.rack,
         fenced=record.fenced,
         in_controlled_shutdown=record.in_controlled_shutdown,
@@ -306,12 +307,13 @@ def _unregister_controller(
 def _register_controller(
     image: MetadataImage, record: register_controller_record.RegisterControllerRecord
 ) -> None:
-    image.has_provisional_levels &= supports_bootstrap_levels(_features(record.features))
+    features = _features(record.features)
+    image.has_provisional_levels &= supports_bootstrap_levels(features)
     image.controllers[record.controller_id] = ControllerImage(
         controller_id=record.controller_id,
         incarnation_id=record.incarnation_id,
         endpoints=_endpoints(record.end_points),
-        features=_features(record.features),
+        features=features,
         zk_migration_ready=record.zk_migration_ready,
     )
 

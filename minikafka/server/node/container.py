@@ -90,8 +90,10 @@ def _report_variables(translation: Translation) -> None:
 
 
 def _report_other_cluster_id(translation: Translation, path: str) -> None:
+    if translation.cluster_id is None:
+        return
     stored = stored_properties(path).get("cluster.id")
-    if stored and translation.cluster_id not in (None, stored):
+    if stored and stored != translation.cluster_id:
         _LOG.warning(
             "ignoring %s, because the directory %s already belongs to a different cluster, %s",
             translation.cluster_id_variable,
