@@ -6,16 +6,22 @@ broker archives the failed record without writing the dead letter.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.doctor.findings import Finding
-from minikafka.doctor.judging.wording import command, named, set_config
+from minikafka.doctor.judging.broker_permissions import (
+    PERMISSION_KEYS,
+    may_write,
+    possible_principals,
+)
+from minikafka.doctor.judging.wording import command, named, set_config, some
 from minikafka.server.metadata.features import SHARE_VERSION
 from minikafka.server.metadata.topic_names import illegal_name_reason
+from minikafka.server.replication.share.dead_letters import max_bytes_without_copy
 
 if TYPE_CHECKING:
-    from minikafka_client import FeatureLevels
+    from minikafka_client import Acl, FeatureLevels
 
 TOPIC_NAME: Final = "errors.deadletterqueue.topic.name"
 _COPY: Final = "errors.deadletterqueue.copy.record.enable"
@@ -23,24 +29,29 @@ _ENABLE: Final = "errors.deadletterqueue.group.enable"
 _PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
 _AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
 _POLICY: Final = "cleanup.policy"
+_MAX_BYTES: Final = "max.message.bytes"
+_BROKER_DEFAULTS: Final = {_POLICY: "log.cleanup.policy", _MAX_BYTES: "message.max.bytes"}
+_USUAL_MAX_BYTES: Final = 1_048_588
 GROUP_KEYS: Final = (TOPIC_NAME, _COPY)
-TOPIC_KEYS: Final = (_ENABLE, _POLICY)
-BROKER_KEYS: Final = (_PREFIX, _AUTO_CREATE)
+TOPIC_KEYS: Final = (_ENABLE, _POLICY, _MAX_BYTES)
+BROKER_KEYS: Final = (_PREFIX, _AUTO_CREATE, *_BROKER_DEFAULTS.values(), *PERMISSION_KEYS)
 _SHARE_VERSION_OF_DEAD_LETTERS: Final = 2
 
 
 class DeadLetterSetup(NamedTuple):
-    """The group, topic and broker configs that determine whether dead letters can be written.
+    """The configs and ACLs that determine whether dead letters can be written.
 
     `groups` holds the configs of the groups that have a dead-letter topic, and `topics` holds the
-    configs of those topics. `missing` lists the dead-letter topics that do not exist. Configs that
-    could not be fetched are omitted.
+    configs of those topics. `missing` lists the dead-letter topics that do not exist. Configs and
+    ACLs that could not be fetched are omitted.
     """
 
     groups: Mapping[str, Mapping[str, str]]
     topics: Mapping[str, Mapping[str, str]]
     missing: frozenset[str]
     brokers: Mapping[int, Mapping[str, str]]
+    cluster_acls: Sequence[Acl]
+    topic_acls: Mapping[str, Sequence[Acl]]
 
 
 def judge_dead_letters(
@@ -67,8 +78,30 @@ def judge_dead_letters(
                 f"topic {topic} {reason}."
             )
             yield Finding("dead-letter-topic", problem, remedy, (topic, *groups))
-        if "compact" in setup.topics.get(topic, {}).get(_POLICY, ""):
+        if any("compact" in each for each in _values(setup, topic, _POLICY)):
             yield _compacted(setup, topic, groups)
+        yield from _too_small(setup, topic, groups)
+        yield from _denied(setup, topic, groups)
+
+
+def _values(setup: DeadLetterSetup, topic: str, key: str) -> list[str]:
+    """Return the value of a topic config, or the defaults of the brokers that would create the
+    topic if it is missing.
+    """
+    if topic in setup.missing:
+        creators = (each for each in setup.brokers.values() if each.get(_AUTO_CREATE) == "true")
+        found = [each.get(_BROKER_DEFAULTS[key]) for each in creators]
+    else:
+        found = [setup.topics.get(topic, {}).get(key)]
+    return [each for each in found if each]
+
+
+def _correction(setup: DeadLetterSetup, topic: str, key: str, value: object) -> str:
+    """Return the advice to set a topic config, or to create a missing topic with that config."""
+    if topic not in setup.missing:
+        return f"Run {set_config(topic, key, value)}."
+    create = command("topics", "create", topic, "-c", f"{_ENABLE}=true", "-c", f"{key}={value}")
+    return f"Run {create} before a broker creates the topic with its own defaults."
 
 
 def _faults(setup: DeadLetterSetup, topic: str) -> Iterator[tuple[str, str]]:
@@ -111,7 +144,47 @@ def _compacted(setup: DeadLetterSetup, topic: str, groups: list[str]) -> Finding
     return Finding(
         "dead-letter-topic",
         f"The dead-letter topic {topic} is compacted, so it {loss}.",
-        f"Run {set_config(topic, _POLICY, 'delete')}.",
+        _correction(setup, topic, _POLICY, "delete"),
         (topic, *(keyless or groups)),
         is_note=not keyless,
     )
+
+
+def _too_small(setup: DeadLetterSetup, topic: str, groups: list[str]) -> Iterator[Finding]:
+    needed = max(map(max_bytes_without_copy, groups))
+    limit = min(map(int, _values(setup, topic, _MAX_BYTES)), default=needed)
+    if limit < needed:
+        yield Finding(
+            "dead-letter-topic",
+            f"The dead-letter topic {topic} accepts at most {limit} bytes, but a dead letter of "
+            f"{named('group', groups)} can need {needed} bytes even without a key and a value. "
+            "Dead letters that do not fit are lost.",
+            _correction(setup, topic, _MAX_BYTES, _USUAL_MAX_BYTES),
+            (topic, *groups),
+        )
+
+
+def _denied(setup: DeadLetterSetup, topic: str, groups: list[str]) -> Iterator[Finding]:
+    """Yield a finding if the ACLs keep the brokers from writing to a dead-letter topic.
+
+    The finding is only a note if some of the principals that the brokers may have are allowed.
+    """
+    if (acls := setup.topic_acls.get(topic)) is None:
+        return
+    for configs in setup.brokers.values():
+        principals = possible_principals(configs, setup.cluster_acls)
+        if not (denied := sorted(p for p in principals if not may_write(p, configs, acls))):
+            continue
+        is_certain = len(denied) == len(principals)
+        principal = denied[0] if len(denied) == 1 else "BROKER_PRINCIPAL"
+        grant = ("--allow-principal", principal, "--operation", "Write", "--topic", topic)
+        yield Finding(
+            "dead-letter-acl",
+            f"The ACLs do not allow {some(denied)} to write to the dead-letter topic {topic}. "
+            f"The dead letters of {named('group', groups)} are lost "
+            f"{'because' if is_certain else 'if'} the brokers connect to each other as "
+            f"{'that principal' if len(denied) == 1 else 'one of those principals'}.",
+            f"Run {command('acls', 'add', *grant)}, and remove any ACL that denies this operation.",
+            (topic, *groups),
+            is_note=not is_certain,
+        )

@@ -1,11 +1,13 @@
-"""Collects the configs that decide whether brokers can write the dead letters of share groups."""
+"""Collects the configs and ACLs that decide whether brokers can write dead letters."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from typing import Final
 
+from minikafka.doctor.judging.broker_permissions import AUTHORIZER, EXEMPTION_KEYS
 from minikafka.doctor.judging.dead_letters import (
     BROKER_KEYS,
     GROUP_KEYS,
@@ -15,19 +17,31 @@ from minikafka.doctor.judging.dead_letters import (
 )
 from minikafka.doctor.observations import ClusterState
 from minikafka.operations import Survey
-from minikafka_client import BrokerError, ConfigEntry, ErrorCode, GroupListing, ResourceType
+from minikafka.protocol.acls import CLUSTER_NAME
+from minikafka_client import (
+    Acl,
+    AclFilter,
+    AclResourceType,
+    BrokerError,
+    ConfigEntry,
+    ErrorCode,
+    GroupListing,
+    PatternType,
+    ResourceType,
+)
 
 _GROUPS_MAX: Final = 200
+_ACLS: Final = "the ACLs of dead-letter topics"
 _MISSING: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
 async def observe_dead_letters(
     survey: Survey, groups: Sequence[GroupListing], state: ClusterState
 ) -> DeadLetterSetup:
-    """Fetch the group, topic and broker configs that determine whether dead letters can be written.
+    """Fetch the configs and ACLs that determine whether dead letters can be written.
 
-    Only the groups that have a dead-letter topic are included, together with those topics. Configs
-    that cannot be fetched are recorded as failures in `survey`.
+    Only the groups that have a dead-letter topic are included, together with those topics. Anything
+    that cannot be fetched is recorded as a failure in `survey`.
     """
     names = await _group_ids(survey, groups)
     if len(names) > _GROUPS_MAX:
@@ -35,7 +49,7 @@ async def observe_dead_letters(
     of_groups = await _configs(survey, ResourceType.GROUP, names[:_GROUPS_MAX], GROUP_KEYS)
     of_groups = {name: each for name, each in of_groups.items() if each.get(TOPIC_NAME)}
     if not of_groups:
-        return DeadLetterSetup({}, {}, frozenset(), {})
+        return DeadLetterSetup({}, {}, frozenset(), {}, (), {})
     topics = {each[TOPIC_NAME] for each in of_groups.values()}
     existing, unlisted = topics & state.health.topics.keys(), topics - state.health.topics.keys()
     of_topics, missing, of_brokers = await asyncio.gather(
@@ -49,7 +63,29 @@ async def observe_dead_letters(
         ),
     )
     brokers = {node_id: _values(each) for node_id, each in of_brokers.items()}
-    return DeadLetterSetup(of_groups, of_topics, missing, brokers)
+    setup = DeadLetterSetup(of_groups, of_topics, missing, brokers, (), {})
+    if not any(each.get(AUTHORIZER) for each in brokers.values()):
+        return setup
+    # Apache Kafka treats the authorizer's settings as secrets.
+    hidden = {key for id_, each in of_brokers.items() for key in each.keys() - brokers[id_].keys()}
+    if exemptions := sorted(hidden.intersection(EXEMPTION_KEYS)):
+        survey.record_gap(_ACLS, f"the brokers hide the value of {' and '.join(exemptions)}")
+        return setup
+    return await _with_acls(survey, setup, sorted(topics))
+
+
+async def _with_acls(survey: Survey, setup: DeadLetterSetup, topics: list[str]) -> DeadLetterSetup:
+    async def describe(kind: AclResourceType, name: str, timeout_ms: float) -> list[Acl]:
+        applying = AclFilter(kind, name, pattern_type=PatternType.MATCH)
+        return await survey.admin.describe_acls(applying, timeout_ms=timeout_ms)
+
+    of_cluster = await survey.try_request(
+        _ACLS, partial(describe, AclResourceType.CLUSTER, CLUSTER_NAME)
+    )
+    if of_cluster is None:
+        return setup
+    of_topics = await survey.each(topics, lambda _: _ACLS, partial(describe, AclResourceType.TOPIC))
+    return setup._replace(cluster_acls=of_cluster, topic_acls=of_topics)
 
 
 async def _group_ids(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:

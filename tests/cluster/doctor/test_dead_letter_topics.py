@@ -20,6 +20,7 @@ REASONS = {
     "dlq.closed": "does not allow dead letters",
     "dlq.compacted": "is compacted",
     "dlq.missing": "does not exist",
+    "dlq.small": "accepts at most 200 bytes",
 }
 
 
@@ -30,7 +31,8 @@ async def set_up(bootstrap: str) -> dict[str, tuple[str, str]]:
             "dead": {ENABLE: "true"},
             "dlq.closed": {},
             "dlq.compacted": {ENABLE: "true", "cleanup.policy": "compact"},
-            "dlq.right": {ENABLE: "true"},
+            "dlq.right": {ENABLE: "true", "max.message.bytes": "1000"},
+            "dlq.small": {ENABLE: "true", "max.message.bytes": "200"},
         }.items():
             await admin.create_topic(NewTopic(name, configs=configs))
         for name in (*REASONS, "dlq.right"):
@@ -63,3 +65,38 @@ def test_each_mistake_is_reported_with_a_remedy_that_works(tmp_path: Path) -> No
             follow(remedy, broker.bootstrap)
         follow(asyncio.run(lower_the_feature(broker.bootstrap)), broker.bootstrap)
         asyncio.run(until_found(lambda: examine(broker.bootstrap)))
+
+
+def corrected_problem(bootstrap: str, code: str) -> str:
+    """Wait for a finding, check that its remedy makes it disappear, and return its problem."""
+    [finding] = asyncio.run(until_found(lambda: examine(bootstrap), code)).findings
+    follow(finding.remedy, bootstrap)
+    asyncio.run(until_found(lambda: examine(bootstrap)))
+    return finding.problem
+
+
+def test_the_defaults_of_an_automatically_created_topic_are_checked(tmp_path: Path) -> None:
+    settings = {
+        "errors.deadletterqueue.auto.create.topics.enable": "true",
+        "log.cleanup.policy": "compact",
+    }
+    with RunningBroker(tmp_path, settings) as broker:
+        follow(f"`minikafka configs alter group workers --set {NAME}=dlq.jobs`", broker.bootstrap)
+        assert "is compacted" in corrected_problem(broker.bootstrap, "dead-letter-topic")
+
+
+def test_an_acl_for_readers_that_locks_out_the_broker_is_reported(tmp_path: Path) -> None:
+    settings = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    with RunningBroker(tmp_path, settings) as broker:
+        follow(
+            f"`minikafka topics create dlq.jobs -c {ENABLE}=true` "
+            f"`minikafka configs alter group workers --set {NAME}=dlq.jobs` "
+            "`minikafka acls add --allow-principal User:* --operation Read --topic dlq. "
+            "--resource-pattern-type prefixed`",
+            broker.bootstrap,
+        )
+        problem = corrected_problem(broker.bootstrap, "dead-letter-acl")
+        assert "do not allow User:ANONYMOUS to write" in problem

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from minikafka.records.batch import HEADER_BYTES, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE
 from minikafka.records.builder import build_batch_of_payloads, encode_headers, encode_payload
 from minikafka.records.varint import varint
+from minikafka.server.metadata import topic_names
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -98,6 +99,16 @@ def build_dead_letters(
         yield
     data = build_batch_of_payloads([wall_ms] * len(payloads), payloads, 0, _NO_PRODUCER)
     return DeadLetterBatch(data, len(payloads), has_copies)
+
+
+def max_bytes_without_copy(group_id: str) -> int:
+    """Return the largest size of a batch that holds one of a group's dead letters, without the key
+    and the value of the failed record.
+    """
+    partition, offset, delivery_count = 2**31 - 1, 2**63 - 1, 2**15 - 1
+    source = Source("t" * topic_names.MAX_LENGTH, partition, group_id, delivery_count)
+    headers = _headers(source, offset, FailedRecords(offset, offset, delivery_count, EXHAUSTED))
+    return HEADER_BYTES + _record_bytes(0, encode_payload(*NO_COPY, headers))
 
 
 def _headers(source: Source, offset: int, records: FailedRecords) -> bytes:

@@ -18,7 +18,7 @@ from minikafka.protocol.acls import (
 )
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.security.authorizer.hosts import ClientAddress
-from minikafka.server.settings.keys.authorizer import super_users
+from minikafka.server.settings.keys.authorizer import parse_super_users
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -88,7 +88,7 @@ class StandardAuthorizer:
         self.image = image
         self.audit = audit
         self._is_loaded = is_loaded
-        self._super_users = super_users(settings)
+        self._super_users = parse_super_users(settings.super_users)
         self._without_acls = _EVERYTHING if settings.allow_everyone_if_no_acl_found else 0
         self._generation = image.acls.generation
         self._cache: dict[tuple[KafkaPrincipal, str, int, str], int] = {}

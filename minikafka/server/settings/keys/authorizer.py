@@ -37,12 +37,12 @@ class AuthorizerSettings(Declared):
     )
 
 
-def super_users(settings: AuthorizerSettings) -> frozenset[str]:
-    """Return the super users as `User:name` strings.
+def parse_super_users(text: str) -> frozenset[str]:
+    """Parse the value of `super.users` into `User:name` strings.
 
     The separator is a semicolon, because the subject names of certificates contain commas.
     """
-    return frozenset(each.strip() for each in settings.super_users.split(";")) - {""}
+    return frozenset(each.strip() for each in text.split(";")) - {""}
 
 
 def require_known_authorizer(settings: AuthorizerSettings) -> None:
@@ -61,7 +61,7 @@ def require_known_authorizer(settings: AuthorizerSettings) -> None:
             f"{STANDARD_AUTHORIZER}"
         )
         raise SettingError("authorizer.class.name", name, reason)
-    for user in sorted(super_users(settings)):
+    for user in sorted(parse_super_users(settings.super_users)):
         if ":" not in user:
             raise SettingError(
                 "super.users", user, f"a principal must start with its type, as in User:{user}"
