@@ -85,6 +85,7 @@ def is_per_broker(key: str) -> bool:
     return declared is not None and declared.dynamic == "per-broker"
 
 
+_SAME_AS_RETENTION: Final = -2
 _THREAD_COUNTS = (
     "background.threads",
     "log.cleaner.threads",
@@ -115,3 +116,18 @@ def check_thread_counts(before: BrokerSettings, after: BrokerSettings) -> None:
         else:
             continue
         raise SettingRequestError(key, str(new), allowed)
+
+
+def check_remote_copy_lags(before: BrokerSettings, after: BrokerSettings) -> None:
+    """Raise SettingRequestError if a change makes the delay of uploads to tiered storage exceed
+    the local retention.
+
+    minikafka has no tiered storage, but Kafka's nodes in the same cluster reject such a delay.
+    """
+    for unit, retention in (("ms", after.log_retention_ms), ("bytes", after.log_retention_bytes)):
+        key, local_key = f"log.remote.copy.lag.{unit}", f"log.local.retention.{unit}"
+        lag, local = after.value(key), after.value(local_key)
+        limit = retention if local == _SAME_AS_RETENTION else local
+        if lag != before.value(key) and 0 <= limit < lag:
+            allowed = f"Value must not exceed {local_key} (effective value: {limit})"
+            raise SettingRequestError(key, str(lag), allowed)

@@ -175,11 +175,14 @@ async def test_append_is_validated_with_the_existing_list(cluster: Any) -> None:
             ErrorCode.NONE,
         ),  # back to the cluster-wide value, 12
         ("", ("num.io.threads", SET, "900"), ErrorCode.NONE),  # this broker has an override
+        ("", ("log.remote.copy.lag.ms", SET, "604800000"), ErrorCode.NONE),
+        ("", ("log.remote.copy.lag.ms", SET, "604800001"), ErrorCode.INVALID_REQUEST),
+        ("", ("log.remote.copy.lag.bytes", SET, "604800001"), ErrorCode.NONE),  # no size limit
         ("", ("num.network.threads", SET, "1"), ErrorCode.NONE),
         ("", ("num.network.threads", SET, "7"), ErrorCode.INVALID_REQUEST),
     ],
 )
-async def test_thread_count_may_at_most_double_or_halve(
+async def test_thread_counts_and_copy_lags_are_limited_by_current_values(
     cluster: Any, name: str, change: Change, code: int
 ) -> None:
     for whose, value in (("", "12"), ("1", "20")):

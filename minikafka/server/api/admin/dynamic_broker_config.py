@@ -14,7 +14,11 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.settings.alter import Alteration, Operation, alter_broker
 from minikafka.server.settings.declare import SettingError
-from minikafka.server.settings.dynamic import check_thread_counts, settings_in_effect
+from minikafka.server.settings.dynamic import (
+    check_remote_copy_lags,
+    check_thread_counts,
+    settings_in_effect,
+)
 
 if TYPE_CHECKING:
     from minikafka.server.dispatch.context import NodeContext
@@ -66,6 +70,7 @@ def validate_broker_config_change(
         after = (altered, own) if cluster_wide else (cluster, altered)
         settings = services.settings.with_dynamic(*after)
         check_thread_counts(before, settings)
+        check_remote_copy_lags(before, settings)
         services.security.validate(settings, [key for key, _, _ in changes])
     except SecurityConfigError as error:
         raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
