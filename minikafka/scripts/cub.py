@@ -26,13 +26,15 @@ def run(words: Sequence[str]) -> int:
 def _parser() -> ArgumentParser:
     parser = ArgumentParser("cub")
     ready = parser.add_subparsers(required=True).add_parser("kafka-ready", help="wait for brokers")
-    ready.add_argument("expected_brokers", type=int, help="the least number of brokers")
+    ready.add_argument("expected_brokers", type=int, help="the number of brokers to wait for")
     ready.add_argument("timeout", type=int, help="the time limit in seconds")
     where = ready.add_mutually_exclusive_group(required=True)
     where.add_argument("-b", "--bootstrap_broker_list", "--bootstrap-servers", metavar="HOST:PORT")
-    where.add_argument("-z", "--zookeeper_connect", help="is not supported")
+    where.add_argument("-z", "--zookeeper_connect", help="this option is not supported; use -b")
     ready.add_argument("-c", "--config", metavar="FILE", help="a client properties file")
-    ready.add_argument("-s", "--security-protocol", help="has an effect only with -z")
+    ready.add_argument(
+        "-s", "--security-protocol", help="this option is ignored; set security.protocol with -c"
+    )
     return parser
 
 

@@ -228,7 +228,9 @@ class Fetcher:
             code = error_code(data.error_code)
             if code is ErrorCode.UNKNOWN_SERVER_ERROR:  # Java's consumer fetches again too.
                 if state.fetch_failure != code.name:
-                    logger.warning("%s: fetching again after %s", _where(state), code.name)
+                    logger.warning(
+                        "%s: a fetch failed with %s and will be retried", _where(state), code.name
+                    )
             elif not code.retriable or code == ErrorCode.CORRUPT_MESSAGE:
                 state.error = BrokerError(code, _where(state))
             self._back_off(state, code.name)

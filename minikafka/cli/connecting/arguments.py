@@ -84,7 +84,7 @@ def schema_version(text: str) -> int | Literal["latest"]:
     if text == "latest":
         return "latest"
     if not text.isdecimal() or int(text) < 1:
-        raise ArgumentTypeError("a version is a positive number or 'latest'")
+        raise ArgumentTypeError("a schema version must be a positive number or 'latest'")
     return int(text)
 
 

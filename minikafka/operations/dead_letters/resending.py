@@ -78,7 +78,8 @@ async def plan_resend(scan: Scan, to_topic: str | None = None) -> ResendPlan:
             plan.counts[topic] += 1
             if len(plan.counts) > _TOPICS_AT_MOST:
                 raise OperationError(
-                    f"the dead letters name more than {_TOPICS_AT_MOST:,} topics: select fewer"
+                    f"the dead letters come from more than {_TOPICS_AT_MOST:,} topics; "
+                    "select fewer dead letters"
                 )
     scan.require_named_records()
     if plan.counts:

@@ -40,7 +40,7 @@ class Budget:
         self._step_count += step_count
         if self._step_count > MAX_STEP_COUNT:
             raise SchemaTooLargeError(
-                f"Checking the schema takes more than {MAX_STEP_COUNT:,} steps."
+                f"The schema is too complex: checking it takes more than {MAX_STEP_COUNT:,} steps."
             )
 
     @contextmanager
@@ -68,7 +68,7 @@ def bounded_recursion() -> Iterator[None]:
     try:
         yield
     except RecursionError:
-        raise SchemaTooLargeError("Types are nested too deeply.") from None
+        raise SchemaTooLargeError("The schema's types are nested too deeply.") from None
 
 
 def bounded_reasons(compare: Callable[[], Iterable[str]]) -> list[str]:

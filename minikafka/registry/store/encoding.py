@@ -169,5 +169,5 @@ def _typed(value: Any, kind: type[T]) -> T:
 
 def _number(value: Any) -> int:
     if not 0 <= _typed(value, int) <= NUMBER_MAX:
-        raise ValueError("an id or a version is out of range")
+        raise ValueError(f"a schema id or version must be between 0 and {NUMBER_MAX}")
     return int(value)

@@ -155,7 +155,9 @@ def _listener_name(name: object, earlier: Iterable[ClientListener]) -> str:
         )
     taken = [*(each.name for each in earlier), *NODE_LISTENERS]
     if name.upper() in taken:
-        raise ValueError(f"listener {name} needs another name; these exist: {', '.join(taken)}")
+        raise ValueError(
+            f"listener {name} needs another name, because these are in use: {', '.join(taken)}"
+        )
     return name.upper()
 
 

@@ -108,7 +108,7 @@ def _add_schemas(found: ArgumentParser) -> None:
             f"--{field}-version",
             type=schema_version,
             metavar="N",
-            help="the version of that subject (default: latest)",
+            help=f"the version of the {field}'s schema (default: latest)",
         )
         choice.add_argument(
             f"--{field}-schema-id", type=int, metavar="ID", help=f"the id of the {field}'s schema"

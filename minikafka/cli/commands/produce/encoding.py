@@ -51,7 +51,7 @@ class Encoder:
         }
         for field, choice in self._choices.items():
             if choice.is_given and options.encode not in (None, "both", field):
-                raise UsageError(f"--encode {options.encode} contradicts the --{field}-… options")
+                raise UsageError(f"the --{field}-… options need --encode {field} or --encode both")
         self._registry = new_registry(options, arguments)
         self._codecs = SchemaCodecs(self._registry)
         self._ids: dict[tuple[Field, str], int] = {}

@@ -31,19 +31,26 @@ def parser() -> ArgumentParser:
 
     listing = actions.add_parser("list", help="list the subjects, or the versions of one subject")
     _add_subject(listing, "list the versions of this subject", "?")
-    listing.add_argument("--deleted", action="store_true", help="include soft-deleted entries")
+    listing.add_argument(
+        "--deleted", action="store_true", help="include soft-deleted subjects and versions"
+    )
 
     showing = actions.add_parser("show", aliases=["describe"], help="print a schema")
     _add_subject(showing, "the subject; it may be omitted with --id", "?")
     choice = showing.add_mutually_exclusive_group()
     choice.add_argument(
-        "--version", type=schema_version, metavar="N", help="the version (default: latest)"
+        "--version",
+        type=schema_version,
+        metavar="N",
+        help="the version of the schema to show (default: latest)",
     )
     choice.add_argument("--id", type=int, help="the schema's id")
 
     registering = actions.add_parser("register", help="register a schema under a subject")
     _add_schema_file(registering)
-    registering.add_argument("--normalize", action="store_true", help="normalize the schema first")
+    registering.add_argument(
+        "--normalize", action="store_true", help="normalize the schema before registering it"
+    )
 
     checking = actions.add_parser(
         "check",
@@ -63,7 +70,9 @@ def parser() -> ArgumentParser:
     _add_subject(
         level, "the subject; if it is omitted, print or set the registry's global level", "?"
     )
-    level.add_argument("--set", type=str.upper, choices=_LEVELS, help="the new level")
+    level.add_argument(
+        "--set", type=str.upper, choices=_LEVELS, help="the compatibility level to set"
+    )
 
     deleting = actions.add_parser("delete", help="delete a subject or one of its versions")
     _add_subject(deleting, "the subject")

@@ -137,7 +137,9 @@ def _run_protoc(
         names = {path: name for name, path in paths.items()}
         raise InvalidSchemaError(_errors(directory / MESSAGES_FILE, names))
     if (directory / "output").stat().st_size > _MAX_DESCRIPTOR_BYTES:
-        raise SchemaTooLargeError(f"The descriptors exceed {_MAX_DESCRIPTOR_BYTES:,} bytes.")
+        raise SchemaTooLargeError(
+            f"The compiled Protobuf schema is larger than {_MAX_DESCRIPTOR_BYTES:,} bytes."
+        )
     try:
         return list(FileDescriptorSet.FromString((directory / "output").read_bytes()).file)
     except DecodeError as error:

@@ -84,7 +84,10 @@ def create_delegation_token(
         raise KafkaError(ErrorCode.INVALID_REQUEST, "A principal is too long to be stored")
     # Every user may create tokens, so a token must stay small.
     if sum(len(str(each).encode()) for each in renewers) > SHORT_MAX:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "The renewers are too long to be stored")
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST,
+            f"The names of a token's renewers may have at most {SHORT_MAX} bytes in total",
+        )
     secret_key, settings = _secret_key(state), state.settings
     lifetime_ms = _at_most(settings.delegation_token_max_lifetime_ms, request.max_lifetime_ms)
     max_ms = min(wall_ms + lifetime_ms, LONG_MAX)
