@@ -195,7 +195,7 @@ def _shortest_float(value: float) -> float:
 
     For example, 0.10000000149011612 becomes 0.1.
     """
-    for digits in (6, 7, 8):
+    for digits in (6, 7, 8, 9):
         short = float(f"{value:.{digits}g}")
         if abs(short) < 3.4e38 and _FLOAT.pack(short) == _FLOAT.pack(value):
             return short

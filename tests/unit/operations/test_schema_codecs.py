@@ -42,6 +42,7 @@ STRINGS = {"type": "map", "values": "string"}
     [
         ("long", 2**63 - 1, 2**63 - 1),
         ("float", 0.1, 0.1),
+        ("float", 1000.00006, 1000.00006),
         ("double", float("-inf"), "-Infinity"),
         ("bytes", b"text", "text"),
         ("bytes", b"\x00\xff", {"base64": "AP8="}),
