@@ -24,15 +24,16 @@ A slice that extends past the end of the buffer is silently truncated. That is s
 position is then past the end too, so the next read or the final check fails. Array lengths are
 compared with the number of remaining bytes before anything is allocated.
 
-An element of one byte can cost the receiver a hundred bytes and many microseconds. A decoder for
-untrusted messages therefore also counts the elements of the whole message, and raises
+An array element of one byte can cost the receiver a hundred bytes of memory and many microseconds.
+A decoder for untrusted messages therefore also counts the elements of the whole message, and raises
 TooManyElements before it reads those that exceed its limit:
 
 - Each element of an array and each tagged field counts as one. An array of Int8 counts as one for
   every 16 elements, because it is hardly more than a byte string.
 - A string counts as one for every `STRING_BYTES_PER_ELEMENT` bytes. If its struct also has an
-  array, that amount is added to each later element too, because the receiver may repeat a name in
-  the error message or the log record of each element.
+  array, the receiver may repeat the string in an error message or a log record for each element.
+  The longest such string so far is therefore counted again for each later array element in the
+  message, except in arrays of Int8.
 """
 
 from __future__ import annotations

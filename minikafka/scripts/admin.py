@@ -36,7 +36,9 @@ _OFFSETS_BY_NAME: Final = 9
 
 
 class ScriptAdmin(Admin):
-    """An admin client that also reports coordinators, epochs and eligible leader replicas."""
+    """An admin client that also reports group coordinators, group epochs, the leader epochs of
+    committed offsets, and eligible leader replicas.
+    """
 
     async def eligible_leaders(self, topics: Sequence[str]) -> EligibleLeaders:
         """Return each partition's eligible leader replicas (ELR) and last known ELR (KIP-966). The

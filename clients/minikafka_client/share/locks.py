@@ -59,11 +59,11 @@ Acknowledgements: TypeAlias = dict[SharePartition, dict[Lock, AcknowledgeType]]
 
 
 class Outbox:
-    """Queues acknowledgements until the partition leader has confirmed them or their record locks
-    have expired.
+    """Queues acknowledgements until the partition leader confirms them, they fail permanently, or
+    their record locks expire.
 
-    `on_result` is called once for each acknowledgement, with None on success or with the final
-    error.
+    `on_result` is then called with None on success, or with the final error. A renewal that is no
+    longer needed is dropped without that call.
     """
 
     def __init__(self, on_result: Callable[[Lock, ClientError | None, float], None]) -> None:

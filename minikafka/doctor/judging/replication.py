@@ -131,7 +131,7 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
             removal += '"From one node to three" in docs/operating.md'
         yield Finding(
             "voter-behind",
-            f"{named('Voter', lagging)} {'is' if len(lagging) == 1 else 'are'} not replicating "
+            f"{named('Voter', lagging)} {'is' if len(lagging) == 1 else 'are'} not keeping up with "
             "the metadata log, so the quorum can tolerate fewer failures.",
             f"If the voter is down, start the node. {_ON_ITS_MACHINE} If the voter is permanently "
             f"gone, remove it with {removal}.",

@@ -29,7 +29,7 @@ _PIECE_BYTES = 2 * METADATA_BATCH_BYTES
 
 
 def inspect_stored(disk: Disk, directory: str) -> CompatibilityCheck:
-    """Return a `CompatibilityCheck` of the metadata log in `directory`.
+    """Check whether this version can use the metadata log in `directory`, and return the result.
 
     The check covers the newest snapshot and the batches after it. It stops at a corrupt batch,
     because recovery truncates the log there.

@@ -1,10 +1,12 @@
 """Implicit fetch sessions, for consumers that name all their partitions in every Fetch (ADR 49).
 
 librdkafka, aiokafka and sarama do not use fetch sessions (KIP-227). The broker therefore keeps the
-partitions of such a connection's last request, and watches them as a fetch session would. Only
-dirty partitions are read. For the others, the response repeats what the previous response said.
+partitions of such a connection's last request, and watches them as a fetch session would. It
+reads only the dirty partitions, which are those whose response may have changed. For the others, it
+repeats the previous response.
 
-A session decides nothing about what may be read, and can be dropped between any two requests.
+A session is only a cache. It does not affect which records a client may read, and the broker can
+drop it between any two requests.
 """
 
 from __future__ import annotations

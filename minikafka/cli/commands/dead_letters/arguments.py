@@ -23,7 +23,9 @@ def parser() -> ArgumentParser:
 
     resending = actions.add_parser("resend", help="send dead letters back to their original topics")
     _add_selection(resending)
-    resending.add_argument("--all", action="store_true", help="resend every dead letter")
+    resending.add_argument(
+        "--all", action="store_true", help="resend every dead letter; any filters still apply"
+    )
     resending.add_argument(
         "--to", metavar="TOPIC", help="send to this topic instead of the original topics"
     )

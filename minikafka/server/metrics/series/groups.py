@@ -1,7 +1,7 @@
 """Metrics for the groups that this broker coordinates: members, committed offsets and lag.
 
 Empty groups are reported too. If a partition's start or end offset is unknown, its lag is omitted,
-and so are the totals for its topic. A partial total would wrongly look like progress.
+and so are its topic's total lag and lost records. A partial total would wrongly look like progress.
 """
 
 from __future__ import annotations

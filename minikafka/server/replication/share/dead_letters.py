@@ -76,7 +76,8 @@ def build_dead_letters(
 ) -> Steps[DeadLetterBatch]:
     """Build one batch with the dead letters of as many failed records as fit, and at least one.
 
-    `copy_of` returns the key and the value to store for an offset.
+    `copy_of` returns the key and the value to store for an offset. For a compacted topic, the batch
+    also ends before it would mix dead letters with and without keys.
     """
     payloads: list[bytes] = []
     size_bytes, full_bytes = HEADER_BYTES, min(limits.max_bytes, _FULL_BATCH_BYTES)
