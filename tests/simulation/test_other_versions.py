@@ -1,11 +1,15 @@
 """Nodes refuse the metadata of newer versions, and do not lock out older voters (ADR 63)."""
 
 import asyncio
+import json
+from argparse import Namespace
 from collections.abc import Awaitable, Callable
 
 import pytest
 from harness.waiting import eventually
 
+from minikafka.cli.commands.cluster.command import _features
+from minikafka.operations import Survey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -250,6 +254,22 @@ def test_operator_cannot_raise_a_level_before_every_voter_has_registered() -> No
         await eventually(lambda: quorum(nodes[2]).image.features == dict(BOOTSTRAP_LEVELS))
 
     play("3", scenario)
+
+
+def test_command_prints_a_new_level_before_the_brokers_have_applied_it(capsys) -> None:
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        await start(*nodes)
+        controller, *brokers = nodes
+        for broker in brokers:
+            broker.loop.network.link(controller.machine.name, broker.machine.name).latency_s = 0.2
+        async with Admin(brokers[0].address) as admin:
+            for option, level in [("downgrade", 0), ("upgrade", 2)]:
+                options = {"upgrade": [], "downgrade": [], option: [f"share.version={level}"]}
+                await _features(Survey(admin), Namespace(json=True, **options))
+                printed = {each["feature"]: each for each in json.loads(capsys.readouterr().out)}
+                assert printed["share.version"]["finalized"] == (level or None)
+
+    play("1+3", scenario)
 
 
 def test_unregistered_voter_registers_again_only_if_it_runs() -> None:

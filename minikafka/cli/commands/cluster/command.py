@@ -68,14 +68,18 @@ def _broker_json(broker: Broker) -> dict[str, Any]:
 
 
 async def _features(survey: Survey, options: Namespace) -> None:
+    changed: dict[str, int] = {}
     for option, words in (("--upgrade", options.upgrade), ("--downgrade", options.downgrade)):
         if words:
-            await survey.admin.update_features(
-                _levels(words, option), downgrade=option == "--downgrade"
-            )
-    found = sorted((await survey.admin.describe_features(timeout_ms=survey.timeout_ms)).items())
+            wanted = _levels(words, option)
+            await survey.admin.update_features(wanted, downgrade=option == "--downgrade")
+            changed |= wanted
+    found = await survey.admin.describe_features(timeout_ms=survey.timeout_ms)
+    # The controller has committed the changes, but the broker may not have applied them yet.
+    for name in changed.keys() & found.keys():
+        found[name] = found[name]._replace(finalized=changed[name] or None)
     names = ("feature", "supportedMin", "supportedMax", "finalized")
-    rows = [(name, *levels) for name, levels in found]
+    rows = [(name, *levels) for name, levels in sorted(found.items())]
     if options.json:
         print_json([dict(zip(names, row, strict=True)) for row in rows])
     else:
