@@ -49,17 +49,18 @@ class AuditLog:
         """
         self._log_once(
             f"{principal!r} is denied because this controller has not loaded the ACLs yet; add the "
-            "principals of all controllers to super.users"
+            "principals of all controllers to super.users",
+            logging.WARNING,
         )
 
-    def _log_once(self, line: str) -> None:
+    def _log_once(self, line: str, level: int = logging.INFO) -> None:
         now = self._clock()
         if now >= self._window_end:
             self._logged, self._window_end = set(), now + WINDOW_S
         if line in self._logged or len(self._logged) == MAX_LINES_PER_WINDOW:
             return
         self._logged.add(line)
-        logger.info("%s", line)
+        logger.log(level, "%s", line)
         if len(self._logged) == MAX_LINES_PER_WINDOW:
             logger.warning(
                 "there are too many authorization failures; further failures will not be logged "
