@@ -116,10 +116,15 @@ def _speed(group: GroupLag, trend: Trend) -> Iterator[Cause]:
     consumed, produced = (n / trend.seconds for n in (trend.committed, trend.committed + trend.lag))
     if not trend.committed:
         if group.total_lag > trend.lag:  # Otherwise, the records may have just arrived.
+            other_cause = (
+                "its dead-letter topic may be unavailable"
+                if group.group_type == SHARE
+                else "they may commit rarely"
+            )
             yield Cause(
                 "no progress",
                 f"The group's offsets have not moved for {period}. Its members may be stuck on a "
-                "record or paused, or they may commit rarely.",
+                f"record or paused, or {other_cause}.",
             )
         return
     rates = (

@@ -119,6 +119,7 @@ def _faults(setup: DeadLetterSetup, topic: str) -> Iterator[tuple[str, str]]:
                 f"Set the group config {TOPIC_NAME} to a name with that prefix, or change the "
                 f"broker setting {_PREFIX}.",
             )
+            return  # Advice to create or alter the topic would contradict this remedy.
     if topic in setup.missing and any(each.get(_AUTO_CREATE) == "false" for each in brokers):
         yield (
             "does not exist",

@@ -241,9 +241,10 @@ def _stalled_group(
             "queue-stands",
             f"The share group {group_id} has members and a backlog of {backlog}, but made no "
             f"progress in {where} of observation.",
-            "The members are stuck, do not acknowledge records, or take longer than "
+            "The members may be stuck, fail to acknowledge records, or take longer than "
             f"share.record.lock.duration.ms to process a record. Run {describe} to see the "
-            "members.",
+            "members. A share group also stops while its dead-letter topic is unavailable, which "
+            "the brokers report in their logs.",
             (group_id,),
             is_note,
         )
@@ -282,11 +283,12 @@ def _without_members(activity: Activity) -> Iterator[Finding]:
         if not sample.group.members and _is_behind(sample)
     ]
     if idle:
+        commits = any(activity.samples[each][-1].group_type != "share" for each in idle)
         yield Finding(
             "no-members",
             f"Records wait to be read by {named('group', idle)}, but no member is running.",
-            "Start the consumers. If they are already running, they have left the group. "
-            f"{_TOO_SLOW}",
+            "Start the consumers. If they are already running, they have left the group."
+            + (f" {_TOO_SLOW}" if commits else ""),
             tuple(idle),
             is_note=True,
         )

@@ -28,7 +28,6 @@ async def set_up(bootstrap: str) -> dict[str, tuple[str, str]]:
     """Give a group to each kind of topic, and return the problem and the remedy by topic."""
     async with Admin(bootstrap) as admin:
         for name, configs in {
-            "dead": {ENABLE: "true"},
             "dlq.closed": {},
             "dlq.compacted": {ENABLE: "true", "cleanup.policy": "compact"},
             "dlq.right": {ENABLE: "true", "max.message.bytes": "1000"},

@@ -212,12 +212,13 @@ async def test_dead_letters_outlast_an_outage_and_their_workers(queue, world, ca
 
 
 @queue_scenario(simulated="1+3", settings=REPLICATED)
-async def test_removing_the_topic_name_ends_the_retries_and_wakes_workers(queue, world):
+async def test_removing_the_topic_name_ends_the_retries_and_wakes_workers(queue, world, caplog):
     worker = await reject_during_an_outage(queue, world)
     waiting = asyncio.ensure_future(worker.fetch(max_wait_ms=30_000))
     await name_topic(queue, "")
     async with asyncio.timeout(5):
         assert await waiting == [(100, 100, 1)]
+    assert "pending dead letter(s) are discarded" in caplog.text
 
 
 @queue_scenario(simulated="1+3", settings=REPLICATED)

@@ -48,6 +48,10 @@ _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARG
 _DELAYED: Final = (
     "share group %s: %s: %d dead letter(s) cannot be written to %s yet, and will be retried: %s"
 )
+_DISCARDED: Final = (
+    "share group %s: %s: %d pending dead letter(s) are discarded, because the group no longer has "
+    "a dead-letter topic"
+)
 _LOST: Final = (
     "share group %s: %s, offsets %d to %d: archived without a dead letter, because the dead-letter "
     "topic %s cannot be written: %s"
@@ -126,6 +130,7 @@ class DeadLetterWriter:
                     warn_at = now() + _WARN_EVERY_S
                     logger.warning(_DELAYED, group_id, replica.name, _count(failed), topic, error)
             await asyncio.sleep(backoff.next_delay_s())
+        logger.warning(_DISCARDED, group_id, replica.name, _count(failed))
         return _count(failed)
 
     async def _write(
