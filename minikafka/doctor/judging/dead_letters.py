@@ -178,14 +178,16 @@ def _denied(setup: DeadLetterSetup, topic: str, groups: list[str]) -> Iterator[F
             continue
         is_certain = len(denied) == len(principals)
         principal = denied[0] if len(denied) == 1 else "BROKER_PRINCIPAL"
-        grant = ("--allow-principal", principal, "--operation", "Write", "--topic", topic)
+        grant = command(
+            "acls", "add", "--allow-principal", principal, "--operation", "Write", "--topic", topic
+        )
         yield Finding(
             "dead-letter-acl",
             f"The ACLs do not allow {some(denied)} to write to the dead-letter topic {topic}. "
             f"The dead letters of {named('group', groups)} are lost "
             f"{'because' if is_certain else 'if'} the brokers connect to each other as "
             f"{'that principal' if len(denied) == 1 else 'one of those principals'}.",
-            f"Run {command('acls', 'add', *grant)}, and remove any ACL that denies this operation.",
+            f"Run {grant}, and remove any ACL that denies this operation.",
             (topic, *groups),
             is_note=not is_certain,
         )
