@@ -63,7 +63,7 @@ def main() -> int:
         "--steps",
         type=int,
         default=DEFAULT_STEPS,
-        help="try at most this many sizes to find each limit (default: %(default)s)",
+        help="the maximum number of load sizes that each search tries (default: %(default)s)",
     )
     parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
     parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)

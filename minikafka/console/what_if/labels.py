@@ -69,7 +69,7 @@ class LogLabels:
 def uncommitted(
     sent: Iterable[TrackedRecord], committed: Mapping[int, str], high_watermark: int
 ) -> dict[int, str]:
-    """Return the labels of the uncommitted records, keyed by offset.
+    """Return the names that a diagram shows for the records above the high watermark, by offset.
 
     Clients cannot fetch records beyond the high watermark, so the offsets are inferred from what
     the producer has `sent`. An acknowledged record has a known offset. Records that still await an

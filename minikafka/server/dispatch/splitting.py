@@ -68,8 +68,8 @@ def split(struct: Struct, depth: int, weight: int = 1) -> Iterator[Part]:
     """Split a request into smaller requests of about `ELEMENTS_PER_PART` array elements each.
 
     An element that is too large for one request is split too, down to `depth` levels of arrays.
-    Each element counts as `weight` elements. For every 256 characters in a struct's string fields,
-    that struct and each element inside it count as one element more.
+    Each element adds `weight` to the size of its request. Long strings raise that weight: every 256
+    characters in a struct's string fields add one to the weight of the struct and of its elements.
     """
     weight += _string_weight(struct)
     arrays = arrays_of(struct)

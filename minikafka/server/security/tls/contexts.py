@@ -55,7 +55,9 @@ class SslContexts:
         return context
 
     def require_enabled_suite(self, tls: ssl.SSLObject) -> None:
-        """Raise `HandshakeRefused` if a handshake selected a cipher suite that is not listed."""
+        """Raise `HandshakeRefused` if a handshake selected a TLS 1.3 cipher suite that
+        `ssl.cipher.suites` does not list.
+        """
         name, _, _ = tls.cipher() or ("", "", 0)
         if name in self.suites.excluded_of_tls_13:
             raise HandshakeRefused(f"the cipher suite {name} is not in ssl.cipher.suites")

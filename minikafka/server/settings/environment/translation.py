@@ -50,6 +50,7 @@ class Sources(NamedTuple):
 
     Attributes:
         file: The settings in the properties file, or None if no file was given.
+        overrides: The settings that were given on the command line.
         defaults: The defaults that command-line options such as `--dev` imply.
         stores: The key store and trust store settings from the variables in `STORE_VARIABLES`.
         missing_stores: The text `VARIABLE=PATH` for each such setting whose file does not exist.

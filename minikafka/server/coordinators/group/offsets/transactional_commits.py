@@ -81,7 +81,8 @@ def commit(
 def _topic_ids(state: GroupsState, request: TxnOffsetCommitRequest) -> dict[str, UUID]:
     """Return the id of each topic of the request, by name.
 
-    A topic may have been deleted or recreated while the broker was verifying the transaction.
+    Raises UNKNOWN_TOPIC_ID or UNKNOWN_TOPIC_OR_PARTITION if a topic was deleted or recreated while
+    the broker was verifying the producer's transaction with the transaction coordinator.
     """
     ids = state.topics.ids([topic.name for topic in request.topics])
     for topic in request.topics:
