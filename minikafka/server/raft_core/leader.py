@@ -236,7 +236,8 @@ class Leader:
         """Return where the replica's log diverges, or None if it is a prefix of the leader's log.
 
         The result is the largest local epoch that does not exceed the replica's last epoch, and the
-        end offset of that epoch.
+        end offset of that epoch. If there is no such epoch, the logs diverge at their start, which
+        counts as the end of epoch 0.
         """
         if requested.fetch_offset == 0 and requested.last_fetched_epoch == 0:
             return None
@@ -246,7 +247,8 @@ class Leader:
             end_offset = max(end_offset, quorum.log.log_end_offset)
         if epoch == requested.last_fetched_epoch and requested.fetch_offset <= end_offset:
             return None
-        return epoch, end_offset
+        # Apache Kafka ignores a negative epoch, and would repeat the same fetch forever.
+        return max(epoch, 0), end_offset
 
     def _fetch_response(
         self,

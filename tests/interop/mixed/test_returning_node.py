@@ -1,4 +1,4 @@
-"""A node that rejoins an Apache Kafka quorum recognizes its own metadata history (ADR 39)."""
+"""A node rejoins a quorum that the other software leads, and reconciles its metadata log."""
 
 from pathlib import Path
 
@@ -6,12 +6,14 @@ from harness.broker import Software, listener_settings, target
 from harness.cluster import RunningCluster
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.server.raft_core.election_state import ElectionState
+from minikafka.server.raft_core.voters import Voter, VoterSet
 
 SNAPSHOTS = "__cluster_metadata-0/*[1-9]*.checkpoint"
 
 
 def test_node_rejoins_when_the_leaders_oldest_snapshot_has_a_later_epoch(tmp_path: Path) -> None:
-    """In this case Apache Kafka offers a snapshot, although its log is complete."""
+    """In this case Apache Kafka offers a snapshot, although its log is complete (ADR 39)."""
     cluster = RunningCluster(tmp_path, software=[Software.APACHE, target()], first_id=1)
     leader, returning = cluster.nodes
     quorum = {"controller.quorum.voters": leader.as_voter}
@@ -25,3 +27,26 @@ def test_node_rejoins_when_the_leaders_oldest_snapshot_has_a_later_epoch(tmp_pat
         cluster.until("a snapshot", lambda: any(leader.log_dir.glob(SNAPSHOTS)))
         returning.start()
         assert cluster.metadata("kept", among=[returning]).topics[0].error_code == ErrorCode.NONE
+
+
+def test_kafka_discards_records_that_precede_the_leaders_first_epoch(tmp_path: Path) -> None:
+    """Apache Kafka has such records if it was deposed as a new quorum's first leader."""
+    cluster = RunningCluster(tmp_path, software=[target(), Software.APACHE], first_id=1)
+    leader, deposed = cluster.nodes
+    cluster.format()
+    try:
+        deposed.configure({"controller.quorum.voters": deposed.as_voter})
+        deposed.start()
+        deposed.kill()
+        metadata_log = leader.log_dir / "__cluster_metadata-0"
+        metadata_log.mkdir(exist_ok=True)
+        later_epoch = ElectionState(epoch=5).encode(0, VoterSet([Voter(leader.node_id)]))
+        (metadata_log / "quorum-state").write_bytes(later_epoch)
+        quorum = {"controller.quorum.voters": leader.as_voter}
+        leader.configure(quorum)
+        deposed.configure(quorum | listener_settings(deposed, roles="broker"))
+        cluster.start(timeout_s=60)
+        cluster.create_topic("new", replicas=2)
+        assert cluster.metadata("new", among=[deposed]).topics[0].error_code == ErrorCode.NONE
+    finally:
+        cluster.kill()

@@ -137,6 +137,18 @@ def test_earlier_records_commit_with_the_first_record_of_the_new_epoch() -> None
     assert committed.high_watermark == 11
 
 
+def test_replica_whose_records_precede_the_first_epoch_must_truncate_them_all() -> None:
+    """Apache Kafka ignores a negative diverging epoch, and would repeat its fetch forever."""
+    log = Log()
+    node = make(log, state=ElectionState(epoch=2))
+    step(node, log, Started())
+    limits = {"high_watermark": -1, "max_wait_ms": 0, "max_bytes": 1}
+    fetch = fetch_request(None, (2, NO_DIRECTORY), epoch=3, offset=1, last_epoch=2, **limits)
+    (response,) = node.step(RequestReceived("token", fetch), 0).send
+    diverging = response.message.responses[0].partitions[0].diverging_epoch
+    assert (diverging.epoch, diverging.end_offset) == (0, 0)
+
+
 def test_lost_quorum_state_does_not_reuse_an_epoch() -> None:
     log = Log(log_end_offset=10, last_epoch=7)
     node = make(log)
