@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from harness.broker import Software, listener_settings, target
 from harness.cluster import RunningCluster
 
@@ -10,6 +11,11 @@ from minikafka.server.raft_core.election_state import ElectionState
 from minikafka.server.raft_core.voters import Voter, VoterSet
 
 SNAPSHOTS = "__cluster_metadata-0/*[1-9]*.checkpoint"
+TRIMMING = {
+    "metadata.log.max.snapshot.interval.ms": "1000",
+    "metadata.log.segment.ms": "1000",
+    "metadata.max.retention.bytes": "1",
+}
 
 
 def test_node_rejoins_when_the_leaders_oldest_snapshot_has_a_later_epoch(tmp_path: Path) -> None:
@@ -50,3 +56,31 @@ def test_kafka_discards_records_that_precede_the_leaders_first_epoch(tmp_path: P
         assert cluster.metadata("new", among=[deposed]).topics[0].error_code == ErrorCode.NONE
     finally:
         cluster.kill()
+
+
+@pytest.mark.parametrize("ours_leads", [True, False], ids=["ours-leads", "apache-leads"])
+def test_node_that_missed_trimmed_records_installs_the_leaders_snapshot(
+    tmp_path: Path, ours_leads: bool
+) -> None:
+    software = [target(), Software.APACHE] if ours_leads else [Software.APACHE, target()]
+    cluster = RunningCluster(tmp_path, software=software, first_id=1)
+    leader, returning = cluster.nodes
+    # A small limit makes the returning node fetch the snapshot in several parts.
+    shared = {
+        "controller.quorum.voters": leader.as_voter,
+        "controller.quorum.fetch.snapshot.max.bytes": "512",
+    }
+    leader.configure(shared | TRIMMING)
+    returning.configure(shared | listener_settings(returning, roles="broker"))
+    with cluster:
+        returning.kill()
+        known_offset = cluster.quorum().high_watermark
+        cluster.create_topic("missed", assignment=[[leader.node_id]] * 20)
+
+        def log_start_offset() -> int:
+            return min(int(each.stem) for each in leader.log_dir.glob("__cluster_metadata-0/*.log"))
+
+        cluster.until("a trimmed log", lambda: log_start_offset() > known_offset, timeout_s=150)
+        cluster.start()
+        assert any(returning.log_dir.glob(SNAPSHOTS))
+        assert len(cluster.metadata("missed", among=[returning]).topics[0].partitions) == 20
