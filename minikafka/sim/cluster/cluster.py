@@ -45,7 +45,7 @@ class ClusterOutcome(NamedTuple):
     """The result of one simulation run, including the guarantees that were violated.
 
     `digest` is a checksum of all events. It is the same whenever the same seed runs on the same
-    code.
+    code and Python version.
     """
 
     seed: int
