@@ -5,12 +5,13 @@
 | `minikafka -b HOST topics list`, `topics -b HOST list` | `topics list -b HOST` |
 | `consume -t T`, `consume --topic T`, `topics describe --topic T` | `T` as a positional argument |
 | `topics --create …`, `--list`, `--describe`, `--alter`, `--delete` | the action of that name |
-| `--before -7d` | `--before=-7d` |
+| `--before -7d`, `--cluster-id -K62…` | `--before=-7d`, `--cluster-id=-K62…` |
 | `acls --add …`, `--list`, `--remove` | the action of that name |
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Final
 
@@ -23,6 +24,7 @@ _TOPIC_OPTIONS: Final = {
     "partitions": ("--topic",),
 }
 _TIME_OPTIONS: Final = ("-t", "--time", "--before", "--to-datetime", "--since", "--until")
+_CLUSTER_ID_OPTIONS: Final = {"storage": ("-t", "--cluster-id"), "doctor": ("--cluster-id",)}
 _ACTIONS: Final = {
     "topics": ("--list", "--describe", "--create", "--alter", "--delete"),
     "acls": ("--list", "--add", "--remove"),
@@ -55,8 +57,8 @@ def normalize_arguments(tool: str, words: Sequence[str]) -> list[str]:
     found: list[str] = []
     for word in words:
         option, equals, value = word.partition("=")
-        if found and found[-1] in _TIME_OPTIONS and word.startswith("-") and word[1:2].isdecimal():
-            # Otherwise argparse would treat the negative value as an option.
+        if found and _is_value_with_dash(tool, found[-1], word):
+            # Otherwise argparse would treat the value as an option.
             found[-1] += f"={word}"
         elif option not in _TOPIC_OPTIONS.get(tool, ()):
             found.append(word)
@@ -67,3 +69,10 @@ def normalize_arguments(tool: str, words: Sequence[str]) -> list[str]:
             found.remove(action)
             return [action.removeprefix("--"), *found]
     return move_connection_options_last(found)
+
+
+def _is_value_with_dash(tool: str, option: str, word: str) -> bool:
+    """Return whether `word` is the value of `option` although it starts with a dash."""
+    if option in _CLUSTER_ID_OPTIONS.get(tool, ()) and re.fullmatch(r"-[\w-]{21}", word):
+        return True
+    return option in _TIME_OPTIONS and word.startswith("-") and word[1:2].isdecimal()

@@ -47,7 +47,7 @@ class Node(RunningBroker):
 
         `voters` lists the initial controllers of a dynamic quorum.
         """
-        arguments = ["format", "--cluster-id", cluster_id, "--config", str(self.properties_file)]
+        arguments = ["format", f"--cluster-id={cluster_id}", "--config", str(self.properties_file)]
         arguments += options
         if apache.VERSION != apache.REFERENCE and "--release-version" not in options:
             # An older Apache Kafka cannot join a cluster that has minikafka's default levels.

@@ -81,6 +81,13 @@ def test_static_voter_is_formatted(tmp_path: Path, capfd: pytest.CaptureFixture[
     assert f"Found metadata: {{cluster.id={CLUSTER}, directory.id=" in capfd.readouterr().out
 
 
+@pytest.mark.parametrize("option", ["-t", "--cluster-id"])
+def test_cluster_id_may_start_with_a_dash(tmp_path: Path, option: str) -> None:
+    node, cluster_id = Node(tmp_path, STATIC), "-K62frdyWP-aHkGauCAG3w"
+    assert main(["storage", "format", option, cluster_id, "-c", str(node.file)]) == 0
+    assert node.meta().cluster_id == cluster_id
+
+
 def test_formatted_directories_are_not_changed(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:

@@ -31,6 +31,10 @@ def test_nodes_with_the_same_voters_derive_the_same_cluster() -> None:
     assert derived_cluster_id(one) != derived_cluster_id(parse_voters("1@a:9093,2@b:9094"))
 
 
+def test_derived_id_is_the_same_in_every_version_even_with_a_leading_dash() -> None:
+    assert derived_cluster_id(parse_voters("1@a:9031,2@b:9031")) == "-K62frdyWP-aHkGauCAG3w"
+
+
 async def test_cluster_id_is_fetched_from_a_running_controller(
     stage: ControllerStage, tmp_path: Path
 ) -> None:
