@@ -110,8 +110,8 @@ async def _check_levels(
 def derived_cluster_id(voters: Sequence[Voter]) -> str:
     """Return a cluster id that depends only on the set of voters, regardless of their order.
 
-    One id in 64 starts with a dash, which Kafka's random ids avoid. The derivation must not change
-    all the same, because a voter that has lost its disk derives the id of its existing cluster.
+    One id in 64 starts with a dash, which Kafka's random ids avoid. Even so, the derivation must
+    not change, because a voter that has lost its disk derives the id of its existing cluster.
     """
     text = ",".join(f"{voter.id}@{voter.host}:{voter.port}" for voter in sorted(voters))
     return uuid_text(uuid5(_VOTERS_NAMESPACE, text))
