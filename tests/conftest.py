@@ -3,6 +3,9 @@
 import gc
 from itertools import chain, zip_longest
 
+import pytest
+from harness.descriptors import closing_disks
+
 
 def pytest_configure(config):
     gc.set_threshold(20_000, 10, 10)
@@ -39,3 +42,10 @@ def pytest_collection_finish(session):
         find(strategies.booleans(), bool, settings=settings(database=None))
     gc.collect()
     gc.freeze()
+
+
+@pytest.fixture
+def abandoned_files():
+    """Close the log files and directory locks that a test deliberately leaves open."""
+    with closing_disks():
+        yield

@@ -1,0 +1,50 @@
+"""Lists this process's file descriptors, and closes the files that a test has abandoned."""
+
+import os
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from minikafka.runtime.local_disk import LocalDisk, LocalLock
+
+
+def open_descriptors() -> dict[int, os.stat_result]:
+    """Return the status of each open descriptor. On Windows, the result is empty."""
+    found = {}
+    for path in Path("/dev/fd").glob("*"):
+        with suppress(OSError):  # The listing includes its own descriptor, which is closed by now.
+            found[int(path.name)] = os.fstat(int(path.name))
+    return found
+
+
+@contextmanager
+def closing_disks() -> Iterator[None]:
+    """On exit, close the files and locks of every `LocalDisk` that was created in the block.
+
+    Tests imitate a crash by abandoning an open log. This function does what the operating system
+    would do after the crash: it closes the descriptors and writes nothing.
+    """
+    create, lock = LocalDisk.__init__, LocalDisk.lock
+
+    def create_and_remember(disk: LocalDisk, *arguments: Any, **options: Any) -> None:
+        create(disk, *arguments, **options)
+        stack.callback(_close, disk)
+
+    def lock_and_remember(disk: LocalDisk, path: str) -> LocalLock:
+        held = lock(disk, path)
+        stack.callback(held.release)
+        return held
+
+    with ExitStack() as stack, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(LocalDisk, "__init__", create_and_remember)
+        patch.setattr(LocalDisk, "lock", lock_and_remember)
+        yield
+
+
+def _close(disk: LocalDisk) -> None:
+    disk.close()
+    for file in list(disk._held.open):
+        file.close_descriptor()
