@@ -21,6 +21,7 @@ from time import sleep
 
 from minikafka.runtime.descriptors import descriptor_shares, lacks_descriptors
 from minikafka.runtime.disk import FileStatus
+from minikafka.runtime.disk_calls import DiskCalls
 from minikafka.runtime.held_files import HeldFiles
 from minikafka.runtime.local_file import InThread, LocalFile, OpenFiles, sync_if_exists
 from minikafka.runtime.system import (
@@ -110,7 +111,8 @@ class LocalDisk:
     `name` is used in thread names. At most `open_files_max` files are kept open, by default the
     process's budget for log files. `lender` is another instance whose files are closed first when
     the process runs out of descriptors. If `durable` is false, every fsync is skipped, which suits
-    data that does not have to survive a machine crash.
+    data that does not have to survive a machine crash. `calls` lists what the worker threads are
+    waiting for.
     """
 
     def __init__(
@@ -127,12 +129,13 @@ class LocalDisk:
         def free_descriptor() -> None:
             self._open_files.free_descriptor()
 
+        self.calls = DiskCalls()
         self._durable = durable
         self._flusher = _Thread(f"minikafka-{name}", free_descriptor)
         self._remover = _Thread(f"minikafka-{name}-removal", free_descriptor)
         self._sync_in_thread: InThread = self.in_thread if durable else lambda *_: yield_to_loop()
         self._held: HeldFiles[LocalFile] = HeldFiles(self._flusher.close)
-        self._open_files = OpenFiles(open_files_max, self._sync_in_thread, self._held)
+        self._open_files = OpenFiles(open_files_max, self._sync_in_thread, self._held, self.calls)
         self._new_file: Callable[[str, int], LocalFile] = partial(LocalFile, self._open_files)
         self._open_files.lender = (lender or self)._open_files
         self._with_descriptor = self._open_files.with_descriptor
@@ -172,7 +175,7 @@ class LocalDisk:
         """Replace a file's contents atomically in a worker thread, and flush the file to disk
         unless fsync is disabled.
         """
-        await self.in_thread(self._replace_durably, path, data)
+        await self.in_thread(self.calls.run, "replace", path, self._replace_durably, path, data)
 
     # -- names ----------------------------------------------------------------------------------
 
@@ -228,18 +231,18 @@ class LocalDisk:
     # -- durability -----------------------------------------------------------------------------
 
     async def fsync_dir(self, path: str) -> None:
-        await self._sync_in_thread(sync_path, path)
+        await self._sync_in_thread(self.calls.run, "flush", path, sync_path, path)
 
     def fsync_dir_now(self, path: str) -> None:
         if self._durable:
             self._with_descriptor(sync_path, path)
 
     async def sync_paths(self, paths: Sequence[str]) -> None:
-        await self._sync_in_thread(_sync_paths, tuple(paths))
+        await self._sync_in_thread(_sync_paths, self.calls, tuple(paths))
 
     def sync_paths_now(self, paths: Sequence[str]) -> None:
         if self._durable:
-            self._with_descriptor(_sync_paths, tuple(paths))
+            self._with_descriptor(_sync_paths, self.calls, tuple(paths))
 
     async def remove(self, paths: Sequence[str]) -> None:
         """Remove files and directory trees in a worker thread.
@@ -248,7 +251,7 @@ class LocalDisk:
         the removal.
         """
         await self._flusher.run(lambda: None)
-        remove = partial(self._remover.run, remove_paths, tuple(paths))
+        remove = partial(self._remover.run, _remove_each, self.calls, tuple(paths))
         await self._held.remove_in_background(paths, remove)
 
     async def in_thread(self, work: Callable[..., None], *arguments: object) -> None:
@@ -279,18 +282,27 @@ def _read_bytes(path: str) -> bytes:
         os.close(fd)
 
 
-def _sync_paths(paths: tuple[str, ...]) -> None:
+def _sync_paths(calls: DiskCalls, paths: tuple[str, ...]) -> None:
+    def flush(path: str) -> None:
+        calls.run("flush", path, sync_if_exists, path)
+
     directories = sorted({os.path.dirname(path) for path in paths})
     if len(paths) < _SYNC_ALL_FROM:
         for path in (*paths, *directories):
-            sync_if_exists(path)
+            flush(path)
         return
     from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
 
-    start_syncing_everything()  # It reports no errors, so each file still needs an fsync.
+    # sync(2) reports no errors, so each file still needs an fsync.
+    calls.run("flush", paths[0], start_syncing_everything)
     with ThreadPoolExecutor(_SYNCS_AT_ONCE, thread_name_prefix="minikafka-sync") as pool:
         for every in (paths, directories):
-            list(pool.map(sync_if_exists, every))  # This raises the first error.
+            list(pool.map(flush, every))  # This raises the first error.
+
+
+def _remove_each(calls: DiskCalls, paths: tuple[str, ...]) -> None:
+    for path in paths:
+        calls.run("remove", path, remove_paths, (path,))
 
 
 def remove_paths(paths: tuple[str, ...]) -> None:

@@ -11,12 +11,14 @@ import errno
 import os
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from operator import attrgetter
 from typing import TypeVar
 
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
+from minikafka.runtime.disk_calls import DiskCalls
 from minikafka.runtime.held_files import HeldFiles
 from minikafka.runtime.preallocation import FROM_BYTES, preallocate
 from minikafka.runtime.system import (
@@ -51,9 +53,12 @@ class OpenFiles:
     tries to close a descriptor of `lender`, and then one of its own.
     """
 
-    __slots__ = ("_files", "_limit", "held", "in_thread", "lender")
+    __slots__ = ("_files", "_limit", "calls", "held", "in_thread", "lender")
 
-    def __init__(self, limit: int, in_thread: InThread, held: "HeldFiles[LocalFile]") -> None:
+    def __init__(
+        self, limit: int, in_thread: InThread, held: "HeldFiles[LocalFile]", calls: DiskCalls
+    ) -> None:
+        self.calls = calls
         self.held = held
         self._files = held.open
         self._limit = limit
@@ -228,18 +233,19 @@ class LocalFile:
         """Flush the file's data to disk in a worker thread. The file's descriptor stays open until
         the flush ends.
         """
+        flush = partial(self._open_files.calls.run, "flush", self.path)
         try:
             fd = self.fileno()
         except OSError as error:
             if not lacks_descriptors(error):
                 raise
             # The worker thread waits until a descriptor is available.
-            await self._open_files.in_thread(sync_if_exists, self.path)
+            await self._open_files.in_thread(flush, sync_if_exists, self.path)
             return
         self._pins += 1
         self.flush_count += 1
         try:
-            await self._open_files.in_thread(sync_data, fd)
+            await self._open_files.in_thread(flush, sync_data, fd)
         finally:
             self.flush_count -= 1
             self.unpin()
