@@ -3,6 +3,7 @@
 The implementations take turns, one round at a time, so that all run under the same conditions.
 """
 
+import shutil
 import sys
 import time
 from abc import ABC, abstractmethod
@@ -14,7 +15,7 @@ from typing import Generic
 
 from harness.broker import PROJECT, RunningBroker, Software
 
-from bench.scenario import BaseScenario, Brokers, Figures
+from bench.scenario import BaseScenario, Brokers, Figures, ReportedScenario
 from minikafka.experiments.lab import machine_memory
 from minikafka.experiments.lab.meters import Stopwatch
 
@@ -84,7 +85,14 @@ class Comparison(ABC, Generic[Brokers]):
         self.rounds = rounds
         self.directory = directory
         self.results: Results = defaultdict(lambda: defaultdict(list))
+        self.current = ""
+        """The name of the scenario that is running, or that ran last."""
         self._started = time.perf_counter()
+
+    def has_finished(self, scenario: ReportedScenario) -> bool:
+        """Return whether every implementation has run all rounds of `scenario`."""
+        rounds = self.results[scenario.name]
+        return all(len(rounds[name]) == self.rounds for name in self.contestants)
 
     @abstractmethod
     def _running(
@@ -114,6 +122,7 @@ class Comparison(ABC, Generic[Brokers]):
                     for scenario in scenarios:
                         self._floor_round(scenario)
                     continue
+                self.current = scenarios[0].name
                 directory = self.directory / f"{scenarios[0].name}-{name}-{number}"
                 with self._running(name, directory, scenarios) as brokers:
                     for scenario in scenarios:
@@ -124,6 +133,7 @@ class Comparison(ABC, Generic[Brokers]):
 
         While one implementation is measured, the brokers of the other implementations are idle.
         """
+        self.current = scenarios[0].name
         with ExitStack() as stack:
             running = {
                 name: stack.enter_context(
@@ -132,6 +142,7 @@ class Comparison(ABC, Generic[Brokers]):
                 for name in self.contestants
             }
             for scenario in scenarios:
+                self.current = scenario.name
                 for name, brokers in running.items():
                     scenario.prepare(brokers)
                     self._warm_up(scenario, name, brokers, is_first=scenario is scenarios[0])
@@ -177,11 +188,13 @@ class Comparison(ABC, Generic[Brokers]):
     def _floor_round(self, scenario: BaseScenario[Brokers]) -> None:
         if type(scenario).run_floor is BaseScenario.run_floor:
             return  # The scenario has no floor, and touching memory would waste a second.
+        self.current = scenario.name
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
         if (figures := scenario.run_floor(self.directory)) is not None:
             self.results[scenario.name][FLOOR].append(figures)
 
     def _round(self, scenario: BaseScenario[Brokers], name: str, brokers: Brokers) -> None:
+        self.current = scenario.name
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
         figures = scenario.run(brokers)
         self.results[scenario.name][name].append(figures)
@@ -227,6 +240,7 @@ class BrokerComparison(Comparison[RunningBroker]):
             yield broker
         finally:
             broker.kill()
+            shutil.rmtree(directory)
 
     def _pids(self, brokers: RunningBroker) -> list[int]:
         return [brokers.pid]

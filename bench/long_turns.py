@@ -12,7 +12,7 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -20,6 +20,7 @@ from tempfile import TemporaryDirectory
 from harness.broker import free_port
 from harness.peer import NOW_MS, Peer, Topic, batch_of, fetch_request, framed
 
+from bench.command_line import run_main, suite_parser
 from bench.storage.traffic import produce_when_ready
 from minikafka.protocol.messages import (
     consumer_group_describe,
@@ -336,12 +337,24 @@ def many_segments(directory: str, count: int) -> float:
         return broker.worst_ms
 
 
-def main() -> int:
+PARTS = {
+    "groups": many_groups,
+    "partitions": many_partitions,
+    "segments": many_segments,
+    "changed-partitions": bulk_partition_changes,
+}
+
+
+def scenario_names() -> list[str]:
+    return list(PARTS)
+
+
+def main(words: Sequence[str]) -> int:
     """Run the benchmark and return the exit status.
 
     A part of the benchmark is skipped if its size is set to 0 on the command line.
     """
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = suite_parser("bench.long_turns", __doc__, scenario_names())
     parser.add_argument("--groups", type=int, default=100_000, help="number of groups; 0 skips")
     parser.add_argument("--partitions", type=int, default=10_000, help="number of topics; 0 skips")
     parser.add_argument("--segments", type=int, default=10_000, help="number of segments; 0 skips")
@@ -352,24 +365,22 @@ def main() -> int:
         help="number of partitions that change at once; 0 skips this part",
     )
     parser.add_argument("--serve", nargs="+", help=argparse.SUPPRESS)
-    options = parser.parse_args()
+    options = parser.parse_args(words)
     if options.serve:
         directory, *settings = options.serve
         return serve(directory, dict(each.split("=", 1) for each in settings))
+    # This module is also the measured broker, whose garbage collector should have no extra work.
+    from bench.running import measuring
+
     worst_ms = 0.0
-    parts = {
-        "groups": many_groups,
-        "partitions": many_partitions,
-        "segments": many_segments,
-        "changed_partitions": bulk_partition_changes,
-    }
-    for name, part in parts.items():
-        if count := getattr(options, name):
-            print(f"{count:,} {name.replace('_', ' ')}", flush=True)
-            with TemporaryDirectory() as directory:
-                worst_ms = max(worst_ms, part(directory, count))
+    with measuring(options.directory) as scratch:
+        for name in options.only or PARTS:
+            if count := getattr(options, name.replace("-", "_")):
+                print(f"{count:,} {name.replace('-', ' ')}", flush=True)
+                with TemporaryDirectory(dir=scratch) as directory:
+                    worst_ms = max(worst_ms, PARTS[name](directory, count))
     return int(worst_ms > TARGET_MS)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_main(main)

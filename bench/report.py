@@ -17,7 +17,6 @@ from bench import RESULTS
 from bench.comparison import BASELINE, FLOOR, Results
 from bench.scenario import Figure, Figures, ReportedScenario
 from minikafka.experiments.lab.meters import cpu_model
-from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.table import Table, text_table
 
 
@@ -111,15 +110,6 @@ def table(scenarios: Sequence[ReportedScenario], results: Results, names: Sequen
     not be empty.
     """
     return text_table(rows(scenarios, results, names))
-
-
-def print_and_save(
-    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str], prefix: str = ""
-) -> None:
-    """Print the table of results, and save all rounds in a JSON file named with `prefix`."""
-    print(table_markdown(table(scenarios, results, names)))
-    path = write_json(scenarios, results, names, prefix)
-    print(f"\n{closing_line(len(results[scenarios[0].name][names[0]]), path)}")
 
 
 def closing_line(rounds: int, path: Path) -> str:

@@ -5,15 +5,6 @@ from functools import partial
 from bench.everyday.clients import FranzGo, Librdkafka, PerfTest, PythonClients
 from bench.everyday.load import Load
 
-GROUP = "everyday"
-"""The value of the benchmark's `--only` option that selects all workloads that real clients
-generate, except those with TLS.
-"""
-TLS = "tls"
-"""The name prefix of the benchmark workloads that use TLS. They run only when `--only` selects
-them.
-"""
-
 _ORDERS = FranzGo(4, 3, records_per_s=10_000)
 _SERVICES = FranzGo(120, 80, records_per_s=2_000, time_first_records=True)
 _BULK = FranzGo(1, 0, records=1_200_000)

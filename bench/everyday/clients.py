@@ -15,6 +15,7 @@ from harness.broker import PROJECT
 from harness.cluster import RunningCluster
 
 from bench.cluster.scenario import pids_of
+from bench.command_line import not_installed
 from bench.everyday.rounds import (
     EndOffsets,
     Outcome,
@@ -129,7 +130,7 @@ class PythonClients:
 
     def install(self) -> str | None:
         missing = [name for name in ("confluent_kafka", "aiokafka") if not find_spec(name)]
-        return f"{' and '.join(missing)} cannot be imported" if missing else None
+        return not_installed(missing[0]) if missing else None
 
     def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
         name = f"round-{time.time_ns()}"
@@ -154,7 +155,7 @@ class Librdkafka:
         return self.records * _MEAN_RECORD_BYTES
 
     def install(self) -> str | None:
-        return None if find_spec("confluent_kafka") else "confluent-kafka is not installed"
+        return None if find_spec("confluent_kafka") else not_installed("confluent_kafka")
 
     def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
         (topic,) = topics

@@ -1,18 +1,14 @@
 """Find the highest rate, and the most partitions and clients, with which one node keeps up."""
 
-import argparse
-import resource
 import sys
-import tempfile
-from pathlib import Path
+from collections.abc import Sequence
 
-from bench import report
-from bench.__main__ import BASELINE_HELP, DIRECTORY_HELP, ONLY_HELP, ROUNDS_HELP, contestants
 from bench.cluster.comparison import ClusterComparison
+from bench.command_line import run_main, suite_parser
 from bench.everyday.clients import FranzGo, PythonClients
 from bench.everyday.load import Load
 from bench.limits.search import DEFAULT_STEPS, Limit
-from minikafka.experiments.runner import interrupt_on_termination
+from bench.running import contestants, reported_run
 
 _STEP_S = 2.0
 
@@ -46,13 +42,12 @@ def all_limits() -> list[Limit]:
     ]
 
 
-def main() -> int:
-    limits = all_limits()
-    parser = argparse.ArgumentParser(prog="python -m bench.limits", description=__doc__)
-    parser.add_argument("--rounds", type=int, default=1, help=ROUNDS_HELP)
-    parser.add_argument(
-        "--only", action="append", choices=[each.name for each in limits], help=ONLY_HELP
-    )
+def scenario_names() -> list[str]:
+    return [each.name for each in all_limits()]
+
+
+def main(words: Sequence[str]) -> int:
+    parser = suite_parser("bench.limits", __doc__, scenario_names())
     parser.add_argument(
         "--first",
         type=int,
@@ -65,28 +60,18 @@ def main() -> int:
         default=DEFAULT_STEPS,
         help="the maximum number of load sizes that each search tries (default: %(default)s)",
     )
-    parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
-    parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)
-    options = parser.parse_args()
-    chosen = [each for each in limits if not options.only or each.name in options.only]
+    options = parser.parse_args(words)
+    chosen = [each for each in all_limits() if not options.only or each.name in options.only]
     for each in chosen:
         each.first, each.steps = options.first or each.first, options.steps
         if (problem := each.load_of(each.first).client.install()) is not None:
             sys.exit(f"Cannot run {each.name} because {problem}.")
-    _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     competing = contestants("minikafka", "none", options.baseline)
-    with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
-        comparison = ClusterComparison(competing, options.rounds, Path(scratch), options.baseline)
+    with reported_run(competing, options, "limits-") as run:
         for each in chosen:
-            comparison.run([each])  # Each search starts with a new node.
-    report.print_and_save(chosen, comparison.results, list(competing), prefix="limits-")
-    return 0
+            run.measure(ClusterComparison, [each])  # Each search starts with a new node.
+    return run.exit_status()
 
 
 if __name__ == "__main__":
-    try:
-        with interrupt_on_termination():
-            sys.exit(main())
-    except KeyboardInterrupt:
-        sys.exit(130)
+    run_main(main)

@@ -94,4 +94,6 @@ def _one_round(load: Load, cluster: RunningCluster) -> Figures:
         machine_memory.touch(load.new_memory_bytes, cluster.nodes[0].directory.parent)
         return load.run(cluster)
     finally:
-        load.finish(cluster)
+        # Ctrl-C also stops the node, which then cannot delete the topics.
+        if not isinstance(sys.exception(), KeyboardInterrupt):
+            load.finish(cluster)

@@ -1,14 +1,16 @@
 """Compare everyday loads with metrics enabled but not scraped, and with metrics disabled."""
 
-import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 from harness.broker import Software
 from harness.cluster import RunningCluster
 
 from bench.cluster.comparison import ClusterComparison
+from bench.command_line import run_main
 from bench.everyday import secured_loads
 from bench.everyday.feature_cost import run_feature_cost
+from bench.everyday.load import Load
 
 WITH_METRICS = "with metrics"
 CONTESTANTS = {WITH_METRICS: Software.MINIKAFKA, "without": Software.MINIKAFKA}
@@ -24,6 +26,19 @@ class MetricsComparison(ClusterComparison):
         return super()._cluster(name, directory, node_count, settings | own)
 
 
+def all_scenarios() -> list[Load]:
+    return secured_loads("metrics", 1.02)
+
+
+def scenario_names() -> list[str]:
+    return [each.name for each in all_scenarios()]
+
+
+def main(words: Sequence[str]) -> int:
+    return run_feature_cost(
+        "metrics", __doc__, all_scenarios(), MetricsComparison, CONTESTANTS, words, rounds=5
+    )
+
+
 if __name__ == "__main__":
-    loads = secured_loads("metrics", 1.02)
-    sys.exit(run_feature_cost("metrics", __doc__, loads, MetricsComparison, CONTESTANTS, rounds=5))
+    run_main(main)

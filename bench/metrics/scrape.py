@@ -1,15 +1,15 @@
 """Measures how long a metrics scrape of 10,000 partitions and 100,000 groups delays clients."""
 
-import sys
-import tempfile
+from collections.abc import Sequence
 from functools import partial
-from pathlib import Path
 
 from harness.broker import RunningBroker, Software, free_port
 from harness.metrics import get
 from harness.waiting import wait_until
 
+from bench.command_line import run_main, suite_parser
 from bench.coordinators.traffic import GROUP, find_coordinator
+from bench.running import measuring
 from bench.storage.bystander import bystander
 from bench.storage.traffic import TIMEOUT_S, connect
 from minikafka.experiments.lab.meters import Stopwatch
@@ -23,17 +23,18 @@ _SCRAPES = 3
 _PIPELINED = 500
 
 
-def main() -> int:
+def main(words: Sequence[str]) -> int:
     """Scrape the metrics of a broker with many partitions and groups three times, and print how
     long another client had to wait.
 
     Return exit status 1 if one of that client's requests took more than 20 ms, or else 0.
     """
+    options = suite_parser("bench.metrics.scrape", __doc__).parse_args(words)
     port = free_port()
     settings = {"minikafka.metrics.port": str(port), "offsets.topic.num.partitions": "50"}
     with (
-        tempfile.TemporaryDirectory(prefix="minikafka-bench-") as scratch,
-        RunningBroker(Path(scratch), settings, Software.MINIKAFKA) as broker,
+        measuring(options.directory) as scratch,
+        RunningBroker(scratch, settings, Software.MINIKAFKA) as broker,
     ):
         _fill(broker)
         longest_ms = [_scrape(broker, f"{broker.host}:{port}") for _ in range(_SCRAPES)]
@@ -81,4 +82,4 @@ def _scrape(broker: RunningBroker, address: str) -> float:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_main(main)

@@ -11,7 +11,6 @@ from pathlib import Path
 
 from crc32c import crc32c
 from harness.broker import RunningBroker
-from harness.contents import Written, produce
 from harness.peer import Peer
 
 from bench import client, floor, frames
@@ -147,19 +146,22 @@ class Compaction(Scenario):
         }
 
     @cached_property
-    def _written(self) -> list[Written]:
+    def _written(self) -> list[tuple[bytes, bytes]]:
         draw, size = random.Random(0), self.record_bytes
         sizes = range(size // 2, size * 3 // 2) if self.varied else [size]
         widths = range(8, 33) if self.varied else [8]
         values = [draw.randbytes(each) for each in sizes]
         keys = [b"key-%0*d" % (draw.choice(widths), number) for number in range(self.keys)]
-        return [Written(draw.choice(keys), draw.choice(values)) for _ in range(self.records)]
+        return [(draw.choice(keys), draw.choice(values)) for _ in range(self.records)]
 
     def _fill(self, broker: RunningBroker, topic: str) -> int:
         """Create and fill an uncompacted topic. Return the size of its closed segments in bytes."""
+        # Import late, because the other microbenchmarks work without confluent-kafka.
+        from harness.contents import Written, produce
+
         with broker.connect() as admin:
             admin.create_topic(topic, configs={"segment.bytes": str(16 << 20)})
-        produce(broker.bootstrap, topic, self._written)
+        produce(broker.bootstrap, topic, [Written(*each) for each in self._written])
         logs = sorted((broker.log_dir / f"{topic}-0").glob("*.log"))
         return sum(path.stat().st_size for path in logs[:-1])
 

@@ -1,216 +1,46 @@
-"""Runs the client benchmark and prints tables. The exit status is 1 if the SDK misses a goal."""
+"""Compare the SDK with other Python clients. The exit status is 1 if the SDK misses a goal."""
 
-from __future__ import annotations
-
-import argparse
-import json
-import statistics
-import sys
-import tempfile
-import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import ExitStack, asynccontextmanager
-from functools import partial
-from operator import truediv
-from pathlib import Path
-from random import Random
-from typing import NamedTuple
-from uuid import uuid4
+from collections.abc import Sequence
+from contextlib import ExitStack
 
 import uvloop
 from harness import apache
 from harness.broker import RunningBroker, Software
 
-from bench import RESULTS
+from bench.command_line import run_main, suite_parser
 from bench.machine_awake import machine_awake
-from bench.sdk import consume, latency, produce
-from bench.sdk.workload import PARTITION_COUNT, Workload, make_orders, order_json
-from minikafka.experiments.report.markdown import table_markdown
-from minikafka.experiments.table import text_table
-from minikafka_client import Admin, NewTopic
-
-RECORD_COUNT = 200_000
-SENDS_PER_ROUND = 1_000
-CONFLUENT = "confluent-kafka"
+from bench.running import measuring
 
 
-class ClientVariant(NamedTuple):
-    """One way of producing or consuming that the client benchmark measures, such as a library
-    together with one of its APIs.
-
-    `share` is the fraction of the benchmark's records that the client handles. It is below 1 for
-    slow producers.
-    """
-
-    measure: Callable[[Workload], Awaitable[float]]
-    share: float = 1
-    goal: float | None = None
-    """The upper bound on CPU time per record, as a multiple of confluent-kafka's."""
+def scenario_names() -> list[str]:
+    return ["produce", "unique-keys", "consume", "latency"]
 
 
-PRODUCERS = {
-    "SDK `send`": ClientVariant(produce.send, goal=1.3),
-    CONFLUENT: ClientVariant(produce.confluent),
-    f"{CONFLUENT}, default settings": ClientVariant(partial(produce.confluent, defaults=True)),
-    "SDK `send_many`": ClientVariant(produce.send_many),
-    "aiokafka": ClientVariant(produce.aiokafka, 0.1),
-}
-PRODUCERS_OF_UNIQUE_KEYS = {
-    "SDK `send`": ClientVariant(produce.send),
-    CONFLUENT: ClientVariant(produce.confluent),
-}
-CONSUMERS = {
-    "SDK `async for`": ClientVariant(consume.async_for, goal=1.0),
-    CONFLUENT: ClientVariant(consume.confluent),
-    f"{CONFLUENT}, default settings": ClientVariant(partial(consume.confluent, defaults=True)),
-    "SDK `batches()`": ClientVariant(consume.batches),
-    "SDK `batches()`, only `values()`": ClientVariant(partial(consume.batches, values_only=True)),
-    "aiokafka": ClientVariant(consume.aiokafka),
-}
-
-
-class Row(NamedTuple):
-    """One client's result for one measurement of the client benchmark. `ratios` holds, for each
-    round, this result divided by the result of the client named in `baseline`.
-    """
-
-    what: str
-    client: str
-    rounds_us: list[float]
-    ratios: list[float]
-    baseline: str
-    goal: float | None
-
-    @property
-    def met(self) -> bool:
-        return self.goal is None or statistics.median(self.ratios) <= self.goal
-
-    def cells(self) -> dict[str, str]:
-        ratio = f"{statistics.median(self.ratios):.2f} × {self.baseline}"
-        if min(self.ratios) < max(self.ratios):
-            ratio += f" ({min(self.ratios):.2f}–{max(self.ratios):.2f})"
-        goal = "" if self.goal is None else f"≤ {self.goal:.2f} {'ok' if self.met else 'MISSED'}"
-        us = statistics.median(self.rounds_us)
-        return {
-            "measurement": self.what,
-            "client": self.client,
-            "µs": f"{us:.2f}",
-            "ratio (range over rounds)": ratio,
-            "goal": goal,
-        }
-
-
-@asynccontextmanager
-async def temporary_topic(bootstrap: str, partition_count: int) -> AsyncIterator[str]:
-    name = f"bench-sdk-{uuid4().hex[:8]}"
-    async with Admin(bootstrap) as admin:
-        configs = {"file.delete.delay.ms": "0"}
-        await admin.create_topic(NewTopic(name, partition_count, configs=configs))
-        try:
-            yield name
-        finally:
-            await admin.delete_topic(name)
-
-
-async def cpu_rows(
-    what: str,
-    variants: Mapping[str, ClientVariant],
-    bootstrap: str,
-    rounds: int,
-    *,
-    unique_keys: bool = False,
-) -> list[Row]:
-    """Measure each client's CPU time per record. The order of the clients rotates every round."""
-    names = list(variants)
-    costs: dict[str, list[float]] = {name: [] for name in names}
-    for number in range(rounds):
-        orders = make_orders(RECORD_COUNT, seed=number, unique_keys=unique_keys)
-        async with temporary_topic(bootstrap, PARTITION_COUNT) as topic:
-            # This write warms up the broker and provides the records that the consumers read.
-            await produce.confluent(Workload(bootstrap, topic, orders))
-            first = number % len(names)
-            for name in names[first:] + names[:first]:
-                load = Workload(
-                    bootstrap, topic, orders[: int(RECORD_COUNT * variants[name].share)]
-                )
-                costs[name].append(await variants[name].measure(load))
-    return [
-        Row(
-            what, name, us, list(map(truediv, us, costs[CONFLUENT])), CONFLUENT, variants[name].goal
-        )
-        for name, us in costs.items()
-    ]
-
-
-async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
-    """Measure the p50 and p99 send latency, over the sends of all rounds together."""
-    rows: list[Row] = []
-    async with (
-        temporary_topic(bootstrap, 1) as topic,
-        latency.contestants(bootstrap, topic, order_json(Random(0), 300)) as sends,
-    ):
-        for loop, measure in (("idle", latency.one_at_a_time), ("busy", latency.on_a_busy_loop)):
-            waits = await measure(sends, rounds * SENDS_PER_ROUND)
-            percentiles = {name: statistics.quantiles(each, n=100) for name, each in waits.items()}
-            for rank in (50, 99):
-                what, theirs = f"latency p{rank}, {loop} loop", percentiles["aiokafka"][rank - 1]
-                for name, each in percentiles.items():
-                    us, goal = each[rank - 1], 1.0 if name == latency.SDK else None
-                    rows.append(Row(what, name, [us], [us / theirs], "aiokafka", goal))
-    return rows
-
-
-PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
-    "produce": partial(cpu_rows, "produce", PRODUCERS),
-    "unique-keys": partial(
-        cpu_rows, "produce, unique keys", PRODUCERS_OF_UNIQUE_KEYS, unique_keys=True
-    ),
-    "consume": partial(cpu_rows, "consume", CONSUMERS),
-    "latency": latency_rows,
-}
-
-
-async def compare(bootstrap: str, arguments: argparse.Namespace) -> list[Row]:
-    """Run the selected parts of the benchmark, print a table for each, and return all rows."""
-    rows: list[Row] = []
-    for part in arguments.only or PARTS:
-        found = await PARTS[part](bootstrap, arguments.rounds)
-        print(table_markdown(text_table([row.cells() for row in found])), end="\n\n", flush=True)
-        rows += found
-    return rows
-
-
-def save(rows: list[Row], broker: str) -> Path:
-    RESULTS.mkdir(exist_ok=True)
-    path = RESULTS / time.strftime("sdk-%Y%m%d-%H%M%S.json")
-    found = {"broker": broker, "rows": [row._asdict() | {"met": row.met} for row in rows]}
-    path.write_text(json.dumps(found, indent=1, ensure_ascii=False))
-    return path
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m bench.sdk")
+def main(words: Sequence[str]) -> int:
+    parser = suite_parser("bench.sdk", __doc__, scenario_names(), rounds=5)
     parser.add_argument(
-        "bootstrap", nargs="?", help="the broker's HOST:PORT (default: start a local broker)"
+        "bootstrap",
+        nargs="?",
+        help="the broker's HOST:PORT (default: start Apache Kafka, or minikafka if Java is missing "
+        "or --reference is not kafka)",
     )
-    parser.add_argument("--rounds", type=int, default=5, help="number of rounds (default: 5)")
-    parser.add_argument(
-        "--only", choices=PARTS, action="append", help="run only this part; may be repeated"
-    )
-    arguments = parser.parse_args()
-    bootstrap = name = arguments.bootstrap
-    with ExitStack() as stack:
+    options = parser.parse_args(words)
+    # Import late, so that --help and --list work without the other clients.
+    from bench.sdk.comparison import compare
+
+    bootstrap = name = options.bootstrap
+    with measuring(options.directory) as scratch, ExitStack() as stack:
         if bootstrap is None:
-            software = Software.APACHE if apache.available() else Software.MINIKAFKA
-            directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-            bootstrap = stack.enter_context(RunningBroker(directory, software=software)).bootstrap
+            with_kafka = options.reference in (None, "kafka") and apache.available()
+            software = Software.APACHE if with_kafka else Software.MINIKAFKA
+            bootstrap = stack.enter_context(RunningBroker(scratch, software=software)).bootstrap
             name = software.value
             stack.enter_context(machine_awake())
         print(f"broker: {name}")
-        rows = uvloop.run(compare(bootstrap, arguments))
-    print(f"All rounds are saved in {save(rows, name)}")
+        parts = options.only or scenario_names()
+        rows = uvloop.run(compare(bootstrap, name, parts, options.rounds))
     return 0 if all(row.met for row in rows) else 1
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    run_main(main)

@@ -1,6 +1,5 @@
-"""Time the test kit's fixtures in fresh pytest processes. This takes about a minute."""
+"""Time the test kit's fixtures in fresh pytest processes. Apache Kafka runs only one round."""
 
-import argparse
 import json
 import os
 import subprocess
@@ -8,11 +7,15 @@ import sys
 import tempfile
 import time
 from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from importlib.util import find_spec
 from pathlib import Path
 from statistics import median
 
 from harness import apache
 
+from bench.command_line import not_installed, run_main, suite_parser
+from bench.running import measuring
 from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.table import text_table
 
@@ -124,34 +127,36 @@ def _row(name: str, ours_ms: float, other: str = "", goal_ms: int | None = None)
     }
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument(
-        "--rounds",
-        type=int,
-        default=5,
-        help="number of rounds for the test kit; Apache Kafka runs once",
-    )
-    parser.add_argument("--alone", action="store_true", help="do not measure Apache Kafka")
-    options = parser.parse_args()
-    rounds = [[*_measure(_KIT), _floor_s()] for _ in range(max(1, options.rounds))]
-    theirs = _measure(_APACHE) if not options.alone and apache.installed() else None
-    rows = []
+def _rows(round_count: int, *, with_kafka: bool) -> Iterator[dict[str, str]]:
+    rounds = [[*_measure(_KIT), _floor_s()] for _ in range(round_count)]
+    theirs = _measure(_APACHE) if with_kafka and apache.installed() else None
     for index, (name, goal_ms) in enumerate(_GOALS_MS.items()):
         ours_ms = 1000 * median(each[index] for each in rounds)
         other = "not run" if theirs is None else f"{1000 * theirs[index]:,.0f} ms"
-        rows.append(_row(name, ours_ms, other, goal_ms))
-    rows.append(
-        _row(
-            "floor: importing only the broker's dependencies",
-            1000 * median(each[-1] for each in rounds),
-        )
-    )
+        yield _row(name, ours_ms, other, goal_ms)
+    floor_ms = 1000 * median(each[-1] for each in rounds)
+    yield _row("floor: importing only the broker's dependencies", floor_ms)
     added_ms, disabled_ms = _unused_plugin_overhead_ms()
-    rows.append(_row("CPU added to a run that uses no fixture", added_ms))
-    rows.append(_row("CPU added to a run with `-p no:minikafka`", disabled_ms))
-    print(table_markdown(text_table(rows)))
+    yield _row("CPU added to a run that uses no fixture", added_ms)
+    yield _row("CPU added to a run with `-p no:minikafka`", disabled_ms)
+
+
+def main(words: Sequence[str]) -> int:
+    parser = suite_parser("bench.testing", __doc__, rounds=5)
+    parser.add_argument("--alone", action="store_true", help="the same as --reference none")
+    options = parser.parse_args(words)
+    if find_spec("pytest") is None:
+        sys.exit(not_installed("pytest"))
+    with_kafka = not options.alone and options.reference in (None, "kafka")
+    rows: list[dict[str, str]] = []
+    with measuring():
+        try:
+            rows.extend(_rows(options.rounds, with_kafka=with_kafka))
+        finally:
+            if rows:
+                print(table_markdown(text_table(rows)))
+    return 0
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

@@ -5,15 +5,18 @@ from pathlib import Path
 import pytest
 from harness.broker import PROJECT, Software
 
-from bench.__main__ import contestants, selected
+from bench.__main__ import DEFAULT
 from bench.acls.bindings import all_acls
+from bench.catalogue import select
 from bench.cluster.comparison import ClusterComparison
 from bench.comparison import BASELINE
 from bench.everyday import all_loads
 from bench.everyday.clients import FranzGo, Librdkafka
 from bench.everyday.load import Load, cold_notices, figures_of, runnable
 from bench.everyday.rounds import LoadFailed, Outcome, running
+from bench.main_suites import selected
 from bench.page import Section, comparison_page
+from bench.running import contestants
 from minikafka.experiments.lab.meters import Usage
 from minikafka.experiments.report.page import Notice
 from minikafka.experiments.table import Table
@@ -24,17 +27,17 @@ def names(scenarios):
 
 
 def test_only_selects_loads_by_prefix_or_by_group_name():
-    loads, others = selected(["orders", "start"])
+    loads, others = selected(select(["orders", "start"]))
     assert names(loads) == ["orders-plain", "orders-lz4", "orders-rf3"]
     assert names(others) == ["start"]
-    loads, others = selected(["everyday"])
+    loads, others = selected(select(["everyday"]))
     assert (names(loads), others) == (names(all_loads()), [])
 
 
 def test_tls_loads_run_only_when_selected():
-    loads, others = selected(["tls"])
+    loads, others = selected(select(["tls"]))
     assert (names(loads), others) == (["tls-orders", "tls-services", "tls-bulk"], [])
-    assert not set(names(loads)) & set(names(selected(None)[0]))
+    assert not set(names(loads)) & set(names(selected(select(DEFAULT))[0]))
 
 
 def test_acl_benchmark_defines_1000_distinct_acls():

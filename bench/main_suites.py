@@ -1,0 +1,156 @@
+"""Runs the suites `everyday`, `tls` and `micro`, which share one JSON file and one HTML report."""
+
+import argparse
+import shlex
+import sys
+from collections.abc import Sequence
+from importlib.util import find_spec
+
+from harness.broker import Software
+
+from bench import RESULTS, everyday, report
+from bench.catalogue import MICRO, TLS, Selection
+from bench.cluster.comparison import ClusterComparison
+from bench.command_line import not_installed
+from bench.comparison import FIRST_WARM_UP_FACTOR, BrokerComparison
+from bench.everyday.load import Load, cold_notices, runnable
+from bench.everyday.secured import TlsComparison
+from bench.machine_awake import machine_awake
+from bench.page import Section, comparison_page
+from bench.running import Run, contestants, measuring
+from bench.scenario import Scenario
+from bench.scenarios import all_scenarios
+from minikafka.experiments.catalogue import EXPERIMENTS
+from minikafka.experiments.experiment import Experiment, Options
+from minikafka.experiments.lab.meters import OtherLoad
+from minikafka.experiments.report.files import write_html
+from minikafka.experiments.report.markdown import table_markdown
+from minikafka.experiments.report.page import page_of
+from minikafka.experiments.runner import (
+    describe_plan,
+    duration_text,
+    interrupt_on_termination,
+    run_all,
+)
+
+PAGE = RESULTS / "report.html"
+# These are estimates of one round's duration on two idle cores, for an everyday load and for a
+# scenario. The estimate for a scenario includes its share of the warm-up.
+LOAD_ROUND_S = 4.0
+ROUND_S = {Software.MINIKAFKA: 2.0, Software.APACHE: 5.0}
+LOADS = (
+    "Everyday loads",
+    "These loads come from real clients: franz-go, confluent-kafka, aiokafka and "
+    "kafka-producer-perf-test. The benchmark checks that no record is lost or duplicated.",
+)
+SINGLE_COSTS = (
+    "Startup, memory and microbenchmarks",
+    "A minimal client sends records of one size to one partition. The floor column shows the "
+    "cost of a server that only moves the same bytes, which is the lower limit on this machine.",
+)
+
+
+def scenarios_of(suite_name: str) -> Sequence[Load | Scenario]:
+    if suite_name == MICRO.name:
+        return all_scenarios()
+    return everyday.secured_loads(TLS.name, 0.7) if suite_name == TLS.name else everyday.all_loads()
+
+
+def selected(selection: Selection) -> tuple[list[Load], list[Scenario]]:
+    """Return the selected loads of real clients, and the selected microbenchmarks."""
+    chosen = [
+        each
+        for suite, names in selection.items()
+        for each in scenarios_of(suite.name)
+        if each.name in names or (None in names and not each.extra)
+    ]
+    loads = [each for each in chosen if isinstance(each, Load)]
+    return loads, [each for each in chosen if isinstance(each, Scenario)]
+
+
+def announce(
+    options: argparse.Namespace,
+    competing: dict[str, Software],
+    loads: Sequence[Load],
+    scenario_count: int,
+    experiments: Sequence[Experiment],
+) -> None:
+    """Print which benchmarks will run and how long they are expected to take."""
+    seconds = 0.0
+    for software in competing.values():
+        seconds += scenario_count * options.rounds * ROUND_S[software]
+        seconds += len(loads) * (options.rounds + Load.warm_up_rounds) * LOAD_ROUND_S
+        if software is Software.APACHE:
+            seconds += sum(load.warm_up_at_most_s for load in loads)
+            firsts = {load.node_count: load.warm_up_at_most_s for load in reversed(loads)}
+            seconds += (FIRST_WARM_UP_FACTOR - 1) * sum(firsts.values())
+    lines = [
+        f"Running {len(loads) + scenario_count} scenario(s) with {options.rounds} round(s) each "
+        f"on {', '.join(competing)}. This takes about {duration_text(seconds)}."
+    ]
+    if experiments:
+        lines.append(describe_plan(experiments, Options(options.full)))
+        seconds += sum(each.duration_s(options.full) for each in experiments)
+    if options.report:
+        lines.append(f"The report will be written to {PAGE} in about {duration_text(seconds)}.")
+    print(*lines, sep="\n", end="\n\n", flush=True)
+
+
+def compare(run: Run, loads: Sequence[Load], scenarios: Sequence[Scenario]) -> None:
+    # The everyday loads run without `machine_awake`. In production a broker also sleeps between
+    # requests under such a load, so waking it is part of the cost.
+    with_tls = [load for load in loads if load.name.startswith(TLS.name)]
+    run.measure(ClusterComparison, [load for load in loads if load not in with_tls])
+    run.measure(TlsComparison, with_tls)
+    with machine_awake():
+        run.measure(BrokerComparison, scenarios)
+
+
+def print_and_save(run: Run, skipped: Sequence[str]) -> tuple[list[Section], list[str]]:
+    """Report the finished scenarios, and return the sections and notices for the HTML page."""
+    saved = run.save()  # Save first, because the terminal may be gone.
+    loads = [each for each in run.finished if isinstance(each, Load)]
+    scenarios = [each for each in run.finished if isinstance(each, Scenario)]
+    both = (Section(*LOADS, loads), Section(*SINGLE_COSTS, scenarios))
+    sections = [section for section in both if section.scenarios]
+    for section in sections:
+        table = report.table(section.scenarios, run.results, run.names)
+        print(f"\n{section.title}\n\n{table_markdown(table)}")
+    notices = [*skipped, *run.failures, *cold_notices(loads, run.results)]
+    print("", *notices, saved, sep="\n", flush=True)
+    return sections, notices
+
+
+def run_selection(selection: Selection, options: argparse.Namespace) -> int:
+    """Run the selected scenarios with the options of `python -m bench`. Return the exit status."""
+    if options.report and find_spec("matplotlib") is None:
+        sys.exit(not_installed("matplotlib"))
+    loads, scenarios = selected(selection)
+    chosen: list[Load | Scenario] = [*loads, *scenarios]
+    for each in chosen:
+        each.warm_up_at_most_s *= options.warm_up
+    competing = contestants(options.subject, options.reference, options.baseline)
+    loads, skipped = runnable(loads)
+    if not loads and not scenarios:
+        sys.exit("\n".join(skipped))
+    for message in skipped:
+        print(message)
+    experiments = EXPERIMENTS if options.report and not (options.only or options.quick) else ()
+    announce(options, competing, loads, len(scenarios), experiments)
+    with measuring(options.directory) as scratch:
+        run, other_load = Run(competing, options, scratch), OtherLoad()
+        try:
+            compare(run, loads, scenarios)
+        finally:
+            sections, notices = print_and_save(run, skipped)
+    if options.report and sections:
+        command = shlex.join(["python", "-m", "bench", *sys.argv[1:]])
+        cores = other_load.cores()
+        page = comparison_page(sections, run.results, run.names, command, cores, notices)
+        with interrupt_on_termination():
+            answers = run_all(experiments, Options(options.full), RESULTS, sys.stderr)
+        write_html([page, *map(page_of, answers)], PAGE)
+        print(f"\nThe report was written to {PAGE}")
+        if len(answers) < len(experiments):
+            return 1
+    return run.exit_status()

@@ -1,0 +1,164 @@
+"""Runs the scenarios of a suite, so that finished results survive a failure or an interruption."""
+
+import resource
+import sys
+import tempfile
+import time
+import traceback
+from argparse import Namespace
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from harness import apache
+from harness.broker import Software
+
+from bench import report
+from bench.cluster.comparison import ClusterComparison
+from bench.command_line import not_installed
+from bench.comparison import BASELINE, BrokerComparison, Results
+from bench.everyday.rounds import LoadFailed
+from bench.scenario import ReportedScenario
+from minikafka.experiments.lab.meters import OtherLoad
+from minikafka.experiments.report.markdown import table_markdown
+from minikafka.experiments.report.page import load_notices
+from minikafka.experiments.runner import interrupt_on_termination
+
+NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
+_LOAD_SAMPLE_S = 0.5
+_OPEN_FILES_IF_UNLIMITED = 65_536
+
+
+def contestants(
+    subject: str | None, reference: str | None, baseline: Path | None = None
+) -> dict[str, Software]:
+    """Return the Kafka implementations to compare, keyed by their names in the report.
+
+    `subject` is the implementation to measure, `reference` is the implementation to compare it
+    with, and `baseline` is another checkout of minikafka. The default reference is Apache Kafka, or
+    none if a baseline is given. Comparing Apache Kafka with itself shows the measurement noise.
+    """
+    if baseline is not None and not (baseline / "minikafka").is_dir():
+        sys.exit(f"--baseline {baseline} is not a checkout of minikafka")
+    if subject == "kafka" and not apache.available():
+        sys.exit(
+            "--subject kafka needs Apache Kafka, which is not available; install Java and Maven"
+        )
+    subject = subject or "minikafka"
+    chosen = {NAMES[Software(subject)]: Software(subject)}
+    reference = reference or ("none" if baseline else "kafka")
+    if reference == "minikafka" or (reference == "kafka" and apache.available()):
+        name = NAMES[Software(reference)]
+        chosen[name if name not in chosen else f"{name} again"] = Software(reference)
+    if baseline is not None:
+        chosen[BASELINE] = Software.MINIKAFKA
+    return chosen
+
+
+@contextmanager
+def measuring(directory: Path | None = None) -> Iterator[Path]:
+    """Prepare this process for a benchmark, and yield a temporary directory inside `directory`.
+
+    SIGTERM and SIGHUP act like Ctrl-C during the block. If the machine is busy, a warning is
+    printed before the block, while it is still cheap to stop, and after it.
+    """
+    other_load = OtherLoad()
+    time.sleep(_LOAD_SAMPLE_S)
+    if load_notices(other_load.cores()):
+        print("The machine is busy. Stop other programs to get reliable results.", file=sys.stderr)
+    with (
+        interrupt_on_termination(),
+        _many_open_files(),
+        tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=directory) as scratch,
+    ):
+        try:
+            yield Path(scratch)
+        finally:
+            for notice in load_notices(other_load.cores()):
+                print(notice.text, flush=True)
+
+
+@contextmanager
+def _many_open_files() -> Iterator[None]:
+    """Raise the limit that the brokers inherit. Apache Kafka keeps a file open for each replica."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    raised = _OPEN_FILES_IF_UNLIMITED if hard == resource.RLIM_INFINITY else hard
+    resource.setrlimit(resource.RLIMIT_NOFILE, (raised, hard))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+
+
+class Run:
+    """Collects the results of the scenarios that finish all their rounds, and the failures."""
+
+    def __init__(self, competing: dict[str, Software], options: Namespace, scratch: Path) -> None:
+        self.names = list(competing)
+        self.finished: list[ReportedScenario] = []
+        self.results: Results = {}
+        self.failures: list[str] = []
+        self._terms = (competing, options.rounds, scratch, options.baseline)
+        self._options = options
+
+    def measure(
+        self, kind: type[BrokerComparison | ClusterComparison], scenarios: Sequence[Any]
+    ) -> None:
+        """Run the scenarios. If one fails, run the remaining ones on new brokers."""
+        while scenarios:
+            comparison = kind(*self._terms)
+            try:
+                comparison.run(scenarios)
+            except Exception as error:  # A failure must not stop the other scenarios.
+                if _follows_interrupt(error):
+                    raise KeyboardInterrupt from error
+                self.failures.append(f"{comparison.current} FAILED: {_reason(error)}")
+                print(self.failures[-1], file=sys.stderr)
+            finally:
+                for each in filter(comparison.has_finished, scenarios):
+                    self.finished.append(each)
+                    self.results[each.name] = comparison.results[each.name]
+            attempted = {*self.results, comparison.current}
+            scenarios = [each for each in scenarios if each.name not in attempted]
+
+    def save(self, prefix: str = "") -> str:
+        """Save the finished scenarios as JSON, and return a sentence that names the file."""
+        if not self.finished:
+            return "No scenario finished."
+        path = report.write_json(self.finished, self.results, self.names, prefix)
+        return report.closing_line(self._options.rounds, path)
+
+    def exit_status(self) -> int:
+        missed = self._options.strict and report.missed(self.finished, self.results, self.names)
+        return 1 if self.failures or missed else 0
+
+
+@contextmanager
+def reported_run(competing: dict[str, Software], options: Namespace, prefix: str) -> Iterator[Run]:
+    """Yield a `Run`. However the block ends, save the finished scenarios and print their table."""
+    with measuring(options.directory) as scratch:
+        run = Run(competing, options, scratch)
+        try:
+            yield run
+        finally:
+            saved = run.save(prefix)  # Save first, because the terminal may be gone.
+            if run.finished:
+                print(table_markdown(report.table(run.finished, run.results, run.names)))
+            print("", *run.failures, saved, sep="\n", flush=True)
+
+
+def _follows_interrupt(error: BaseException) -> bool:
+    """Return whether `error` occurred in the cleanup after Ctrl-C, which also stops the brokers."""
+    earlier = error.__context__
+    return earlier is not None and (
+        isinstance(earlier, KeyboardInterrupt) or _follows_interrupt(earlier)
+    )
+
+
+def _reason(error: Exception) -> str:
+    if isinstance(error, ModuleNotFoundError):
+        return not_installed(error.name)
+    if isinstance(error, LoadFailed):
+        return str(error)
+    return "".join(traceback.format_exception(error)).rstrip()
