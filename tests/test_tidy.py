@@ -62,6 +62,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/security/settings.py", rules.imports, "Authenticator", _OPTIONAL),
     ("clients/*/security/tokens.py", rules.supervised, "to_thread", "a provider may block"),
     ("clients/*/avro_limits.py", rules.supervised, "ThreadPoolExecutor", "it needs a large stack"),
+    ("bench/command_line.py", rules.exceptions, "Exception", "the other suites still run"),
+    ("bench/running.py", rules.exceptions, "Exception", "the other scenarios still run"),
     ("minikafka/sim/loop.py", rules.sizes, "SimLoop", _ASYNCIO),
     ("minikafka/runtime/*", rules.repeatable, "", "where time and randomness enter the program"),
     ("minikafka/runtime/*", rules.supervised, "", "the scopes and executors themselves"),
