@@ -20,6 +20,9 @@ OPEN_FLAGS: Final = os.O_CLOEXEC
 """The flags that every call of `os.open` needs."""
 HAS_SENDFILE: Final[bool] = True
 _NOT_SUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
+_EXCLUSIVE: Final = fcntl.LOCK_EX | fcntl.LOCK_NB
+_F_OFD_SETLK: Final = 37
+"""Linux's value. The module `fcntl` lacks it if Python was built with old system headers."""
 
 # These are aliases instead of wrappers, because every append and every read calls one of them.
 # Only one thread at a time may use them on a descriptor.
@@ -80,8 +83,40 @@ def start_syncing_everything() -> None:
 
 
 def lock_file(fd: int) -> None:
-    """Lock a file until `fd` is closed. Raises `BlockingIOError` if it is already locked."""
-    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    """Lock a file until `fd` is closed. Raises `BlockingIOError` if it is already locked.
+
+    Earlier releases use flock(2), and Apache Kafka uses a record lock of fcntl(2). On Linux's local
+    file systems the two kinds ignore each other, so this function takes both. On BSD, macOS and
+    network file systems they conflict, so one of them is enough.
+    """
+    fcntl.flock(fd, _EXCLUSIVE)
+    if sys.platform == "linux":
+        try:
+            _take_record_lock(fd)
+        except BlockingIOError:
+            # The obstacle is either another process or our own flock.
+            fcntl.flock(fd, fcntl.LOCK_UN)
+            _take_record_lock(fd)
+            with suppress(BlockingIOError):  # This succeeds if that process has just exited.
+                fcntl.flock(fd, _EXCLUSIVE)
+
+
+def _take_record_lock(fd: int) -> None:
+    """Take an open file description lock on a whole file.
+
+    Unlike a traditional record lock, it survives when the process closes another descriptor of the
+    file, as a second node in this process does after it has been refused.
+    """
+    # This is a `struct flock`. Zeros in the fields after the type select the whole file.
+    request = fcntl.F_WRLCK.to_bytes(2, sys.byteorder).ljust(64, b"\0")
+    try:
+        fcntl.fcntl(fd, _F_OFD_SETLK, request)
+    except PermissionError as error:  # SMB reports a conflict as EACCES.
+        raise BlockingIOError(errno.EAGAIN, "the file is locked") from error
+    except OSError as error:
+        if error.errno not in _NOT_SUPPORTED:
+            raise
+        fcntl.lockf(fd, _EXCLUSIVE)  # Some emulations of Linux have only the traditional lock.
 
 
 def disk_space(path: str) -> tuple[int, int]:

@@ -1,0 +1,154 @@
+"""Locks and fills the data directory of `minikafka up`.
+
+For each broker, the data directory contains a settings file `broker-<id>.properties`, a log
+directory `broker-<id>` and an output file `broker-<id>.log`. Any broker can therefore also be
+started separately with `minikafka-broker`.
+"""
+
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from minikafka.cli.commands.up.supervisor import Supervised
+from minikafka.cli.exits import ToolError
+from minikafka.runtime.clock import WallClock
+from minikafka.runtime.entropy import random_source, random_uuid
+from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.controller_core.activation import bootstrap_feature_records
+from minikafka.server.log.checkpoints import MetaProperties, uuid_text
+from minikafka.server.log.directory import LOCK_FILE, LogDirectory
+from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.raft_runtime.storage import FirstMetadata, StorageError, format_directory
+from minikafka.server.settings.presets import voter_count
+
+HOST: Final = "127.0.0.1"
+METRICS_PORT: Final = "minikafka.metrics.port"
+
+
+class PlannedBroker(NamedTuple):
+    """The node id and the ports of a broker that `minikafka up` will start."""
+
+    node_id: int
+    port: int
+    controller_port: int
+    metrics_port: int | None = None
+
+
+@contextmanager
+def locked(directory: Path, broker_count: int) -> Iterator[None]:
+    """Create the data directory if necessary, and keep any other `minikafka up` out of it.
+
+    Raises ToolError if the cluster or one of its first `broker_count` brokers is already running.
+    """
+    directory.mkdir(0o700, parents=True, exist_ok=True)
+    with closing(LocalDisk()) as disk, ExitStack() as held:
+        try:
+            held.callback(disk.lock(str(directory / LOCK_FILE)).release)
+            # Brokers that were started by hand or by an earlier release hold only their own locks.
+            for node_id in range(1, broker_count + 1):
+                if (path := _data_of(directory, node_id) / LOCK_FILE).exists():
+                    disk.lock(str(path)).release()
+        except BlockingIOError:
+            raise ToolError(
+                f"a cluster is already running in {directory} and holds its lock; stop it first, "
+                "or start another cluster with --data DIR or --dev"
+            ) from None
+        yield
+
+
+def prepare_directory(
+    directory: Path, brokers: list[PlannedBroker], shared: dict[str, str]
+) -> None:
+    """Write a properties file for each broker of a local cluster, and format any new log
+    directories.
+
+    Raises ToolError if the existing directories belong to several clusters or to a different set of
+    voters.
+    """
+    disk, random = LocalDisk(), random_source()
+    try:
+        found = _formatted(disk, directory)
+        _check_voters(directory, found, len(brokers))
+        ids = {meta.cluster_id for meta in found.values()}
+        if len(ids) > 1:
+            raise ToolError(f"{directory} contains brokers of several clusters: {sorted(ids)}")
+        cluster_id = ids.pop() if ids else uuid_text(random_uuid(random))
+        first = FirstMetadata(list(bootstrap_feature_records()), None, WallClock().now_ms())
+        for broker in brokers:
+            data = _data_of(directory, broker.node_id)
+            is_voter = broker.node_id <= voter_count(len(brokers))
+            own = _own_settings(broker, data, is_voter=is_voter)
+            settings = own | shared
+            if broker.metrics_port is not None:
+                settings[METRICS_PORT] = str(broker.metrics_port)
+            text = "".join(f"{key}={value}\n" for key, value in settings.items())
+            _properties_of(directory, broker.node_id).write_bytes(
+                text.replace("\\", "\\\\").encode()  # A single backslash would start an escape.
+            )
+            if broker.node_id not in found:
+                meta = MetaProperties(broker.node_id, cluster_id, random_uuid(random))
+                format_directory(disk, str(data), meta, first)
+    except (StorageError, LogDirectoryError) as error:
+        raise ToolError(str(error)) from error
+    finally:
+        disk.close()
+
+
+def _formatted(disk: LocalDisk, directory: Path) -> dict[int, MetaProperties]:
+    """Return the contents of `meta.properties` for each formatted log directory, by node id."""
+    found = {}
+    for path in directory.glob("broker-*/meta.properties"):
+        meta = LogDirectory.read_meta(disk, str(path.parent))
+        assert meta is not None, "the glob just found this meta.properties file"
+        found[meta.node_id] = meta
+    return found
+
+
+def _check_voters(directory: Path, found: dict[int, MetaProperties], count: int) -> None:
+    """Raise ToolError if restarting the local cluster in `directory` with `count` brokers would
+    change the voters of its controller quorum.
+
+    A majority of a different voter set might lack committed records.
+    """
+    if not found:
+        return
+    had, has = voter_count(max(found)), voter_count(count)
+    if had != has:
+        raise ToolError(
+            f"{directory} contains a cluster of {max(found)} broker(s) with voters 1 to {had}; "
+            f"--brokers {count} would require voters 1 to {has}, but the set of voters cannot be "
+            f"changed. Resume that cluster with --brokers {max(found)}, or start a new one with "
+            "--data DIR or --dev"
+        )
+
+
+def _data_of(directory: Path, node_id: int) -> Path:
+    return directory / f"broker-{node_id}"
+
+
+def _properties_of(directory: Path, node_id: int) -> Path:
+    return directory / f"broker-{node_id}.properties"
+
+
+def _own_settings(broker: PlannedBroker, data: Path, *, is_voter: bool) -> dict[str, str]:
+    listeners = f"PLAINTEXT://{HOST}:{broker.port}"
+    if is_voter:
+        listeners += f",CONTROLLER://{HOST}:{broker.controller_port}"
+    return {
+        "process.roles": "broker,controller" if is_voter else "broker",
+        "node.id": str(broker.node_id),
+        "listeners": listeners,
+        "advertised.listeners": f"PLAINTEXT://{HOST}:{broker.port}",
+        "log.dirs": str(data),
+    }
+
+
+def broker_process(directory: Path, broker: PlannedBroker) -> Supervised:
+    """Return the command and the output file with which the supervisor runs a broker."""
+    properties = _properties_of(directory, broker.node_id)
+    words = [sys.executable, "-m", "minikafka.broker", str(properties)]
+    words += ["--banner", "--exit-with-stdin"]
+    output = directory / f"broker-{broker.node_id}.log"
+    return Supervised(broker.node_id, f"{HOST}:{broker.port}", words, str(output))
