@@ -10,13 +10,17 @@ import pytest
 from minikafka.records.batch import assign_offsets, read_header
 from minikafka.records.builder import build_batch
 from minikafka.server.settings.broker import BrokerSettings, unknown_keys
+from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import Batch, LogReader, durable_end, log_end
+from minikafka.sim.cluster.metadata_checker import MetadataChecker
 from minikafka.sim.cluster.parameters import FAULTS, random_parameters
-from minikafka.sim.cluster.partition_checker import CommittedLog
+from minikafka.sim.cluster.partition_checker import CommittedLog, PartitionChecker
 from minikafka.sim.cluster.schedule import draw_schedule, shrink
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
+from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.loop import simulation
+from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
 
 
 def batch(offset: int, value: bytes, epoch: int = 0) -> Batch:
@@ -118,3 +122,30 @@ def test_shrink_keeps_only_the_necessary_faults() -> None:
 
     assert shrink(range(10), fails) == [3, 8]
     assert len(tried) < 40
+
+
+@pytest.mark.parametrize("change", ["moved to another log directory", "compacted"])
+def test_checker_still_sees_the_commits_of_a_log_that_was(change: str) -> None:
+    """A commit that the checker misses is checked only when a follower repeats it. By then the
+    leader may have compacted the batch away, which looks like a loss.
+    """
+    with simulation(1) as loop:
+        settings = {"log.dirs": f"{LOG_DIR},{SECOND_LOG_DIR}"}
+        nodes = {1: make_nodes(loop, TOPOLOGIES["1"], settings, dynamic_voters=False)[0]}
+        findings = Findings(print, loop.time, ())
+        metadata = MetadataChecker(nodes, [1], findings)
+        checker = PartitionChecker(nodes, metadata, UncleanShutdowns(nodes, metadata), findings)
+        mount, key, segment = nodes[1].disk.mount(), (bytes(16), 0), f"t-0/{0:020}.log"
+        batches = [batch(offset, b"%d" % offset).data for offset in range(3)]
+        mount.mkdir(f"{LOG_DIR}/t-0")
+        mount.open(f"{LOG_DIR}/{segment}").append(batches[:2])
+        checker.committed(1, key, "t-0", 2, 0)
+
+        mount.unlink(f"{LOG_DIR}/{segment}")
+        if change == "compacted":
+            mount.open(f"{LOG_DIR}/{segment}").append(batches[1:])
+        else:
+            mount.mkdir(f"{SECOND_LOG_DIR}/t-0", parents=True)
+            mount.open(f"{SECOND_LOG_DIR}/{segment}").append(batches)
+        checker.committed(1, key, "t-0", 3, 0)
+        assert checker.log(key).values == {0: b"0", 1: b"1", 2: b"2"}

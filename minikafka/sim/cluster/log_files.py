@@ -22,20 +22,21 @@ class Batch(NamedTuple):
 class LogReader:
     """A reader of one log on a simulated disk, which returns the record batches in order.
 
-    `next_offset` is the offset at which reading continues.
+    `next_offset` is the offset at which reading continues. Set `directory` when the log has moved.
     """
 
     def __init__(self, disk: SimDisk, directory: str) -> None:
         self._disk = disk
-        self._directory = directory
+        self.directory = directory
         self.next_offset = 0
         self._base = -1
+        self._file: FileNode | None = None
         self._position = 0
 
     def rewind(self, offset: int) -> None:
         """Continue reading at `offset`, for example after the log was truncated there."""
         self.next_offset = offset
-        self._base, self._position = -1, 0
+        self._base, self._file = -1, None
 
     def below(self, offset: int) -> Iterator[Batch]:
         """Yield the unread batches that end at or below `offset`.
@@ -51,15 +52,14 @@ class LogReader:
 
     def _next(self, limit: int) -> Batch | None:
         for base, node in self._segments():
-            if base < self._base:
-                continue
-            position = self._position if base == self._base else 0
+            # Compaction and moves replace files, and a position is valid only in its own file.
+            position = self._position if node is self._file else 0
             for batch in _batches(node, position):
                 position += len(batch.data)
                 if batch.header.next_offset > limit:
                     return None
                 if batch.header.next_offset > self.next_offset:
-                    self._base, self._position = base, position
+                    self._base, self._file, self._position = base, node, position
                     return batch
         return None
 
@@ -70,10 +70,10 @@ class LogReader:
         The most recently read segment comes first, if it still exists. Then follow the segment that
         contains `next_offset` and all later segments.
         """
-        current = self._disk.names.find(_segment_path(self._directory, self._base))
+        current = self._disk.names.find(_segment_path(self.directory, self._base))
         if isinstance(current, FileNode):
             yield self._base, current
-        found = segments(self._disk, self._directory)
+        found = segments(self._disk, self.directory)
         first = max((n for n, (base, _) in enumerate(found) if base <= self.next_offset), default=0)
         yield from found[first:]
 

@@ -204,10 +204,9 @@ class PartitionChecker:
         """
         known = self.log(key).high_watermarks
         known[epoch] = max(known.get(epoch, 0), high_watermark)
-        reader = self._readers.get((node_id, key))
-        if reader is None:
-            reader = LogReader(*self._files(node_id, name))
-            self._readers[node_id, key] = reader
+        disk, directory = self._files(node_id, name)
+        reader = self._readers.setdefault((node_id, key), LogReader(disk, directory))
+        reader.directory = directory  # The replica may have moved to another log directory.
         for batch in reader.below(high_watermark):
             self._check_batch(node_id, key, name, batch, epoch)
 
