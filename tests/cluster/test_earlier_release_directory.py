@@ -1,10 +1,9 @@
 """SCRAM users and quotas that an earlier release stored but ignored now take effect."""
 
-import shutil
-import tarfile
 from pathlib import Path
 
 import pytest
+from conformance.recordings import unpack
 from harness.broker import RunningBroker, Software, free_port
 from harness.logins import SHA_256, SHA_512, Client, on_ports
 from harness.peer import NOW_MS, Peer, Topic
@@ -14,14 +13,11 @@ from minikafka.records.builder import build_batch
 
 pytestmark = pytest.mark.own_broker
 
-ARCHIVE = Path(__file__).parents[1] / "conformance/vectors/directory-be63304.tar.gz"
 REFUSED = ErrorCode.SASL_AUTHENTICATION_FAILED
 
 
 async def test_stored_scram_users_authenticate_and_stored_quotas_throttle(tmp_path: Path) -> None:
-    # Python has extraction filters only since 3.11.4, and later versions warn without one.
-    filtering = {"filter": "data"} if hasattr(tarfile, "data_filter") else {}
-    shutil.unpack_archive(ARCHIVE, tmp_path, **filtering)
+    unpack("directory-be63304.tar.gz", tmp_path)
     broker, port = RunningBroker(tmp_path, software=Software.MINIKAFKA), free_port()
     broker.configure(on_ports(broker, port))
     with broker, Peer(broker.host, broker.port) as peer:

@@ -6,6 +6,7 @@ import signal
 from collections.abc import AsyncIterator
 from typing import Any
 
+import anyio
 import pytest
 from harness.broker import RunningBroker
 from harness.service_stage import QUICK, Stage, staged
@@ -29,7 +30,7 @@ def service_of(stage: Stage, handler: Any = None, **options: Any) -> Service[Any
 async def test_the_end_of_the_block_drains_the_service(stage: Stage, ending: str) -> None:
     await stage.fill("ab", block=(0,))
     service, before = service_of(stage), signal.getsignal(signal.SIGTERM)
-    scope = pytest.importorskip("anyio").CancelScope() if ending == "cancel scope" else None
+    scope = anyio.CancelScope() if ending == "cancel scope" else None
 
     async def application() -> None:
         with scope or contextlib.nullcontext():

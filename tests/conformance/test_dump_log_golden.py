@@ -2,16 +2,15 @@
 
 import json
 from collections.abc import Callable
-from pathlib import Path
 
 import pytest
+from conformance.recordings import golden_logs
 
 from minikafka.cli.main import main
 
-GOLDEN = Path(__file__).parents[3] / "shared" / "kafka" / "golden-logs"
+GOLDEN = golden_logs()
 DATA = GOLDEN / "data"
 
-pytestmark = pytest.mark.skipif(not GOLDEN.is_dir(), reason="needs ../shared/kafka/golden-logs")
 
 DECODERS = {
     "__consumer_offsets": "--offsets-decoder",

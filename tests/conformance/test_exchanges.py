@@ -1,19 +1,20 @@
 """Replays requests that were recorded against Apache Kafka 4.3.0, and compares the responses.
 
-`exchanges.jsonl` was recorded on three brokers with one new topic. The requests that minikafka
-serves are sent once, in the recorded order. Each test compares one response field by field. Only
-cluster-specific values, such as ids and addresses, may differ.
+The exchanges were recorded on three brokers with one new topic. The requests are sent once, in the
+recorded order. Each test compares one response field by field. Only cluster-specific values, such
+as ids and addresses, may differ.
 """
 
+import gzip
 import json
 import socket
 import struct
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any, NamedTuple
 from uuid import UUID
 
 import pytest
+from conformance.recordings import VECTORS
 from harness.broker import RunningBroker
 from harness.waiting import TIMEOUT_S, wait_until
 
@@ -22,9 +23,8 @@ from minikafka.protocol.codec import decode
 from minikafka.protocol.messages.create_topics import CreateTopicsResponse
 from minikafka.protocol.schema import fields_of
 from minikafka.protocol.types import Struct
-from minikafka.server.api.served_apis import SERVED
 
-RECORDED = Path(__file__).parents[3] / "shared" / "kafka" / "exchanges.jsonl"
+RECORDED = VECTORS / "exchanges-4.3.jsonl.gz"
 
 # These fields identify something in the recorded cluster.
 OWN = {
@@ -58,6 +58,7 @@ DIFFERENT = dict.fromkeys(range(65, 75), _OF_A_PRODUCER) | {
     58: "the response lists groups that were created outside the recording",
     81: "the response describes a quorum of three nodes",
     85: "the response has quotas that were set outside the recording",
+    86: "a default broker does not advertise GetTelemetrySubscriptions",
 }
 
 
@@ -76,10 +77,8 @@ class Exchange(NamedTuple):
 
 
 def read_exchanges() -> list[Exchange]:
-    if not RECORDED.exists():
-        return []
     exchanges = []
-    for number, line in enumerate(RECORDED.read_text().splitlines()):
+    for number, line in enumerate(gzip.decompress(RECORDED.read_bytes()).splitlines()):
         pair = json.loads(line)
         request, response = bytes.fromhex(pair["request"]), bytes.fromhex(pair["response"])
         exchanges.append(Exchange(number, pair["key"], pair["version"], request, response))
@@ -87,10 +86,7 @@ def read_exchanges() -> list[Exchange]:
 
 
 EXCHANGES = read_exchanges()
-
-
-def is_comparable(exchange: Exchange) -> bool:
-    return exchange.key in SERVED and exchange.line not in DIFFERENT
+COMPARABLE = [exchange for exchange in EXCHANGES if exchange.line not in DIFFERENT]
 
 
 def decode_response(exchange: Exchange, data: bytes) -> Any:
@@ -150,39 +146,23 @@ class Client:
 @pytest.fixture(scope="module")
 def answers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[int, bytes]]:
     """minikafka's response for each comparable line of the recording."""
-    if not EXCHANGES:
-        pytest.skip(f"{RECORDED} is not here")
     settings = {"broker.rack": "r1", "min.insync.replicas": "2"}  # as in the recording
     with RunningBroker(tmp_path_factory.mktemp("exchanges"), settings) as broker:
         client = Client(broker.host, broker.port)
         client.await_coordinator(next(e for e in EXCHANGES if e.key == ApiKey.FIND_COORDINATOR))
-        yield {
-            exchange.line: client.ask(exchange) for exchange in EXCHANGES if is_comparable(exchange)
-        }
+        yield {exchange.line: client.ask(exchange) for exchange in COMPARABLE}
         client.close()
 
 
-@pytest.mark.parametrize("exchange", EXCHANGES, ids=lambda exchange: exchange.name)
-def test_response_equals_kafkas_response(
-    exchange: Exchange, request: pytest.FixtureRequest
-) -> None:
-    if exchange.key not in SERVED:
-        pytest.skip("a default broker does not advertise this API")
-    if exchange.line in DIFFERENT:
-        pytest.skip(DIFFERENT[exchange.line])
-    answer = request.getfixturevalue("answers")[exchange.line]
+@pytest.mark.parametrize("exchange", COMPARABLE, ids=lambda exchange: exchange.name)
+def test_response_equals_kafkas_response(exchange: Exchange, answers: dict[int, bytes]) -> None:
     expected = decode_response(exchange, exchange.response)
-    ours = decode_response(exchange, answer)
+    ours = decode_response(exchange, answers[exchange.line])
     assert list(differences(expected, ours, "")) == []
 
 
-def test_recorded_exchanges_are_compared() -> None:
-    if not EXCHANGES:
-        pytest.skip(f"{RECORDED} is not here")
-    compared = {exchange.key for exchange in EXCHANGES if is_comparable(exchange)}
-    recorded = {exchange.key for exchange in EXCHANGES}
-    different = {exchange.key for exchange in EXCHANGES if exchange.line in DIFFERENT}
-    assert compared >= (recorded & set(SERVED)) - different
+def test_recording_is_complete() -> None:
+    assert len(EXCHANGES) == 89
 
 
 def differences(expected: Any, ours: Any, path: str) -> Iterator[str]:

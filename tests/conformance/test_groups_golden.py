@@ -1,12 +1,10 @@
-"""The group coordinator loads a `__consumer_offsets` partition that Apache Kafka wrote.
-
-The files are in `../shared` next to the repository. Without them, these tests are skipped.
-"""
+"""The group coordinator loads a `__consumer_offsets` partition that Apache Kafka wrote."""
 
 from pathlib import Path
 from random import Random
 
 import pytest
+from conformance.recordings import golden_logs
 
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequestGroup
 from minikafka.runtime.local_disk import LocalDisk
@@ -17,10 +15,9 @@ from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.topic import TopicSettings
 
-GOLDEN = Path(__file__).parents[3] / "shared" / "kafka" / "golden-logs" / "data"
+GOLDEN = golden_logs() / "data"
 
-if not GOLDEN.is_dir():
-    pytest.skip("../shared/kafka/golden-logs is absent", allow_module_level=True)
+pytestmark = pytest.mark.usefixtures("abandoned_files")
 
 
 @pytest.fixture

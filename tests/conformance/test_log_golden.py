@@ -1,7 +1,4 @@
-"""minikafka opens and serves log directories that Apache Kafka 4.3 wrote.
-
-The files are in `../shared` next to the repository. Without them, these tests are skipped.
-"""
+"""minikafka opens and serves log directories that Apache Kafka 4.3 wrote."""
 
 import json
 import re
@@ -12,6 +9,7 @@ from struct import iter_unpack
 from typing import Any
 
 import pytest
+from conformance.recordings import golden_logs
 
 from minikafka.records.batch import has_valid_crc, read_header
 from minikafka.runtime.local_disk import LocalDisk
@@ -23,14 +21,18 @@ from minikafka.server.log.producers.snapshots import decode_snapshot, encode_sna
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.topic import TopicSettings
 
-GOLDEN = Path(__file__).parents[3] / "shared" / "kafka" / "golden-logs"
+GOLDEN = golden_logs()
 WALL_MS = 1_795_375_800_000
 """A time shortly after Kafka was stopped."""
 
-if not GOLDEN.is_dir():
-    pytest.skip("../shared/kafka/golden-logs is absent", allow_module_level=True)
+pytestmark = pytest.mark.usefixtures("abandoned_files")
 
 NAMES = sorted(path.name for path in (GOLDEN / "data").iterdir() if path.is_dir())
+WITH_PRODUCER_SNAPSHOTS = [
+    name
+    for name in NAMES
+    if any(GOLDEN.glob(f"data/{name}/*.snapshot")) and not name.startswith(METADATA_TOPIC)
+]
 
 
 def golden_batches() -> dict[str, list[dict[str, Any]]]:
@@ -58,10 +60,7 @@ def dump(name: str, pattern: str) -> list[tuple[int, ...]]:
 @pytest.fixture
 def data(tmp_path: Path) -> Path:
     """A writable copy of Kafka's log directory."""
-    shutil.copytree(GOLDEN / "data", tmp_path / "data", copy_function=shutil.copyfile)
-    for path in tmp_path.rglob("*"):
-        path.chmod(0o755 if path.is_dir() else 0o644)
-    return tmp_path / "data"
+    return shutil.copytree(GOLDEN / "data", tmp_path / "data", copy_function=shutil.copyfile)
 
 
 def open_golden(data: Path, name: str, *, clean: bool = True) -> PartitionLog:
@@ -230,11 +229,9 @@ def test_a_dense_index_is_rebuilt_byte_by_byte(data: Path) -> None:
     assert {path.name: path.read_bytes() for path in directory.iterdir()} == kept
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", WITH_PRODUCER_SNAPSHOTS)
 def test_producer_state_is_what_the_newest_snapshot_says(data: Path, name: str) -> None:
     snapshots = sorted((data / name).glob("*.snapshot"))
-    if not snapshots or name.startswith(METADATA_TOPIC):
-        pytest.skip("no producers")
     content = snapshots[-1].read_bytes()
     entries = decode_snapshot(content)
     assert encode_snapshot(entries) == content

@@ -1,19 +1,18 @@
 """The controller reads the metadata log of Apache Kafka 4.3.0 and makes the same decisions.
 
-The log was written by a combined node that was formatted, used, stopped and restarted. It is in
-`../shared` next to the repository. Without it, these tests are skipped.
+The log was written by a combined node that was formatted, used, stopped and restarted.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from pathlib import Path
 from random import Random
 from typing import Any
 from uuid import UUID
 
 import pytest
+from conformance.recordings import golden_logs
 
 from minikafka.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from minikafka.protocol.metadata_records import decode_record, encode_record
@@ -29,8 +28,7 @@ from minikafka.server.raft_core.snapshots import Snapshot
 from minikafka.server.raft_runtime.batches import MetadataBatch
 from minikafka.server.settings.broker import BrokerSettings
 
-GOLDEN = Path(__file__).resolve().parents[3] / "shared/kafka/golden-logs/data/__cluster_metadata-0"
-pytestmark = pytest.mark.skipif(not GOLDEN.exists(), reason="no recorded Kafka log here")
+GOLDEN = golden_logs() / "data" / "__cluster_metadata-0"
 
 
 def batches() -> Iterator[MetadataBatch]:

@@ -3,14 +3,13 @@
 from pathlib import Path
 
 import pytest
+from conformance.recordings import VECTORS
 
 from minikafka.protocol.__main__ import read_vectors
 from minikafka.protocol.catalogue import message_classes
 from minikafka.protocol.vectors import check
 
-ROOT = Path(__file__).parents[2]
-OWN = sorted((Path(__file__).parent / "vectors").glob("kafka-*.jsonl.gz"))
-ALL = ROOT.parent / "shared" / "protocol" / "vectors-dev.jsonl.gz"
+COUNTS = {"kafka-4.3-all.jsonl.gz": 4598, "kafka-4.3.jsonl.gz": 375, "kafka-4.4.jsonl.gz": 64}
 
 
 def failures(file: Path) -> tuple[int, list[str]]:
@@ -24,18 +23,12 @@ def failures(file: Path) -> tuple[int, list[str]]:
     return count, found
 
 
-@pytest.mark.parametrize("file", OWN, ids=lambda file: file.name)
-def test_the_projects_own_vectors_pass(file: Path) -> None:
-    assert failures(file)[1] == []
+@pytest.mark.parametrize("name", COUNTS)
+def test_vectors_pass(name: str) -> None:
+    assert failures(VECTORS / name) == (COUNTS[name], [])
 
 
-def test_the_projects_own_vectors_hold_the_newest_version_of_every_schema() -> None:
-    held = {(each["name"], each["version"]) for file in OWN for _, each in read_vectors(str(file))}
+def test_vectors_hold_the_newest_version_of_every_schema() -> None:
+    vectors = (each for name in COUNTS for _, each in read_vectors(str(VECTORS / name)))
+    held = {(each["name"], each["version"]) for each in vectors}
     assert {(name, cls.versions[1]) for name, cls in message_classes().items()} - held == set()
-
-
-@pytest.mark.skipif(not ALL.exists(), reason=f"{ALL} is not here")
-def test_all_vectors_pass() -> None:
-    count, found = failures(ALL)
-    assert found == []
-    assert count > 4000

@@ -1,14 +1,11 @@
-"""Batches that Apache Kafka 4.3 wrote decode to the records that its dump tool lists.
-
-The files are in `../shared` next to the repository. Without them, these tests are skipped.
-"""
+"""Batches that Apache Kafka 4.3 wrote decode to the records that its dump tool lists."""
 
 import json
 from base64 import b64decode
-from pathlib import Path
 from typing import Any
 
 import pytest
+from conformance.recordings import golden_logs
 
 from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.builder import build_batch
@@ -23,10 +20,8 @@ from minikafka.records.control import (
 from minikafka.records.record import decode_records
 from minikafka.records.validation import ProduceRules, validate
 
-GOLDEN = Path(__file__).parents[3] / "shared" / "kafka" / "golden-logs"
+GOLDEN = golden_logs()
 
-if not GOLDEN.is_dir():
-    pytest.skip("../shared/kafka/golden-logs is absent", allow_module_level=True)
 
 Listed = dict[str, Any]
 

@@ -94,7 +94,6 @@ def test_stored_values_are_displayed_with_their_labels() -> None:
 
 @pytest.mark.slow
 def test_the_html_page_is_self_contained(tmp_path: Path) -> None:
-    pytest.importorskip("matplotlib")
     keys = STORED["null-keys"]
     replace(keys, run=replace(keys.run, bootstrap="<script>")).save(tmp_path)
     STORED["failed-batch"].save(tmp_path)

@@ -400,8 +400,8 @@ def _sleeps_a_while(module: Module, node: ast.AST) -> bool:
     )
 
 
-# Folders of the workshop this was made in; put together here so that this file does not match.
-_PRIVATE = re.compile("|".join((r"\." + r"library\b", r"(?<![\w.~-])/" + r"work/")))
+# Directories outside the repository. The patterns are written so that this file does not match.
+_PRIVATE = re.compile("|".join((r"\." + r"library\b", r"(?<![\w.~-])/" + r"work/", r"\.\./(shared)\b")))
 
 
 def private_names(text: str) -> Iterator[Offence]:

@@ -164,7 +164,6 @@ def test_stores_without_tls_are_refused(tmp_path: Path) -> None:
 
 
 def test_the_stores_of_a_schema_registry_are_read(tmp_path: Path) -> None:
-    pytest.importorskip("aiohttp")
     lines = with_stores(tmp_path, "JKS", AUTHORITY).splitlines()[1:]
     words = [f"schema.registry.{line}" for line in lines]
     options = Namespace(schema_registry="https://localhost:1")

@@ -1,17 +1,13 @@
-"""Compares minikafka's message schemas field by field with the JSON schemas of Kafka.
-
-The schemas of Kafka 4.4 are read from its jars, if those have been downloaded. The schemas of Kafka
-4.3 show that nothing has changed except what 4.4 changed.
-"""
+"""Compares minikafka's message schemas field by field with the JSON schemas in Kafka's jars."""
 
 import json
 import re
 from functools import cache
-from pathlib import Path
 from typing import Any
 from zipfile import ZipFile
 
 import pytest
+from harness import apache
 
 from minikafka.protocol.apis import (
     NEVER,
@@ -26,20 +22,12 @@ from minikafka.protocol.catalogue import message_classes
 from minikafka.protocol.schema import FOREVER, FRESH, fields_of
 from minikafka.protocol.types import ZERO_UUID, Message
 
-SCHEMAS_4_3 = Path(__file__).parents[3] / "shared" / "protocol" / "schemas"
-JARS = Path.home() / ".cache" / "apache-kafka-4.4.0" / "libs"
-CHANGED_IN_4_4 = (
-    "ApiVersions",
-    "DeleteGroups",
-    "StreamsGroupDescribe",
-    "StreamsGroupHeartbeat",
-    "StreamsGroupMetadataValue",
-    "TxnOffsetCommit",
-)
-"""The old versions of these schemas are checked with the vectors of Kafka 4.3."""
 WITHOUT_CLASS = {"AbortedTxn"}
 """The transaction index reads its fixed-size entries with `struct`."""
-needs_jars = pytest.mark.skipif(not JARS.exists(), reason=f"{JARS} is not here")
+
+pytestmark = pytest.mark.skipif(
+    apache.VERSION != apache.REFERENCE, reason="other releases of Kafka have other schemas"
+)
 
 Range = tuple[int, int]
 NOWHERE = (1, 0)
@@ -53,11 +41,12 @@ def parse_schemas(texts: list[str]) -> list[dict[str, Any]]:
 @cache
 def read_schemas() -> list[dict[str, Any]]:
     texts = []
-    for jar in JARS.glob("kafka-*.jar"):
+    for jar in apache.home().glob("libs/kafka-*.jar"):
         if "streams" not in jar.name:  # That jar has the schemas of a client library.
             with ZipFile(jar) as files:
                 names = [name for name in files.namelist() if name.endswith(".json")]
                 texts += [files.read(name).decode() for name in names]
+    assert texts, f"the jars in {apache.home()} contain no schemas"
     return parse_schemas(texts)
 
 
@@ -163,28 +152,16 @@ def assert_same(schema: dict[str, Any], cls: type[Message]) -> None:
     assert ours(cls, valid) == theirs(schema["fields"], commons, valid), cls
 
 
-@needs_jars
-def test_schemas_match_kafka_4_4() -> None:
+def test_schemas_match_kafka() -> None:
     classes = message_classes()
     for schema in read_schemas():
         assert_same(schema, classes[schema["name"]])
 
 
-@pytest.mark.skipif(not SCHEMAS_4_3.exists(), reason=f"{SCHEMAS_4_3} is not here")
-def test_unchanged_schemas_match_kafka_4_3() -> None:
-    classes = message_classes()
-    texts = [file.read_text(encoding="utf-8") for file in SCHEMAS_4_3.glob("*/*.json")]
-    for schema in parse_schemas(texts):
-        if not schema["name"].startswith(CHANGED_IN_4_4):
-            assert_same(schema, classes[schema["name"]])
-
-
-@needs_jars
 def test_every_schema_has_a_class_and_no_class_lacks_a_schema() -> None:
     assert {schema["name"] for schema in read_schemas()} == set(message_classes())
 
 
-@needs_jars
 def test_api_table_matches_the_schemas() -> None:
     requests = {s["apiKey"]: s for s in read_schemas() if s["type"] == "request"}
     assert set(requests) == set(ApiKey)
@@ -197,7 +174,6 @@ def test_api_table_matches_the_schemas() -> None:
         assert first_flexible(key) == request_class(key).flexible == response_class(key).flexible
 
 
-@needs_jars
 def test_unstable_versions() -> None:
     unstable = {
         ApiKey(schema["apiKey"]): version_range(schema["validVersions"])[1]

@@ -1,0 +1,30 @@
+"""Provides the data that was recorded from Apache Kafka. `vectors/README.md` describes it."""
+
+import atexit
+import tarfile
+from functools import cache
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+VECTORS = Path(__file__).with_name("vectors")
+
+
+def unpack(name: str, directory: Path) -> None:
+    """Unpack one of the archives in `vectors` into `directory`."""
+    with tarfile.open(VECTORS / name) as archive:
+        # Python 3.12 warns if there is no filter, and versions before 3.11.4 have no filters.
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(directory)
+
+
+@cache
+def golden_logs() -> Path:
+    """Return a directory with Kafka's logs and their dumps, which tests must not modify.
+
+    This is not a fixture, because the tests take their parameters from these files.
+    """
+    directory = TemporaryDirectory(prefix="golden-logs-")
+    atexit.register(directory.cleanup)
+    path = Path(directory.name).resolve()
+    unpack("logs-4.3.tar.gz", path)
+    return path
