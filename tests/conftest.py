@@ -1,13 +1,21 @@
-"""Tunes the test run: it keeps both cores busy, limits garbage collection and removes deadlines."""
+"""Tunes the test run for speed and for busy machines, and detects leaked file descriptors."""
 
 import gc
 from itertools import chain, zip_longest
 
 import pytest
-from harness.descriptors import closing_disks
+from harness.descriptors import closing_disks, open_files
+
+from minikafka.runtime.system import raise_descriptor_limit
+
+LASTING_FILES_MAX = 2
+"""A module may be the first to open the port reservations or the lock of a shared cluster."""
 
 
 def pytest_configure(config):
+    # The tests run brokers in this process, so it raises the limit as a broker process does. With
+    # macOS's default of 256, a broker would not use sendfile.
+    raise_descriptor_limit()
     gc.set_threshold(20_000, 10, 10)
     if config.pluginmanager.has_plugin("hypothesispytest"):  # Not in `make sdk-pythons`.
         from hypothesis import HealthCheck, settings
@@ -49,3 +57,19 @@ def abandoned_files():
     """Close the log files and directory locks that a test deliberately leaves open."""
     with closing_disks():
         yield
+
+
+@pytest.fixture(scope="module", autouse=True)
+def no_leaked_files(request):
+    """Fail a module that leaves files open.
+
+    Python warns about an unclosed socket or file object, but not about the raw descriptors that the
+    broker uses for its logs.
+    """
+    before = open_files()
+    yield
+    leaked = len(open_files() - before)
+    assert leaked <= LASTING_FILES_MAX, (
+        f"{request.node.nodeid} left {leaked} files open; "
+        "close them or use the fixture abandoned_files"
+    )

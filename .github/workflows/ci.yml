@@ -68,15 +68,29 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --yes kcat zsh fish
       - run: make interop browser
 
-  # These runners use no make, so that the jobs also try the commands of the README.
-  other-systems:
-    name: ${{ matrix.system }}, Python ${{ matrix.python }}
-    runs-on: ${{ matrix.system }}
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.14"]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-python@v5
+        with:
+          python-version: ${{ matrix.python }}
+      - run: make test
+
+  # The Makefile needs a POSIX system, so this job calls pip and pytest directly.
+  windows:
+    runs-on: windows-latest
     timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        system: [windows-latest, macos-latest]
         python: ["3.11", "3.14"]
     steps:
       - uses: actions/checkout@v4

@@ -1,7 +1,6 @@
 """Tests `minikafka schemas`, and `produce` and `consume` with a schema registry."""
 
 import json
-import socket
 from base64 import b64decode, b64encode
 from uuid import uuid4
 
@@ -9,6 +8,7 @@ import pytest
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
+from harness.broker import free_port
 from harness.certificates import Identity
 from harness.commands import Commands
 from harness.registry_process import RunningRegistry
@@ -221,14 +221,12 @@ def test_registry_that_is_down_fails_the_command_and_loses_nothing(cli, topic):
     cli.register(f"{topic}-value", order(ID))
     cli.run("produce", topic, stdin=b'{"id": 1}')
     group = ("-e", "-ostored", "-X", f"group.id={topic}", "-X", "auto.offset.reset=earliest")
-    with socket.socket() as unused:
-        unused.bind(("127.0.0.1", 0))
-        down = WithRegistry(cli.bootstrap, f"http://ann:secret@127.0.0.1:{unused.getsockname()[1]}")
-        for words in (("schemas", "list"), ("produce", topic), ("consume", topic, *group)):
-            timeout = "-Xschema.registry.request.timeout.ms=100"
-            done = down.run(*words, timeout, stdin=b'{"id": 2}', code=1)
-            assert (done.out, "schema registry" in done.err) == ("", True)
-            assert "secret" not in done.err
+    down = WithRegistry(cli.bootstrap, f"http://ann:secret@127.0.0.1:{free_port()}")
+    for words in (("schemas", "list"), ("produce", topic), ("consume", topic, *group)):
+        timeout = "-Xschema.registry.request.timeout.ms=100"
+        done = down.run(*words, timeout, stdin=b'{"id": 2}', code=1)
+        assert (done.out, "schema registry" in done.err) == ("", True)
+        assert "secret" not in done.err
     assert cli.run("consume", topic, *group).out == '{"id":1}\n'
 
 

@@ -4,6 +4,7 @@ import os
 import socket
 import subprocess
 import sys
+from tempfile import TemporaryDirectory
 
 import pytest
 from harness.broker import PROJECT, RunningBroker, free_port, listener_settings
@@ -16,12 +17,16 @@ ROLE = "kafka_server_raftmetrics_current_state"
 
 
 @pytest.fixture(params=["path", "abstract"])
-def systemd(request, tmp_path_factory, monkeypatch):
+def systemd(request, monkeypatch):
     """A socket that receives the systemd notifications of processes that the test starts."""
-    name = f"{tmp_path_factory.mktemp('n')}/s"
     if request.param == "abstract" and sys.platform != "linux":
         pytest.skip("only Linux has abstract sockets")
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening:
+    # macOS limits the path of a socket to 104 bytes, which pytest's directories can exceed.
+    with (
+        TemporaryDirectory(dir="/tmp") as directory,
+        socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening,
+    ):
+        name = f"{directory}/notify"
         listening.bind(name if request.param == "path" else f"\0{name}")
         listening.settimeout(60)
         monkeypatch.setenv("NOTIFY_SOCKET", name if request.param == "path" else f"@{name}")
@@ -64,25 +69,22 @@ def test_systemd_is_notified_of_recovery_readiness_liveness_and_stop(
         broker.kill()
 
 
-def test_node_blocked_on_its_disk_is_live_and_extends_its_start_timeout(tmp_path, monkeypatch):
+@pytest.mark.parametrize("systemd", ["path"], indirect=True)
+def test_node_blocked_on_its_disk_is_live_and_extends_its_start_timeout(systemd, tmp_path):
     address = f"127.0.0.1:{(port := free_port())}"
     broker = RunningBroker(tmp_path, {"minikafka.metrics.port": str(port)})
     broker.log_dir.mkdir()
     os.mkfifo(broker.log_dir / "meta.properties")  # Reading a FIFO blocks the event loop forever.
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
-        systemd.bind(name := str(tmp_path.parent / f"s{port}"))
-        systemd.settimeout(60)
-        monkeypatch.setenv("NOTIFY_SOCKET", name)
-        broker.spawn()
-        try:
-            for _ in range(2):
-                assert "READY=1" not in receive_until(systemd, "EXTEND_TIMEOUT_USEC=30000000")
-            why = "starting: opening the log directories and the metadata log\n"
-            wait_for_readiness(address, 503, why)
-            assert (get(address, "/livez"), get(address, "/readyz")) == ((200, why), (503, why))
-            assert Samples([address]).values(STATE) == [1]
-        finally:
-            broker.kill()
+    broker.spawn()
+    try:
+        for _ in range(2):
+            assert "READY=1" not in receive_until(systemd, "EXTEND_TIMEOUT_USEC=30000000")
+        why = "starting: opening the log directories and the metadata log\n"
+        wait_for_readiness(address, 503, why)
+        assert (get(address, "/livez"), get(address, "/readyz")) == ((200, why), (503, why))
+        assert Samples([address]).values(STATE) == [1]
+    finally:
+        broker.kill()
 
 
 def test_every_role_is_live_without_a_quorum_and_ready_with_one(tmp_path):

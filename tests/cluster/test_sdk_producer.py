@@ -113,7 +113,7 @@ async def test_acks_0_notices_a_broker_that_does_not_read(
     async with Producer(own_broker.bootstrap, acks=0, close_timeout_ms=50) as producer:
         await producer.send("sdk-unread", b"first")
         os.kill(own_broker.pid, signal.SIGSTOP)
-        await asyncio.to_thread(os.waitid, os.P_PID, own_broker.pid, os.WSTOPPED)
+        await asyncio.to_thread(os.waitpid, own_broker.pid, os.WUNTRACED)
         await producer.send("sdk-unread", b"in the socket")
     assert "closing before its brokers have confirmed" in caplog.text
 

@@ -1,7 +1,6 @@
 """Tests serializers in producers and consumers, with a schema registry that can be made to fail."""
 
 import asyncio
-import socket
 import ssl
 import subprocess
 import sys
@@ -16,7 +15,7 @@ import trustme
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 from confluent_kafka import serialization
-from harness.broker import RunningBroker
+from harness.broker import RunningBroker, free_port
 from harness.documents import load_examples
 
 from minikafka_client import (
@@ -165,18 +164,16 @@ async def test_registry_outage_loses_no_record(
 
 
 async def test_failover_between_addresses(server: ScriptedRegistry) -> None:
-    with socket.socket() as refusing:
-        refusing.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{refusing.getsockname()[1]}"
-        async with serving() as overloaded:
-            overloaded.status = 503
-            registry = SchemaRegistry(f"http://{address},{overloaded.url},{server.url}")
-            schemas = await asyncio.gather(*(registry.get_schema(1) for _ in range(5)))
-            await registry.register("a/b c", schemas[0])
-        assert overloaded.paths == ["/schemas/ids/1"]
-        assert server.paths == ["/schemas/ids/1", "/subjects/a%2Fb%20c/versions"]
-        with pytest.raises(SchemaRegistryError, match=address) as raised:
-            await SchemaRegistry(f"http://me:secret@{address}", timeout_ms=300).get_schema(1)
+    address = f"127.0.0.1:{free_port()}"
+    async with serving() as overloaded:
+        overloaded.status = 503
+        registry = SchemaRegistry(f"http://{address},{overloaded.url},{server.url}")
+        schemas = await asyncio.gather(*(registry.get_schema(1) for _ in range(5)))
+        await registry.register("a/b c", schemas[0])
+    assert overloaded.paths == ["/schemas/ids/1"]
+    assert server.paths == ["/schemas/ids/1", "/subjects/a%2Fb%20c/versions"]
+    with pytest.raises(SchemaRegistryError, match=address) as raised:
+        await SchemaRegistry(f"http://me:secret@{address}", timeout_ms=300).get_schema(1)
     assert raised.value.retriable
     assert "secret" not in str(raised.value)
 

@@ -87,20 +87,21 @@ def batch(codec: Codec) -> bytes:
 
 
 def test_consumer_keeps_reading_after_its_files_are_replaced(
-    broker: RunningBroker, installed: Path
+    broker: RunningBroker, installed: Path, tmp_path: Path
 ) -> None:
-    with Peer(broker.host, broker.port) as peer:
+    imports = tmp_path / "imports"  # `python -v` reports each completed import on stderr.
+    with Peer(broker.host, broker.port) as peer, imports.open("w") as stderr:
         topic = Topic.create(peer, "topic")
         consumer = subprocess.Popen(
-            [sys.executable, "-m", "minikafka.cli.main", "consume", "topic", "-c", "2"],
+            [sys.executable, "-v", "-m", "minikafka.cli.main", "consume", "topic", "-c", "2"],
             stdout=subprocess.PIPE,
+            stderr=stderr,
             cwd=installed,
             env={**os.environ, "MINIKAFKA_BOOTSTRAP_SERVER": broker.bootstrap},
         )
         with consumer:
-            maps = Path(f"/proc/{consumer.pid}/maps")
             wait_until(
-                lambda: all(name.replace(".", "/") in maps.read_text() for name in CODEC_MODULES)
+                lambda: all(f"import {name!r}" in imports.read_text() for name in CODEC_MODULES)
             )
             replace(installed)
             for codec in (Codec.LZ4, Codec.ZSTD):

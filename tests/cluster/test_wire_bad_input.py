@@ -5,13 +5,11 @@
 
 import contextlib
 import os
-import resource
 import signal
 import socket
 import struct
 import time
 import uuid
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -29,10 +27,10 @@ from minikafka.protocol.messages.metadata import MetadataRequest
 MIB = 1 << 20
 SEED = 20_260_101
 
-pytestmark = [
-    pytest.mark.skipif(target() is Software.APACHE, reason="Apache Kafka does not guarantee this"),
-    pytest.mark.skipif(not process.available(), reason="needs /proc to measure the broker"),
-]
+pytestmark = pytest.mark.skipif(
+    target() is Software.APACHE, reason="Apache Kafka does not guarantee this"
+)
+needs_proc = pytest.mark.skipif(not process.available(), reason="needs /proc to measure the broker")
 
 
 @pytest.fixture
@@ -58,6 +56,7 @@ def rss(broker: RunningBroker) -> int:
 
 
 @pytest.mark.slow
+@needs_proc
 def test_five_thousand_bad_requests(tmp_path: Path) -> None:
     with RunningBroker(tmp_path) as broker:
         trial = Trial(broker, SEED)
@@ -70,6 +69,7 @@ def test_five_thousand_bad_requests(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@needs_proc
 def test_a_thousand_bad_frames_before_and_during_logins(tmp_path: Path) -> None:
     sasl_port = free_port()
     with broker_with_sasl(tmp_path, sasl_port) as broker:
@@ -121,6 +121,7 @@ def test_connection_with_half_a_request_is_closed_when_idle(tmp_path: Path) -> N
             assert peer.receive().responses[0].partition_responses[0].error_code == ErrorCode.NONE
 
 
+@needs_proc
 def test_announcing_a_large_request_allocates_little_memory(warm_broker: RunningBroker) -> None:
     before = rss(warm_broker)
     with contextlib.ExitStack() as stack:
@@ -135,6 +136,7 @@ def test_announcing_a_large_request_allocates_little_memory(warm_broker: Running
 
 @pytest.mark.slow
 @pytest.mark.parametrize("send_path", ["write", "sendfile"])
+@needs_proc
 def test_consumer_that_does_not_read_uses_little_memory(tmp_path: Path, send_path: str) -> None:
     count = 6
     with RunningBroker(tmp_path, {"minikafka.send.path": send_path}) as broker:
@@ -159,6 +161,7 @@ def test_consumer_that_does_not_read_uses_little_memory(tmp_path: Path, send_pat
                 assert len(partition.records) == 40 * len(batch)
 
 
+@needs_proc
 def test_client_that_never_reads_responses_uses_little_memory(warm_broker: RunningBroker) -> None:
     """The broker stops reading from a client that sends requests but never reads the responses."""
     before = rss(warm_broker)
@@ -177,25 +180,11 @@ def test_client_that_never_reads_responses_uses_little_memory(warm_broker: Runni
         peer.api_versions()
 
 
-@pytest.fixture
-def many_sockets() -> Iterator[int]:
-    """Raise this process's open file limit for 1000 connections, or skip the test."""
-    import resource
-
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if hard != resource.RLIM_INFINITY and hard < 1200:
-        pytest.skip("this process may not open 1200 files")
-    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 1200), hard))
-    yield 1000
-    resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-
-
-def test_thousand_idle_connections_use_little_memory(
-    warm_broker: RunningBroker, many_sockets: int
-) -> None:
+@needs_proc
+def test_thousand_idle_connections_use_little_memory(warm_broker: RunningBroker) -> None:
     before = rss(warm_broker)
     with contextlib.ExitStack() as stack:
-        for number in range(many_sockets):
+        for number in range(1000):
             peer = stack.enter_context(Peer(warm_broker.host, warm_broker.port))
             if number % 2:
                 peer.api_versions()
@@ -214,13 +203,11 @@ def test_bad_clients_do_not_affect_a_good_client(shared_broker: RunningBroker) -
                 assert topic.produce(batch_of(b"x")).base_offset == number
 
 
+@needs_proc
 def test_a_thousand_clients_that_connect_together_are_all_queued(tmp_path: Path) -> None:
     """The listen backlog must hold all connections while the broker is not accepting any."""
     count = min(1000, int(Path("/proc/sys/net/core/somaxconn").read_text()))
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with contextlib.ExitStack() as stack:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 2 * count)), hard))
-        stack.callback(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
         broker = stack.enter_context(RunningBroker(tmp_path, {}))
         address = broker.host, broker.port
         os.kill(broker.pid, signal.SIGSTOP)

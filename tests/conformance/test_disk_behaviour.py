@@ -1,7 +1,6 @@
 """The contract of `Disk`, tested on both the real and the simulated implementation."""
 
 import asyncio
-from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,7 +19,7 @@ class DiskRoot(NamedTuple):
 
 
 @pytest.fixture(params=["local", "simulated"])
-def disk_root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[DiskRoot]:
+def disk_root(request: pytest.FixtureRequest, tmp_path: Path, abandoned_files: None) -> DiskRoot:
     if request.param == "local":
         disk: Disk = LocalDisk()
         root = str(tmp_path)
@@ -28,8 +27,7 @@ def disk_root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[DiskRo
         disk = SimDisk(1).mount()
         root = "/data/one"
         disk.mkdir(root, parents=True)
-    yield DiskRoot(disk, root)
-    disk.close()
+    return DiskRoot(disk, root)
 
 
 # -- files ----------------------------------------------------------------------------------------

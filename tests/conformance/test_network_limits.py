@@ -444,7 +444,6 @@ def test_several_listeners(loop_name: str) -> None:
     run(loop_name, main())
 
 
-@needs_proc
 @on_both_loops
 def test_closed_connections_leak_no_descriptors(loop_name: str) -> None:
     async def main() -> None:

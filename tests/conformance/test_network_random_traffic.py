@@ -16,7 +16,6 @@ from unit.network.rig import (
     client,
     descriptors,
     framed,
-    needs_proc,
     run,
     serving,
 )
@@ -88,7 +87,6 @@ async def storm(port: int, seed: int, rounds: int) -> None:
 
 
 @pytest.mark.slow
-@needs_proc
 @pytest.mark.parametrize("loop_name", list(LOOPS))
 @pytest.mark.parametrize("send_path", ["write", "sendfile", "auto"])
 def test_random_traffic_leaks_nothing(

@@ -17,7 +17,6 @@ from unit.network.rig import (
     client,
     descriptors,
     framed,
-    needs_proc,
     run,
     serving,
     turns,
@@ -206,7 +205,6 @@ def test_unlinked_and_closed_file_is_still_sent(
     run(loop_name, main())
 
 
-@needs_proc
 @every_way
 def test_a_reset_in_the_middle_releases_everything(
     loop_name: str, send_path: str, file: LocalFile

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from harness.waiting import eventually
 from unit.network.regions import DATA, MIB, answering, every_way
-from unit.network.rig import OTHER, client, descriptors, framed, needs_proc, run, turns
+from unit.network.rig import OTHER, client, descriptors, framed, run, turns
 
 from minikafka.runtime.local_disk import LocalDisk, LocalFile
 from minikafka.server.network.region_sender import Part
@@ -51,7 +51,6 @@ def test_small_answers_to_a_slow_reader(loop_name: str, send_path: str, file: Lo
     run(loop_name, main())
 
 
-@needs_proc
 @every_way
 def test_reset_between_small_responses_does_not_affect_other_clients(
     loop_name: str, send_path: str, file: LocalFile

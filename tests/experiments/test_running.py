@@ -4,13 +4,13 @@ import asyncio
 import io
 import os
 import signal
-import socket
 import tempfile
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from harness.broker import free_port
 
 from minikafka.cli.main import main
 from minikafka.experiments.catalogue import EXPERIMENTS
@@ -123,10 +123,8 @@ def test_sigterm_leaves_no_broker_and_no_data(
 def test_invalid_command_fails_with_an_explanation(
     words: str, code: int, message: str, tmp_path: Path, capsys: Captured
 ) -> None:
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        words = words.replace("ADDRESS", f"127.0.0.1:{closed.getsockname()[1]}")
-        assert main(["bench", *words.split(), f"--results={tmp_path}"]) == code
+    words = words.replace("ADDRESS", f"127.0.0.1:{free_port()}")
+    assert main(["bench", *words.split(), f"--results={tmp_path}"]) == code
     assert message in capsys.readouterr().err
 
 

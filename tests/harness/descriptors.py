@@ -1,9 +1,11 @@
 """Lists this process's file descriptors, and closes the files that a test has abandoned."""
 
 import os
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from stat import S_ISREG
 from typing import Any
 
 import pytest
@@ -14,10 +16,15 @@ from minikafka.runtime.local_disk import LocalDisk, LocalLock
 def open_descriptors() -> dict[int, os.stat_result]:
     """Return the status of each open descriptor. On Windows, the result is empty."""
     found = {}
-    for path in Path("/dev/fd").glob("*"):
+    for path in () if sys.platform == "win32" else Path("/dev/fd").iterdir():
         with suppress(OSError):  # The listing includes its own descriptor, which is closed by now.
             found[int(path.name)] = os.fstat(int(path.name))
     return found
+
+
+def open_files() -> set[tuple[int, int]]:
+    """Return the descriptor and the inode number of each open regular file."""
+    return {(fd, each.st_ino) for fd, each in open_descriptors().items() if S_ISREG(each.st_mode)}
 
 
 @contextmanager

@@ -401,7 +401,9 @@ def _sleeps_a_while(module: Module, node: ast.AST) -> bool:
 
 
 # Directories outside the repository. The patterns are written so that this file does not match.
-_PRIVATE = re.compile("|".join((r"\." + r"library\b", r"(?<![\w.~-])/" + r"work/", r"\.\./(shared)\b")))
+_PRIVATE = re.compile(
+    "|".join((r"\." + r"library\b", r"(?<![\w.~-])/" + r"work/", r"\.\./(shared)\b"))
+)
 
 
 def private_names(text: str) -> Iterator[Offence]:

@@ -1,12 +1,12 @@
 """Tests the console's access control. Most tests point the console at an unused local port."""
 
 import re
-import socket
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from urllib.parse import parse_qs
 
 import pytest
+from harness.broker import free_port
 from harness.console import ConsoleClient
 
 from minikafka.console import ConsoleOptions, ConsoleThread
@@ -17,9 +17,8 @@ JSON = {"Content-Type": "application/json"}
 
 @pytest.fixture
 def start() -> Iterator[Callable[..., ConsoleThread]]:
-    with ExitStack() as running, socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        bootstrap = f"127.0.0.1:{closed.getsockname()[1]}"
+    with ExitStack() as running:
+        bootstrap = f"127.0.0.1:{free_port()}"
         yield lambda **more: running.enter_context(ConsoleThread(ConsoleOptions(bootstrap, **more)))
 
 

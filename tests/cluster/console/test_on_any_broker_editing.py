@@ -1,13 +1,13 @@
 """Tests finding, correcting and exporting records through the console, with and without schemas."""
 
 import json
-import socket
 import subprocess
 import sys
 from collections.abc import Iterator
 from functools import partial
 
 import pytest
+from harness.broker import free_port
 from harness.console import ConsoleClient, Refused
 from harness.protobuf_schemas import add_shop_schema
 from harness.registry_stand_in import StandIn, framed, standing_in_thread
@@ -203,9 +203,7 @@ def test_large_avro_value_is_decoded_in_the_list(console, topic, producer, regis
 def test_search_says_when_the_registry_is_down(shared_broker, topic, producer):
     name = topic()
     producer.send(name, framed({"id": 1}, b"\x02\x00"))
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        url = f"http://127.0.0.1:{closed.getsockname()[1]}"
-        with ConsoleThread(ConsoleOptions(shared_broker.bootstrap, schema_registry=url)) as running:
-            page = ConsoleClient(running.url).get("records", name=name, search="PENDING")
+    url = f"http://127.0.0.1:{free_port()}"
+    with ConsoleThread(ConsoleOptions(shared_broker.bootstrap, schema_registry=url)) as running:
+        page = ConsoleClient(running.url).get("records", name=name, search="PENDING")
     assert page["missing"][0].startswith("Some records were searched without their schema")

@@ -415,7 +415,7 @@ def settings_of(**overrides: str) -> BrokerSettings:
 
 
 @pytest.fixture
-async def bare(tmp_path: Path) -> Any:
+async def bare(tmp_path: Path, abandoned_files: None) -> Any:
     """A cluster without brokers and topics."""
     cluster = Cluster(settings_of(), tmp_path)
     yield cluster
@@ -430,7 +430,7 @@ async def cluster(bare: Cluster) -> Cluster:
 
 
 @pytest.fixture
-async def make_cluster(tmp_path: Path) -> Any:
+async def make_cluster(tmp_path: Path, abandoned_files: None) -> Any:
     """Return a function that creates a cluster with the given settings."""
     made: list[Cluster] = []
 

@@ -225,13 +225,17 @@ async def test_next_ip_address_is_tried_after_a_silent_one(
 ) -> None:
     port = scripted.nodes[0].port
     looked_up = asyncio.get_running_loop().getaddrinfo
+    try:  # macOS has only one IPv4 loopback address, and many containers have no IPv6.
+        silent = socket.create_server(("::1", port), family=socket.AF_INET6)
+    except OSError:
+        silent = socket.create_server(("127.0.0.2", port))
 
     async def getaddrinfo(host: str, *others: Any, **named: Any) -> list[Any]:
-        ips = ("127.0.0.2", "127.0.0.1") if host == "brokers.test" else (host,)
+        ips = (silent.getsockname()[0], "127.0.0.1") if host == "brokers.test" else (host,)
         return [found for ip in ips for found in await looked_up(ip, *others, **named)]
 
     monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", getaddrinfo)
-    with socket.create_server(("127.0.0.2", port)):
+    with silent:
         async with Admin(f"brokers.test:{port}", connect_timeout_ms=2000) as admin:
             assert await admin.list_topics() == [TOPIC]
 

@@ -4,6 +4,7 @@ import logging
 import socket
 
 import pytest
+from harness.broker import free_port
 
 from minikafka_client import Admin
 from minikafka_client.errors import Timeout
@@ -17,11 +18,12 @@ async def test_the_log_and_the_error_name_address_and_reason(
     reason: str,
     caplog: pytest.LogCaptureFixture,
 ) -> None:
+    port = free_port()
+    address = f"127.0.0.1:{port}"
     with socket.socket() as server:
-        server.bind(("127.0.0.1", 0))
         if listening:
+            server.bind(("127.0.0.1", port))
             server.listen()
-        address = f"127.0.0.1:{server.getsockname()[1]}"
         with caplog.at_level(logging.WARNING), pytest.raises(Timeout, match=f"{address}: {reason}"):
             await Admin(address, connect_timeout_ms=2000).start()
     assert caplog.messages == [f"{address} cannot be reached: {reason}"]

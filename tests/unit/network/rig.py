@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 import uvloop
+from harness.descriptors import open_descriptors
 
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.network.limits import NetworkLimits
@@ -19,7 +20,7 @@ LOOPS = {"uvloop": uvloop.new_event_loop, "asyncio": asyncio.new_event_loop}
 
 on_both_loops = pytest.mark.parametrize("loop_name", list(LOOPS))
 
-needs_proc = pytest.mark.skipif(not Path("/proc/self/fd").exists(), reason="needs Linux's /proc")
+needs_proc = pytest.mark.skipif(not Path("/proc/self").exists(), reason="needs Linux's /proc")
 
 PRODUCE = b"\0\0"
 OTHER = b"\0\1"
@@ -139,4 +140,4 @@ def rss_bytes() -> int:
 
 def descriptors() -> int:
     """Return the number of open file descriptors of this process."""
-    return sum(1 for _ in Path("/proc/self/fd").iterdir())
+    return len(open_descriptors())

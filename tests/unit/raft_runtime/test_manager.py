@@ -100,6 +100,7 @@ async def test_restart_starts_a_new_epoch_with_the_same_metadata(make_node: Any)
     assert sorted(second.quorum.image.topics) == ["orders", "other"]
 
 
+@pytest.mark.usefixtures("abandoned_files")
 async def test_acknowledged_changes_survive_a_crash(make_node: Any) -> None:
     first = await make_node()
     await first.register()
@@ -109,6 +110,7 @@ async def test_acknowledged_changes_survive_a_crash(make_node: Any) -> None:
     assert list(second.quorum.image.topics) == ["orders"]
 
 
+@pytest.mark.usefixtures("abandoned_files")
 async def test_torn_tail_is_truncated(make_node: Any, tmp_path: Path) -> None:
     first = await make_node()
     await first.register()
@@ -224,6 +226,7 @@ async def test_nothing_is_visible_before_it_is_flushed(make_node: Any) -> None:
     assert node.quorum.image.offset == last_offset
 
 
+@pytest.mark.usefixtures("abandoned_files")
 async def test_failed_flush_stops_the_quorum(make_node: Any) -> None:
     node = await make_node()
     await node.register()

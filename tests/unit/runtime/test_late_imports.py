@@ -1,6 +1,7 @@
 """Tests that lazy imports use the code from startup, even if the files change or disappear."""
 
 import importlib
+import os
 import shutil
 import sys
 from collections.abc import Iterator
@@ -9,6 +10,7 @@ from py_compile import PycInvalidationMode, compile
 from types import ModuleType
 
 import pytest
+from harness.descriptors import open_files
 
 from minikafka.runtime.late_imports import pin_modules
 
@@ -25,7 +27,10 @@ def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
     importlib.import_module("lately.early")
+    before = open_files()
     yield path
+    for descriptor, _ in open_files() - before:  # Pinned modules stay open until the process exits.
+        os.close(descriptor)
     for name in [name for name in sys.modules if name.partition(".")[0] == "lately"]:
         del sys.modules[name]
 

@@ -5,7 +5,6 @@ import errno
 import os
 import resource
 import threading
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -17,11 +16,12 @@ def open_descriptors() -> int:
     return sum(1 for _ in Path("/dev/fd").iterdir())
 
 
+pytestmark = pytest.mark.usefixtures("abandoned_files")
+
+
 @pytest.fixture
-def disk() -> Iterator[LocalDisk]:
-    disk = LocalDisk()
-    yield disk
-    disk.close()
+def disk() -> LocalDisk:
+    return LocalDisk()
 
 
 def test_appends_follow_each_other_and_return_their_position(
