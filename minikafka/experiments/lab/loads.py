@@ -4,16 +4,21 @@ Each generator returns a dictionary of measured values, which can become part of
 """
 
 import asyncio
+import math
 import statistics
-from collections.abc import Sequence
+import struct
+from collections import Counter
+from collections.abc import AsyncIterator, Sequence
 from itertools import cycle
 from typing import Any, Final
 
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.lab import machine_memory
+from minikafka.experiments.lab.background import in_background
 from minikafka.experiments.lab.meters import Stopwatch, now_s
+from minikafka.experiments.lab.payloads import random_values
 from minikafka.experiments.lab.target import Target
-from minikafka_client import LATEST, Delivery, Producer, TopicPartition
+from minikafka_client import LATEST, Consumer, Delivery, Producer, TopicPartition
 
 THROUGHPUT: Final = {"mb_s": "throughput (MB/s)"}
 BROKER_CPU: Final = {"broker_cpu": "broker CPU (s/GB)"}
@@ -22,6 +27,7 @@ LATENCY: Final = {"p50_ms": "median latency (ms)", "p99_ms": "p99 latency (ms)"}
 _TICK_S: Final = 0.001
 _TIMEOUT_S: Final = 60
 _BUFFER_BYTES: Final = 8 << 20
+_NUMBER: Final = struct.Struct(">Q")
 
 
 async def produce_bulk(
@@ -110,13 +116,9 @@ async def produce_at_rate(
     total = round(per_s * duration_s)
 
     async def send(producer: Producer) -> None:
-        started_s, sent = now_s(), 0
-        while sent < total:
-            await asyncio.sleep(_TICK_S)
-            due = min(total, int((now_s() - started_s) * per_s))
-            if deliveries := [producer.send(topic, value) for _ in range(due - sent)]:
+        async for due in _paced(now_s(), per_s, total):
+            if deliveries := [producer.send(topic, value) for _ in due]:
                 samples.put_nowait((now_s(), deliveries[-1]))
-            sent = due
         samples.put_nowait(None)
 
     async def time_samples() -> list[float]:
@@ -139,6 +141,96 @@ async def produce_at_rate(
     }
 
 
+async def end_to_end_at_rate(
+    target: Target, topic: str, record_bytes: int, per_s: int, duration_s: float
+) -> dict[str, float]:
+    """Produce `per_s` numbered records a second, and time each until a consumer receives it.
+
+    The result contains the p50 and p99 latencies, "record_count", and the values of
+    `Usage.per_volume`. Raises `ExperimentError` unless every record arrives exactly once.
+    """
+    partitions = list((await target.admin.describe_topic(topic)).partitions)
+    (padding,) = random_values(1, record_bytes - _NUMBER.size)
+    in_flight: dict[bytes, float] = {}
+    waits_s: list[float] = []
+    sent = Counter[int]()
+
+    async def send(producer: Producer) -> None:
+        started_s = now_s()
+        async for due in _paced(started_s, per_s, max(1, round(per_s * duration_s))):
+            for number in due:
+                await producer.ready()
+                prefix = _NUMBER.pack(number)
+                # A late record is timed from when it was due, or else a stall would hide itself.
+                in_flight[prefix] = min(now_s(), started_s + (number + 1) / per_s + 2 * _TICK_S)
+                sent[hash(value := prefix + padding)] += 1
+                producer.post(topic, value, partition=partitions[number % len(partitions)])
+                if now_s() - started_s > duration_s:
+                    return
+
+    async def receive(consumer: Consumer) -> None:
+        async for batch in consumer.batches():
+            received_s = now_s()
+            times_s = (in_flight.pop(each[: _NUMBER.size], None) for each in batch.values() if each)
+            waits_s.extend(received_s - each for each in times_s if each is not None)
+
+    async with (
+        target.consumer(topic) as consumer,
+        target.producer(buffer_bytes=_BUFFER_BYTES) as producer,
+    ):
+        await _warm_up(producer, topic, partitions)
+        await _read_hashes(consumer, len(partitions))
+        watch = Stopwatch(target.pids)
+        async with in_background(receive(consumer)) as receiving:
+            await send(producer)
+            await producer.flush()
+            stored = await _record_count(target, topic, partitions) - len(partitions)
+            deadline_s = now_s() + _TIMEOUT_S
+            while in_flight and len(waits_s) < stored and not receiving.done():
+                if now_s() > deadline_s:
+                    raise ExperimentError(f"{len(in_flight):,} records never reached the consumer")
+                await asyncio.sleep(_TICK_S)
+        volume = watch.read().per_volume(sent.total() * record_bytes)
+    await verify_records(target, topic, sent)
+    return {**_percentiles(waits_s), **volume, "record_count": sent.total()}
+
+
+async def verify_records(target: Target, topic: str, sent: Counter[int]) -> None:
+    """Read a whole topic, and raise `ExperimentError` unless it holds exactly the sent values.
+
+    `sent` counts the hashes of those values. The empty warm-up records are ignored.
+    """
+    partitions = list((await target.admin.describe_topic(topic)).partitions)
+    async with target.consumer(topic) as consumer:
+        found = await _read_hashes(consumer, await _record_count(target, topic, partitions))
+    if found != sent:
+        raise ExperimentError(
+            f"of {sent.total():,} acknowledged records, {(sent - found).total():,} did not arrive; "
+            f"{(found - sent).total():,} records were duplicated or unexpected"
+        )
+
+
+async def _read_hashes(consumer: Consumer, record_count: int) -> Counter[int]:
+    """Count the hashes of the next `record_count` values, or of fewer if no more arrive."""
+    found = Counter[int]()
+    async for batch in consumer.batches(_TIMEOUT_S * 1000):
+        found.update(map(hash, filter(None, batch.values())))
+        record_count -= len(batch)
+        if record_count <= 0:
+            break
+    return found
+
+
+async def _paced(started_s: float, per_s: int, total: int) -> AsyncIterator[range]:
+    """Yield the numbers of the records that have become due, about once per millisecond."""
+    sent = 0
+    while sent < total:
+        await asyncio.sleep(_TICK_S)
+        due = min(total, int((now_s() - started_s) * per_s))
+        yield range(sent, due)
+        sent = due
+
+
 async def _scatter(
     producer: Producer, topic: str, values: Sequence[bytes], partitions: Sequence[int]
 ) -> None:
@@ -159,16 +251,19 @@ async def _warm_up(producer: Producer, topic: str, partitions: Sequence[int]) ->
 async def _until_readable(
     target: Target, topic: str, partitions: Sequence[int], record_count: int
 ) -> None:
-    latest = {TopicPartition(topic, each): LATEST for each in partitions}
     deadline_s = now_s() + _TIMEOUT_S
     while now_s() < deadline_s:
-        ends = await target.admin.list_offsets(latest)
-        if sum(end.offset for end in ends.values()) >= record_count:
+        if await _record_count(target, topic, partitions) >= record_count:
             return
         await asyncio.sleep(2 * _TICK_S)
     raise ExperimentError(f"timed out waiting for the records in topic {topic} to become readable")
 
 
+async def _record_count(target: Target, topic: str, partitions: Sequence[int]) -> int:
+    latest = {TopicPartition(topic, each): LATEST for each in partitions}
+    return sum(end.offset for end in (await target.admin.list_offsets(latest)).values())
+
+
 def _percentiles(waits_s: Sequence[float]) -> dict[str, float]:
-    p99_s = sorted(waits_s)[int(0.99 * (len(waits_s) - 1))]
+    p99_s = sorted(waits_s)[math.ceil(0.99 * len(waits_s)) - 1]
     return {"p50_ms": 1000 * statistics.median(waits_s), "p99_ms": 1000 * p99_s}

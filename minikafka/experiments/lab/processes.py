@@ -14,10 +14,12 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 from minikafka.experiments.errors import ExperimentError
+from minikafka.experiments.lab.background import uninterrupted
 from minikafka.experiments.lab.meters import child_pids
 from minikafka.runtime.system import SHIELDED_CHILD
 
 _START_TIMEOUT_S: Final = 60
+_STOP_TIMEOUT_S: Final = 60
 
 
 @asynccontextmanager
@@ -53,7 +55,8 @@ async def local_brokers(
                 _kill_brokers(supervisor_pid())
             assert process.stdin is not None, "the process was started with stdin=PIPE"
             process.stdin.close()
-            await process.communicate()
+            # Until the brokers have exited, they can create files in the directory.
+            await uninterrupted(process.communicate(), _STOP_TIMEOUT_S)
 
 
 async def _read_addresses(output: asyncio.StreamReader) -> str:
@@ -65,11 +68,11 @@ async def _read_addresses(output: asyncio.StreamReader) -> str:
 
 
 def _kill_brokers(supervisor_pid: int) -> None:
-    """Send SIGTERM and SIGHUP to the `minikafka up` process, on systems that have these signals.
+    """Send SIGTERM and SIGINT to the `minikafka up` process, on systems that have these signals.
 
     The second signal makes that process kill its brokers without letting them flush their data.
     """
     if sys.platform != "win32":
         with suppress(ProcessLookupError):
             os.kill(supervisor_pid, signal.SIGTERM)
-            os.kill(supervisor_pid, signal.SIGHUP)
+            os.kill(supervisor_pid, signal.SIGINT)

@@ -7,12 +7,14 @@ from typing import Any, Final
 
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.experiment import Options
+from minikafka.experiments.lab.background import uninterrupted
 from minikafka.experiments.lab.processes import local_brokers
 from minikafka.protocol.errors import ErrorCode
 from minikafka.runtime.entropy import random_source
 from minikafka_client import Admin, BrokerError, ClientError, Consumer, NewTopic, Producer
 
 _PREFIX: Final = "minikafka-bench-"
+_GRACE_S: Final = 10
 _MAX_PARTITIONS_PER_REQUEST: Final = 5_000
 """The maximum number of partitions to create in one request.
 
@@ -76,9 +78,9 @@ class Target:
         name = _unique_name()
         configs = {**_TOPIC_DEFAULTS, **(configs or {})}
         try:
-            await self.admin.create_topic(
-                NewTopic(name, min(partitions, _MAX_PARTITIONS_PER_REQUEST), replicas, configs)
-            )
+            # If Ctrl-C abandoned the request, the topic could appear after its deletion.
+            topic = NewTopic(name, min(partitions, _MAX_PARTITIONS_PER_REQUEST), replicas, configs)
+            await uninterrupted(self.admin.create_topic(topic), _GRACE_S)
             if partitions > _MAX_PARTITIONS_PER_REQUEST:
                 await self.admin.create_partitions(name, partitions)
             yield name
@@ -145,8 +147,8 @@ def _unique_name() -> str:
 
 async def _clean_up(what: str, deletion: Awaitable[object]) -> None:
     try:
-        await _delete(deletion)
-    except ClientError as error:
+        await uninterrupted(_delete(deletion), _GRACE_S)
+    except (ClientError, TimeoutError) as error:
         raise ExperimentError(f"{what} could not be deleted: {error}") from error
 
 

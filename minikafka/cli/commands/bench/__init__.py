@@ -1,1 +1,1 @@
-"""The `minikafka bench` command, which runs performance experiments."""
+"""The `minikafka bench` command, which runs a short benchmark and performance experiments."""

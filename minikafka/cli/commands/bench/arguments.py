@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
-from argparse import ArgumentParser
+from argparse import SUPPRESS, ArgumentParser
 from pathlib import Path
+from typing import Final
 
 from minikafka.cli.connecting.arguments import add_client_settings
+
+COMPARISON_HINT: Final = (
+    "To compare minikafka with Apache Kafka, run `python -m bench --quick` in a clone of minikafka."
+)
 
 
 def parser() -> ArgumentParser:
     found = ArgumentParser(
         "minikafka bench",
-        description="Run experiments that measure how Kafka behaves, and chart the results.",
+        description="Measure throughput, end-to-end latency and broker CPU in under a minute, on "
+        "one local broker and on three, or on an existing cluster. With an action, run "
+        "experiments that measure how Kafka behaves, and chart the results.",
+        epilog=COMPARISON_HINT,
+        allow_abbrev=False,
     )
-    actions = found.add_subparsers(dest="action", required=True)
+    _add_cluster(found, default=None)
+    _add_benchmark(found)
+    actions = found.add_subparsers(dest="action")
     actions.add_parser("list", help="list the experiments and the workloads that can be profiled")
 
     run = actions.add_parser("run", help="run experiments and store their results")
@@ -23,16 +34,7 @@ def parser() -> ArgumentParser:
         action="store_true",
         help="run the full experiments, which take longer and measure more rounds and sizes",
     )
-    # The address has no default from the environment, so that a cluster is only put under load when
-    # the user names it explicitly.
-    run.add_argument(
-        "-b",
-        "--bootstrap-server",
-        metavar="HOST:PORT",
-        help="run the workload against this cluster, using temporary topics (default: start local "
-        "brokers)",
-    )
-    add_client_settings(run)
+    _add_cluster(run, default=SUPPRESS)  # A default would replace an address before the action.
 
     report = actions.add_parser("report", help="create an HTML report from the stored results")
     form = report.add_mutually_exclusive_group()
@@ -68,6 +70,46 @@ def parser() -> ArgumentParser:
             help="exit with status 1 if the results contradict a claim that an experiment makes",
         )
     return found
+
+
+def _add_cluster(parser: ArgumentParser, default: str | None) -> None:
+    # The address has no default from the environment, so that a cluster is only put under load when
+    # the user names it explicitly.
+    parser.add_argument(
+        "-b",
+        "--bootstrap-server",
+        default=default,
+        metavar="HOST:PORT",
+        help="run the workload against this cluster, using temporary topics (default: start local "
+        "brokers)",
+    )
+    add_client_settings(parser)
+
+
+def _add_benchmark(parser: ArgumentParser) -> None:
+    group = parser.add_argument_group("options without an action")
+    group.add_argument(
+        "--record-size",
+        type=int,
+        default=1_000,
+        metavar="BYTES",
+        help="the size of each value (default: %(default)s)",
+    )
+    group.add_argument(
+        "--rate",
+        type=int,
+        metavar="N",
+        help="the records a second at which latency is measured (default: 1000, but at most "
+        "10 MB/s)",
+    )
+    group.add_argument(
+        "--seconds",
+        type=float,
+        default=4,
+        help="how long latency is measured; a low value also shortens the other loads (default: "
+        "%(default)s)",
+    )
+    group.add_argument("--json", action="store_true", help="print one JSON document")
 
 
 def _add_profile(profile: ArgumentParser) -> None:

@@ -1,5 +1,5 @@
-"""Implements `minikafka bench`, which lists and runs experiments, writes reports and profiles a
-broker.
+"""Implements `minikafka bench`, which runs a short benchmark, lists and runs experiments, writes
+reports and profiles a broker.
 """
 
 from __future__ import annotations
@@ -8,11 +8,16 @@ import shlex
 import sys
 from argparse import Namespace
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import TypeVar
 
+from minikafka.cli.commands.bench.arguments import COMPARISON_HINT
+from minikafka.cli.commands.bench.benchmark import run_benchmark
 from minikafka.cli.connecting.client_configs import CONNECTION, configured_arguments
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
+from minikafka.cli.terminal.output import print_message
+from minikafka.experiments.benchmark import Plan
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.experiment import Experiment, Options
@@ -36,7 +41,7 @@ T = TypeVar("T")
 def run(options: Namespace) -> int:
     actions = {"list": _list, "run": _run, "report": _report, "profile": _profile}
     try:
-        return actions[options.action](options)
+        return actions.get(options.action, _benchmark)(options)
     except ExperimentError as error:
         raise ToolError(str(error)) from error
 
@@ -50,24 +55,52 @@ def _list(options: Namespace) -> int:
     print("* can also run against an existing cluster with --bootstrap-server\n\nLOAD TO PROFILE")
     for name, load in LOADS.items():
         print(f"{name:17}{load.description}")
+    print_message("Plain `minikafka bench` measures throughput and latency in under a minute.")
+    print_message(COMPARISON_HINT)
     return OK
 
 
-def _run(options: Namespace) -> int:
+def _cluster_options(options: Namespace) -> Options:
     client_options = configured_arguments(options, CONNECTION)
     bootstrap = client_options.pop("bootstrap", options.bootstrap_server)
-    experiments = _select(options.names, by_address=bootstrap is not None)
-
-    async def reach() -> int:
-        async with connected(Admin(bootstrap, **client_options), bootstrap) as admin:
-            await require_topic_deletion(admin)
-            return OK
-
     if bootstrap is None and (client_options or options.command_config):
         raise UsageError("-X and -F can only be used with --bootstrap-server")
-    if bootstrap is not None and (code := run_async(reach())):
+    return Options(bootstrap=bootstrap, client_options=client_options)
+
+
+async def _check_cluster(where: Options) -> int:
+    """Fail early if an existing cluster is unreachable or would keep the temporary topics."""
+    if (bootstrap := where.bootstrap) is not None:
+        async with connected(Admin(bootstrap, **where.client_options), bootstrap) as admin:
+            await require_topic_deletion(admin)
+    return OK
+
+
+def _benchmark(options: Namespace) -> int:
+    if not 8 <= options.record_size <= 1_000_000:
+        raise UsageError(f"--record-size must be from 8 to 1000000, not {options.record_size}")
+    rate = min(1_000, 10_000_000 // options.record_size) if options.rate is None else options.rate
+    if not 1 <= rate <= 1_000_000:
+        raise UsageError(f"--rate must be from 1 to 1000000, not {rate}")
+    if not 0 < options.seconds <= 60:
+        raise UsageError(f"--seconds must be above 0 and at most 60, not {options.seconds:g}")
+    plan, where = Plan(options.record_size, rate, options.seconds), _cluster_options(options)
+
+    async def work() -> int:
+        await _check_cluster(where)
+        await run_benchmark(plan, where, as_json=options.json)
+        print_message(COMPARISON_HINT)
+        return OK
+
+    with interrupt_on_termination():
+        return run_async(work())
+
+
+def _run(options: Namespace) -> int:
+    how = replace(_cluster_options(options), full=options.full)
+    experiments = _select(options.names, by_address=how.bootstrap is not None)
+    if how.bootstrap is not None and (code := run_async(_check_cluster(how))):
         return code
-    how = Options(options.full, bootstrap, client_options)
     print(describe_plan(experiments, how), file=sys.stderr)
     with interrupt_on_termination():
         results = run_all(experiments, how, options.results, sys.stderr)
