@@ -61,7 +61,7 @@ Monitor and troubleshoot:
   console       serve a live view of a cluster for the web browser
   doctor        diagnose a cluster or a node and suggest fixes
   monitoring    write configuration files for Prometheus and Grafana
-  bench         run performance experiments and profile a broker
+  bench         measure throughput and latency, run experiments, profile a broker
 
 Work with data directories:
   storage       format, inspect and repair data directories
