@@ -2,6 +2,7 @@
 
 import asyncio
 
+import pytest
 from harness.share_worker import ACCEPT, RELEASE, SETTINGS, Queue
 from simulation.rights.stage import simulated
 
@@ -38,6 +39,35 @@ async def test_altering_offset_to_minus_one_restores_auto_offset_reset(stage):
         for offset in (2, -1):
             await admin.alter_share_group_offsets("jobs", {PARTITION: offset})
         assert await (await queue.worker()).take() == [(0, 2, 1)]
+
+
+@pytest.mark.parametrize("offsets", [(1, 4), (4, 1), (2, 2)])
+@simulated(None, SETTINGS)
+async def test_simultaneous_alterations_get_different_state_epochs(stage, offsets):
+    """Partition leaders and the simulation's checker recognize an alteration by its epoch."""
+    async with Queue(BOOTSTRAP, "jobs") as queue, Admin(BOOTSTRAP) as admin:
+        await queue.create()
+        await admin.alter_share_group_offsets("jobs", {PARTITION: 0})
+        await asyncio.gather(
+            *(admin.alter_share_group_offsets("jobs", {PARTITION: each}) for each in offsets)
+        )
+        assert await queue.store(5, state_epoch=2) == ErrorCode.FENCED_STATE_EPOCH
+        assert await queue.store(5, state_epoch=3) == ErrorCode.NONE
+
+
+@simulated(None, SETTINGS)
+async def test_acknowledgement_from_before_a_second_alteration_skips_no_record(stage):
+    """A former member fetches between two alterations, and acknowledges after the second."""
+    async with Queue(BOOTSTRAP, "jobs") as queue, Admin(BOOTSTRAP) as admin:
+        await queue.create()
+        await queue.put(3, 3)
+        await admin.alter_share_group_offsets("jobs", {PARTITION: 3})
+        former = await queue.worker()
+        assert await former.take() == [(3, 5, 1)]
+        await admin.alter_share_group_offsets("jobs", {PARTITION: 0})
+        await former.acknowledge((3, 5, ACCEPT))
+        assert await queue.finished() == 0
+        assert await (await queue.worker()).take() == [(0, 5, 1)]
 
 
 @simulated(None, SETTINGS)

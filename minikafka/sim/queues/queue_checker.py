@@ -371,17 +371,17 @@ class QueueChecker:
     def _initialized(self, partition: _Partition, value: ShareSnapshotValue) -> None:
         """Handle a record that initializes the state of a share partition.
 
-        If the operator requested the new start offset, the checker starts tracking the partition
-        afresh from that offset. Otherwise the checker keeps its current state, so skipped or
-        repeated records count as violations.
+        If the operator requested the new start offset, and the alteration has its own state epoch,
+        the checker starts tracking the partition afresh from that offset. Otherwise the checker
+        keeps its current state, so skipped or repeated records count as violations.
         """
         partition.made = value.state_epoch, value.create_timestamp
-        if value.start_offset in partition.alterations:
+        before = partition.passes.get(value.state_epoch)
+        is_epoch_reused = before is not None and before.begin != value.start_offset
+        if value.start_offset in partition.alterations and not is_epoch_reused:
             self._findings.reach("offsets altered")
-            before = partition.passes.get(value.state_epoch)
-            # The pass is not checked if the offset was altered twice in one group epoch and a
-            # non-member fetched in between. As in Kafka, nothing fences the leader's writes in that
-            # case.
+            # The pass is not checked if a duplicate of the request arrives after deliveries. That
+            # moves the stored state back to where the pass began, so it skips no record (ADR 38).
             is_checked = before is None or (before.is_checked and not before.deliveries)
             partition.current = _Pass(value.start_offset, is_checked)
         partition.passes[value.state_epoch] = partition.current

@@ -124,12 +124,11 @@ class GroupStates:
         """
         names = [self._image.topics_by_id[topic_id].name for topic_id in start_offsets]
         offsets = _by_key(group_id, start_offsets)
-        by_config = partition_states.BY_GROUP_CONFIG in offsets.values()
         async with self._lock(group_id):
             awaited = await self._decide(
                 group_id,
                 lambda state, decision: partition_states.announce_alteration(
-                    state, group_id, names, decision, by_config=by_config
+                    state, group_id, names, decision
                 ),
             )
             # Initialize the topics' other partitions too, so that they are not mistaken for

@@ -97,26 +97,20 @@ def confirm_initialization(
 
 
 def announce_alteration(
-    state: GroupsState,
-    group_id: str,
-    names: Collection[str],
-    decision: Decision,
-    *,
-    by_config: bool = False,
+    state: GroupsState, group_id: str, names: Collection[str], decision: Decision
 ) -> Initialization:
     """Prepare a share group without members for a change of its start offsets in the named topics,
     and return the partitions that need initializing.
 
     The group is created if necessary. Initialized partitions stay initialized, so the group keeps
-    its position if the change fails. `by_config` means that offsets are reset according to
-    `share.auto.offset.reset`. An existing group then starts a new group epoch, because the share
-    coordinator would otherwise treat the reset as a duplicate. Raises NON_EMPTY_GROUP or
-    GROUP_ID_NOT_FOUND.
+    its position if the change fails. An existing group starts a new group epoch (KIP-932), which
+    becomes the state epoch and fences partition leaders that still hold the previous state. Raises
+    NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
     """
     is_new = not state.has(group_id)
     group = ShareGroup(group_id) if is_new else _require_empty(state, group_id)
     draft = GroupDraft(group, decision)
-    if by_config and not is_new:
+    if not is_new:
         membership.begin_epoch(state, draft)
     request_initialization(state, draft, names)
     if is_new and not decision.records:
