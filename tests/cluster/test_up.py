@@ -61,8 +61,8 @@ class Up:
         return self.wait_for_line(r"listens? on (\S+); data in")[1]
 
     def pids(self) -> list[int]:
-        children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
-        return list(map(int, children.read_text().split()))
+        children = subprocess.check_output(["pgrep", "-P", str(self.process.pid)])
+        return list(map(int, children.split()))
 
     def end(self, number: int = signal.SIGTERM) -> int:
         self.process.send_signal(number)

@@ -1,7 +1,5 @@
 """Tests how the benchmark selects and runs the everyday loads, and how it counts their records."""
 
-from pathlib import Path
-
 import pytest
 from harness.broker import PROJECT, Software
 
@@ -93,7 +91,7 @@ class LoadRecordingCheckouts(Load):
     """A load that also records the directory from which each broker imports minikafka."""
 
     def finish(self, cluster):
-        self.checkouts.append(Path(f"/proc/{cluster.nodes[0].pid}/cwd").resolve())
+        self.checkouts.append(cluster.nodes[0].packages.resolve())
 
 
 @pytest.mark.slow

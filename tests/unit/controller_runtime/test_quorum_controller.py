@@ -164,6 +164,7 @@ async def test_restart_bumps_the_leader_epoch_twice(make_node: Any) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("abandoned_files")
 async def test_restart_with_many_partitions_elects_all_leaders(
     make_node: Any,
 ) -> None:
