@@ -1,7 +1,8 @@
 """The interface through which the rest of minikafka accesses the disk.
 
-Reads and writes are synchronous. They only touch the page cache and take a few microseconds,
-whereas a handoff to a thread would take fifty. Only flushing to the storage device is asynchronous.
+Reads and writes are synchronous. In the page cache they take a few microseconds, whereas a handoff
+to a thread would take fifty. A reader of data that may be old asks `is_cached` first, and otherwise
+waits for `prefetch` (ADR 66). Flushing to the storage device is always asynchronous.
 `LocalDisk` implements the interface on a real file system. The simulation implements it with
 latencies, torn writes and crashes.
 
@@ -12,6 +13,7 @@ is removed while its descriptor is not open (see `held_files`). `intact` is then
 sender must abort.
 """
 
+from asyncio import Future
 from collections.abc import Sequence
 from typing import Protocol
 
@@ -25,6 +27,14 @@ class Pinnable(Protocol):
 
     def pread(self, size: int, position: int) -> bytes:
         """Read `size` bytes at `position`. The result is shorter only at the end of the file."""
+        ...
+
+    def is_cached(self, position: int, size: int) -> bool:
+        """Return whether a byte range can be read without waiting for the storage device."""
+        ...
+
+    def prefetch(self, position: int, size: int) -> Future[None]:
+        """Start loading a byte range into the page cache. See `Disk.prefetch`."""
         ...
 
     def fileno(self) -> int | None:
@@ -92,6 +102,10 @@ class DataFile(Pinnable, Protocol):
 
     path: str
     size: int
+
+    def pread_cached(self, size: int, position: int) -> bytes:
+        """Read like `pread`, but return fewer bytes instead of waiting for the storage device."""
+        ...
 
     def append(self, buffers: Sequence[Buffer]) -> int:
         """Append the buffers to the file and return the position of the first byte written.
@@ -175,6 +189,14 @@ class Disk(Protocol):
 
     def read_bytes(self, path: str) -> bytes:
         """Read the entire contents of a small file."""
+        ...
+
+    def prefetch(self, path: str, position: int, size: int) -> Future[None]:
+        """Start loading a file's metadata and a byte range into the page cache, in a thread.
+
+        The range may extend past the end of the file. The future never fails, because the read that
+        follows reports any error.
+        """
         ...
 
     def exists(self, path: str) -> bool:

@@ -2,8 +2,8 @@
 
 Most operations are plain system calls on the event loop's thread. Operations that wait for the
 storage device run in worker threads, which start on first use: one thread for fsync and atomic
-replacement, and another for removal. A component whose flushes must not queue behind others should
-use a separate `LocalDisk`.
+replacement, another for removal, and a pool for prefetching. A component whose flushes must not
+queue behind others should use a separate `LocalDisk`.
 
 When the process runs out of file descriptors, the disk closes the descriptor of one of its open
 files. If that is impossible, a call on the event loop fails with EMFILE or ENFILE, and a call in a
@@ -154,6 +154,9 @@ class LocalDisk:
     def read_bytes(self, path: str) -> bytes:
         return self._with_descriptor(_read_bytes, path)
 
+    def prefetch(self, path: str, position: int, size: int) -> asyncio.Future[None]:
+        return self._open_files.prefetcher.prefetch(path, position, size)
+
     def replace(self, path: str, data: bytes) -> None:
         """Replace a file's contents atomically, without calling fsync.
 
@@ -264,6 +267,7 @@ class LocalDisk:
         """Wait for pending flushes and file removals, and stop the threads that perform them."""
         self._flusher.close()
         self._remover.close()
+        self._open_files.prefetcher.close()
 
 
 def _status(name: str, result: os.stat_result) -> FileStatus:

@@ -9,6 +9,7 @@ are evicted last. An evicted file can be reopened for those byte ranges until it
 
 import errno
 import os
+from asyncio import Future
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -20,6 +21,7 @@ from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.disk_calls import DiskCalls
 from minikafka.runtime.held_files import HeldFiles
+from minikafka.runtime.page_cache import Prefetcher, is_cached, read_if_cached
 from minikafka.runtime.preallocation import FROM_BYTES, preallocate
 from minikafka.runtime.system import (
     OPEN_FLAGS,
@@ -46,19 +48,20 @@ def sync_if_exists(path: str) -> None:
 
 
 class OpenFiles:
-    """A bounded cache of open file descriptors. It also gives access to the thread that flushes the
-    files.
+    """A bounded cache of open file descriptors. It also gives access to the threads that flush and
+    prefetch the files.
 
     `lender` is another cache, if any. When the process runs out of descriptors, this cache first
     tries to close a descriptor of `lender`, and then one of its own.
     """
 
-    __slots__ = ("_files", "_limit", "calls", "held", "in_thread", "lender")
+    __slots__ = ("_files", "_limit", "calls", "held", "in_thread", "lender", "prefetcher")
 
     def __init__(
         self, limit: int, in_thread: InThread, held: "HeldFiles[LocalFile]", calls: DiskCalls
     ) -> None:
         self.calls = calls
+        self.prefetcher = Prefetcher("minikafka-read", calls)
         self.held = held
         self._files = held.open
         self._limit = limit
@@ -198,6 +201,17 @@ class LocalFile:
             fd = self._open()
         self.touched = True
         return pread(fd, size, position)
+
+    def pread_cached(self, size: int, position: int) -> bytes:
+        return read_if_cached(self.fileno(), size, position)
+
+    def is_cached(self, position: int, size: int) -> bool:
+        size = min(size, self.size - position)
+        # Without a descriptor, even opening the file may have to wait for the device.
+        return size <= 0 or (self._fd >= 0 and is_cached(self._fd, position, size))
+
+    def prefetch(self, position: int, size: int) -> Future[None]:
+        return self._open_files.prefetcher.prefetch(self.path, position, size)
 
     def truncate(self, size: int) -> None:
         """Shrink the file to `size` bytes. Do nothing if the file is not larger than that."""

@@ -3,10 +3,13 @@
 Work that grows with the size of the cluster is written as a generator with a bare `yield` after
 each item. It runs for a few milliseconds in each event loop iteration. Any state may change during
 a `yield`, so the generator must iterate over a copy and check that each item still exists.
+
+A generator that is about to read data outside the page cache yields a `Wait` instead, and continues
+when a thread has loaded the data (ADR 66).
 """
 
 import asyncio
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from math import inf
@@ -16,7 +19,12 @@ from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.tasks import let_loop_poll
 
 ResultT = TypeVar("ResultT")
-Steps: TypeAlias = Generator[None, None, ResultT]
+Wait: TypeAlias = Callable[[], asyncio.Future[None]]
+"""Starts background work that keeps a generator's next step from blocking, and returns its future.
+
+Skipping a wait never changes the generator's result.
+"""
+Steps: TypeAlias = Generator[Wait | None, None, ResultT]
 """A generator that yields wherever its work may be paused, and finally returns its result."""
 
 _SLICE_NS: ContextVar[float] = ContextVar("slice_ns", default=2_000_000)
@@ -31,7 +39,10 @@ def run_in_slices(steps: Steps[None]) -> None:
     """
     time_ns, slice_ns = WALL_TIME_NS.get(), _SLICE_NS.get()
     began_ns = time_ns()
-    for _ in steps:
+    for wait in steps:
+        if wait is not None and slice_ns != inf:
+            wait().add_done_callback(lambda _: run_in_slices(steps))
+            return
         if abs(time_ns() - began_ns) >= slice_ns:  # The clock may have been set back.
             asyncio.get_running_loop().call_soon(run_in_slices, steps)
             return
@@ -50,7 +61,7 @@ async def result_in_slices(steps: Steps[ResultT]) -> ResultT:
     return results[0]
 
 
-async def in_slices(steps: Iterator[None]) -> None:
+async def in_slices(steps: Iterator[Wait | None]) -> None:
     """Run the generator `steps` in the calling task, yielding to the event loop about every 2 ms.
 
     Exceptions from the generator propagate to the caller, and cancelling the task stops the work.
@@ -59,8 +70,11 @@ async def in_slices(steps: Iterator[None]) -> None:
     """
     time_ns, slice_ns = WALL_TIME_NS.get(), _SLICE_NS.get()
     began_ns = time_ns()
-    for _ in steps:
-        if abs(time_ns() - began_ns) >= slice_ns:
+    for wait in steps:
+        if wait is not None and slice_ns != inf:
+            await wait()
+            began_ns = time_ns()
+        elif abs(time_ns() - began_ns) >= slice_ns:
             await let_loop_poll()
             began_ns = time_ns()
     await let_loop_poll()

@@ -13,6 +13,7 @@ from typing import Final, Literal
 from minikafka.sim.errors import ProcessGone
 from minikafka.sim.inode import PAGE, DirectoryNode, FileNode, Loss
 from minikafka.sim.names import Names, os_error
+from minikafka.sim.page_cache import SimPageCache
 
 CrashTiming = Literal["before", "within", "after"]
 """The moment of a crash: before, during or after a disk operation.
@@ -69,6 +70,7 @@ class SimDevice:
         write_s, read_s, bytes_per_s: The duration and speed of reads and writes. The device calls
             `stall` to block the process for that time.
         flush_s: The mean duration of an fsync. Each fsync takes 0.5 to 1.5 times as long.
+        cache: The page cache, which adds to the duration of reads of evicted data.
         loss: What a power loss does to unsynced writes.
         on_crash: Called when a scheduled crash is due, with True for a power loss and False for a
             kill. It must call `crash`.
@@ -82,6 +84,7 @@ class SimDevice:
         self, seed: int | str = 0, *, wall_ms: Callable[[], int] = lambda: _DEFAULT_WALL_MS
     ) -> None:
         self.random = Random(f"disk/{seed}")
+        self.cache = SimPageCache(seed)
         self.wall_ms = wall_ms
         self.generation = 0
         self.operations = 0

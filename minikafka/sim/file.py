@@ -1,6 +1,7 @@
 """Open files and lock files on a simulated disk."""
 
 import errno
+from asyncio import Future
 from collections.abc import Iterator, Sequence
 
 from minikafka.protocol.types import Buffer
@@ -73,8 +74,17 @@ class SimFile:
     def pread(self, size: int, position: int) -> bytes:
         """Read up to `size` bytes, starting at `position`."""
         self._begin("pread")
-        self._disk.stall(self._disk.read_s)
+        self._disk.stall(self._disk.read_s + self._disk.cache.read(self._node, position, size))
         return bytes(self._node.data[position : position + size])
+
+    def pread_cached(self, size: int, position: int) -> bytes:
+        return self.pread(size, position) if self.is_cached(position, size) else b""
+
+    def is_cached(self, position: int, size: int) -> bool:
+        return self._disk.cache.holds(self._node, position, size)
+
+    def prefetch(self, position: int, size: int) -> Future[None]:
+        return self._disk.cache.prefetch(self._node, position, size)
 
     def truncate(self, size: int) -> None:
         """Truncate the file to `size` bytes. The file is never extended."""

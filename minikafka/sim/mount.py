@@ -6,6 +6,7 @@ and one for file removals. A crash can happen between the steps of that work.
 
 import errno
 import posixpath
+from asyncio import Future
 from collections.abc import Sequence
 from functools import partial
 
@@ -62,8 +63,14 @@ class Mount:
         self._begin("open", path)
         node = self._disk.names.file(path)
         self._begin("pread", path)
-        self._disk.stall(self._disk.read_s)
+        self._disk.stall(self._disk.read_s + self._disk.cache.read(node, 0, len(node.data)))
         return bytes(node.data)
+
+    def prefetch(self, path: str, position: int, size: int) -> Future[None]:
+        """Start loading a byte range of a file into the simulated page cache."""
+        found = self._disk.names.find(path)
+        node = found if isinstance(found, FileNode) else None
+        return self._disk.cache.prefetch(node, position, size)
 
     def replace(self, path: str, data: bytes) -> None:
         """Replace the content of `path` atomically, without making the change durable."""

@@ -94,6 +94,10 @@ class _FaultyFile(LocalFile):
         self.health.check_read(self.path)
         return super().pread(size, position)
 
+    def pread_cached(self, size: int, position: int) -> bytes:
+        self.health.check_read(self.path)
+        return super().pread_cached(size, position)
+
     def region(self, position: int, size: int) -> FileRegion:
         self.health.check_read(self.path)
         return super().region(position, size)

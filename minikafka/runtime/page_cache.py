@@ -1,0 +1,135 @@
+"""Finds out whether file data is in the page cache, and loads it in threads if it is not (ADR 66).
+
+The threads only fill the cache and return no data. The event loop then reads the file as usual, so
+a file that changes in the meantime needs no locking.
+
+This works only on Linux. Elsewhere, and if a system call is refused, all data counts as cached and
+the event loop reads it directly.
+"""
+
+import asyncio
+import os
+import sys
+from collections.abc import Callable
+from concurrent.futures import Executor
+from contextlib import suppress
+from functools import cache
+from io import FileIO
+
+from minikafka.runtime.disk_calls import DiskCalls
+from minikafka.runtime.system import pread, sendfile
+
+_IS_SUPPORTED = sys.platform == "linux"
+_NOWAIT: int = getattr(os, "RWF_NOWAIT", 0)
+_TRIAL_READ_MAX_BYTES = 16 << 10
+"""Up to this size, trying to read a range is cheaper than mapping it for mincore(2)."""
+
+_THREAD_COUNT = 8
+_MIN_PREFETCH_BYTES = 128 << 10
+"""A smaller read takes the device about as long, and the following bytes are usually read next."""
+_BYTES_PER_CALL = 1 << 20
+
+
+def read_if_cached(fd: int, size: int, position: int) -> bytes:
+    """Read like `pread`, but stop at the first byte that is not in the page cache."""
+    buffer = bytearray(size)
+    count = _read_without_waiting(fd, buffer, position)
+    return pread(fd, size, position) if count is None else bytes(buffer)[:count]
+
+
+def is_cached(fd: int, position: int, size: int) -> bool:
+    """Return whether a byte range, which must lie inside the file, is in the page cache."""
+    if size <= _TRIAL_READ_MAX_BYTES:
+        count = _read_without_waiting(fd, bytearray(size), position)
+        if count is not None:
+            return count == size
+    return _residency_check()(fd, position, size)
+
+
+def _read_without_waiting(fd: int, buffer: bytearray, position: int) -> int | None:
+    """Read cached bytes into `buffer` and return their number, or None if that is not supported."""
+    if sys.platform == "linux" and _NOWAIT:
+        try:
+            return os.preadv(fd, (buffer,), position, _NOWAIT)
+        except BlockingIOError:
+            return 0
+        except (OSError, NotImplementedError):
+            return None  # If the disk is failing, the ordinary read will report it.
+    return None
+
+
+@cache
+def _residency_check() -> Callable[[int, int, int], bool]:
+    """Return an implementation of `is_cached` that uses mincore(2), which starts no I/O."""
+    if sys.platform != "linux":
+        return lambda *_: True
+    import ctypes  # Importing ctypes late saves 2.5 ms at startup.
+    import mmap
+
+    libc = ctypes.CDLL(None)
+    pointer, length, integer = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int
+    libc.mmap.argtypes = (pointer, length, integer, integer, integer, ctypes.c_long)
+    libc.mmap.restype = ctypes.c_ssize_t
+    libc.mincore.argtypes = (pointer, length, pointer)
+    libc.munmap.argtypes = (pointer, length)
+
+    def check(fd: int, position: int, size: int) -> bool:
+        start = position - position % mmap.PAGESIZE
+        size += position - start
+        pages = bytearray(-(-size // mmap.PAGESIZE))
+        address = libc.mmap(None, size, mmap.PROT_READ, mmap.MAP_SHARED, fd, start)
+        if address == -1:
+            return True
+        has_failed = libc.mincore(address, size, ctypes.byref(ctypes.c_char.from_buffer(pages)))
+        libc.munmap(address, size)
+        return bool(has_failed) or 0 not in pages
+
+    return check
+
+
+class Prefetcher:
+    """A bounded pool of threads that load file data into the page cache. They start on demand."""
+
+    __slots__ = ("_calls", "_executor", "_name")
+
+    def __init__(self, name: str, calls: DiskCalls) -> None:
+        self._name = name
+        self._calls = calls
+        self._executor: Executor | None = None
+
+    def prefetch(self, path: str, position: int, size: int) -> asyncio.Future[None]:
+        """Start loading a byte range of the file at `path`. See `Disk.prefetch`."""
+        loop = asyncio.get_running_loop()
+        if not _IS_SUPPORTED:
+            done: asyncio.Future[None] = loop.create_future()
+            done.set_result(None)
+            return done
+        if self._executor is None:
+            from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
+
+            self._executor = ThreadPoolExecutor(_THREAD_COUNT, thread_name_prefix=self._name)
+        end = position + max(size, _MIN_PREFETCH_BYTES)
+        return loop.run_in_executor(self._executor, self._load, path, position, end)
+
+    def _load(self, path: str, position: int, end: int) -> None:
+        # The thread opens the file itself, because the event loop may close its descriptors at any
+        # time. If an error matters, the event loop meets it again in its own read and reports it.
+        run = self._calls.run
+        with (
+            suppress(OSError),
+            run("open", path, FileIO, path) as file,
+            FileIO(os.devnull, "w") as sink,
+        ):
+            while position < end:
+                size = min(end - position, _BYTES_PER_CALL)
+                # Sending to /dev/null loads the pages without copying them.
+                count = run("read", path, sendfile, sink.fileno(), file.fileno(), position, size)
+                if not count:
+                    return
+                position += count
+
+    def close(self) -> None:
+        """Drop the reads that have not started, and wait for the others."""
+        if self._executor is not None:
+            self._executor.shutdown(wait=True, cancel_futures=True)
+            self._executor = None
