@@ -5,23 +5,20 @@ see which of them are slow.
 from collections.abc import Callable
 from typing import TypeVar
 
-from minikafka.runtime.clock import real_time_s
-
 ResultT = TypeVar("ResultT")
 
 
 class DiskCall:
     """One blocking call on the file or directory `path`. Calls are compared by identity.
 
-    `operation` is a verb for the log, such as "flush". `started_s` is a monotonic time.
+    `operation` is a verb for the log, such as "flush".
     """
 
-    __slots__ = ("operation", "path", "started_s")
+    __slots__ = ("operation", "path")
 
-    def __init__(self, operation: str, path: str, started_s: float) -> None:
+    def __init__(self, operation: str, path: str) -> None:
         self.operation = operation
         self.path = path
-        self.started_s = started_s
 
 
 class DiskCalls:
@@ -39,7 +36,7 @@ class DiskCalls:
 
         Call this in the worker thread, so that the time in the thread's queue does not count.
         """
-        call = DiskCall(operation, path, real_time_s())
+        call = DiskCall(operation, path)
         self._pending[call] = None
         try:
             return work(*arguments)

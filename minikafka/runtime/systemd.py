@@ -64,6 +64,11 @@ class SystemdNotifier:
         if self._watchdog_s:
             self._feed_watchdog()
 
+    def keep_alive(self) -> None:
+        """Send a watchdog notification in place of the event loop. Any thread may call this."""
+        if self._watchdog_s:
+            self._send("WATCHDOG=1")
+
     def stopping(self, text: str) -> None:
         """Notify systemd that the service is shutting down."""
         self._stop_extending()

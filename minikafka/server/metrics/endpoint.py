@@ -1,8 +1,8 @@
 """Serves `/metrics`, `/livez` and `/readyz` over HTTP, including during startup and shutdown.
 
-Requests arrive on the HTTP server's thread, which reads only the node's phase. During phases that
-may block the node's event loop, that thread responds without using the loop. Otherwise it runs the
-work on the loop.
+Requests arrive on the HTTP server's thread, which reads only the node's phase and the watchdog's
+findings. While the node's event loop is blocked, or in a phase that may block it, that thread
+responds without using the loop. Otherwise it runs the work on the loop.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from minikafka.runtime.http_server import HttpServer, Response, text_response
 from minikafka.server.metrics.exposition import CONTENT_TYPE, Exposition
 from minikafka.server.metrics.scrape import Scraper
 from minikafka.server.metrics.series.process import write_process
+from minikafka.server.metrics.series.stalls import write_stalls
 from minikafka.server.metrics.status import Phase
 from minikafka.server.network.listeners import ListenError
 
@@ -89,20 +90,39 @@ class MetricsEndpoint:
         try:
             out, phase = Exposition(), self._status.phase
             write_process(out, self._settings, phase, self._started_s)
-            if not phase.is_disk_bound:
+            if stalls := self._status.stalls:
+                write_stalls(out, stalls)
+            if not (phase.is_disk_bound or self._is_loop_stuck()):
                 await self._server.in_node_loop(self._scraper.write(out))
             await send(Response(HTTPStatus.OK, out.take_text(), CONTENT_TYPE))
         finally:
             self._scrape_count -= 1
 
+    def _is_loop_stuck(self) -> bool:
+        """Return whether the loop is blocked, or a scrape could block it on a stalled disk."""
+        stalls = self._status.stalls
+        return stalls is not None and bool(stalls.loop_block or stalls.stalled)
+
+    def _disk_problem(self) -> str | None:
+        stalls = self._status.stalls
+        if stalls is None:
+            return None
+        if stalled := stalls.stalled:
+            return f"the disk of {', '.join(stalled)} has stalled"
+        return "the event loop is waiting for a disk" if stalls.is_loop_waiting_for_disk else None
+
     async def _probe(self) -> tuple[bool, str | None]:
         """Return whether the node is live, and the reason why it is not ready (None if it is)."""
         if (phase := self._status.phase) is not Phase.RUNNING:
             return True, phase.text
+        if problem := self._disk_problem():
+            return True, problem  # A restart would not help, and would need log recovery.
         try:
             async with asyncio.timeout(_LOOP_TIMEOUT_S):
                 return True, await self._server.in_node_loop(self._not_ready_reason())
         except TimeoutError:
+            if problem := self._disk_problem():
+                return True, problem
             return False, f"the node's event loop did not respond within {_LOOP_TIMEOUT_S:g} s"
 
     async def _not_ready_reason(self) -> str | None:

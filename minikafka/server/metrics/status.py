@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from minikafka.runtime.stalls import StallDetector
     from minikafka.server.dispatch.dispatcher import BrokerDispatcher
     from minikafka.server.network.listeners import Listeners
     from minikafka.server.raft_runtime.manager import RaftManager
@@ -45,7 +46,9 @@ class NodeStatus:
 
     The callbacks in `watchers` are called on each phase change. `quorum` is set once the node has
     joined the metadata quorum. `dispatcher`, which serves the client listeners, is set from the
-    UNFENCING phase on. Only `phase` may be read from another thread.
+    UNFENCING phase on. `stalls` is set once the watchdog runs. Its thread calls `keep_alive` while
+    the event loop waits for a disk, so that a service manager does not kill the node for that.
+    `phase` and `stalls` may be read from any thread.
     """
 
     def __init__(self) -> None:
@@ -54,6 +57,8 @@ class NodeStatus:
         self.quorum: RaftManager | None = None
         self.dispatcher: BrokerDispatcher | None = None
         self.listeners: list[Listeners] = []
+        self.stalls: StallDetector | None = None
+        self.keep_alive: Callable[[], None] = lambda: None
 
     def enter(self, phase: Phase) -> None:
         self.phase = phase

@@ -128,6 +128,14 @@ class Listeners:
         self._is_accepting = True
         await self._server.accept()
 
+    def suspend(self) -> None:
+        """Disconnect all clients and turn new ones away. Call this repeatedly, from any thread."""
+        self._server.suspend()
+
+    def resume(self) -> None:
+        """Accept connections again after `suspend`."""
+        self._server.resume()
+
     def reconfigure(self, settings: BrokerSettings) -> None:
         """Apply the network settings that can change while the broker is running."""
         self._server.reconfigure(network_limits(settings))

@@ -14,6 +14,7 @@ import socket
 from collections.abc import Callable
 from typing import Final, Protocol
 
+from minikafka.runtime.disconnecting import listen_again, stop_listening
 from minikafka.runtime.tasks import Scope
 
 logger = logging.getLogger("minikafka.network.port")
@@ -61,6 +62,7 @@ class Port:
         self._loop = asyncio.get_running_loop()
         self._sockets: list[socket.socket] = []
         self._paused: asyncio.TimerHandle | None = None
+        self._is_suspended = False
 
     async def start(self, backlog: int) -> None:
         """Start accepting connections.
@@ -90,6 +92,31 @@ class Port:
         self._sockets = []
         self._bound.close()
 
+    def suspend(self) -> None:
+        """Turn new connections away until `resume`. Call this repeatedly, from any thread."""
+        self._is_suspended = True
+        if hasattr(self._bound, "is_suspended"):  # A simulated server has no sockets to stop.
+            self._bound.is_suspended = True
+        for each in self._sockets:
+            stop_listening(each)
+
+    def resume(self, backlog: int) -> None:
+        """Accept connections again if the port was suspended."""
+        if not self._is_suspended:
+            return
+        if hasattr(self._bound, "is_suspended"):
+            self._bound.is_suspended = False
+        self._stop_watching()
+        try:
+            for each in self._sockets:
+                listen_again(each, backlog)
+        except OSError as error:
+            logger.error("cannot listen on port %d again, retrying: %s", self.number, error)
+            self._paused = self._loop.call_later(_PAUSE_S, self.resume, backlog)
+        else:
+            self._is_suspended = False
+            self._watch()
+
     def _watch(self) -> None:
         for each in self._sockets:
             self._loop.add_reader(each.fileno(), self._accept, each)
@@ -108,6 +135,9 @@ class Port:
         self._paused = self._loop.call_later(_PAUSE_S, self._watch)
 
     def _accept(self, listening: socket.socket) -> None:
+        if self._is_suspended:
+            self._stop_watching()
+            return
         budget = self._budget
         if not budget.has_capacity(self._listener) and not budget.evict_idle_connection():
             self._pause()

@@ -5,6 +5,7 @@ import logging
 from functools import partial
 from typing import Final
 
+from minikafka.runtime.disconnecting import disconnect
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.network.acceptor import WAITING_MAX, Acceptor
 from minikafka.server.network.connection import Connection
@@ -133,6 +134,26 @@ class Server:
         for connection in list(self.connections):
             if connection.listener == name:
                 connection.drain()
+
+    def suspend(self) -> None:
+        """Disconnect all clients, and turn new ones away until `resume` is called.
+
+        Any thread may call this method, even while the event loop is blocked. It works on copies
+        of the collections, because the loop may also be changing them.
+        """
+        connections = self.connections.copy()
+        for acceptor in self._acceptors.copy().values():
+            connections |= acceptor.waiting
+            for port in acceptor.ports.copy().values():
+                port.suspend()
+        for connection in connections:
+            disconnect(connection.transport)
+
+    def resume(self) -> None:
+        """Accept connections again after `suspend`."""
+        for acceptor in self._acceptors.values():
+            for port in acceptor.ports.values():
+                port.resume(self.limits.listen_backlog)
 
     # --- connections
 

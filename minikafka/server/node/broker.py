@@ -42,6 +42,7 @@ from minikafka.server.network.listeners import Address, ListenError, Listeners
 from minikafka.server.node.dynamic_config import DynamicBrokerConfig
 from minikafka.server.node.log_directories import LogDirectories
 from minikafka.server.node.server import DRAIN_TIMEOUT_S, BrokerServer, StartError, unless_failed
+from minikafka.server.node.stall_guard import StallGuard
 from minikafka.server.raft_runtime.cluster_id import find_cluster_id, require_supported_cluster
 from minikafka.server.raft_runtime.driver import QUORUM_TASK
 from minikafka.server.raft_runtime.manager import RaftManager
@@ -61,6 +62,7 @@ from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.authorizer import require_known_authorizer
 
 if TYPE_CHECKING:
+    from minikafka.runtime.watchdog import Watchdog
     from minikafka.server.metrics.endpoint import MetricsEndpoint
 
 logger = logging.getLogger("minikafka.broker")
@@ -106,13 +108,15 @@ class Broker:
         age_clock: AgeClock | None = None,
         intercept: Callable[[BrokerDispatcher], Interceptor] | None = None,
         check_volumes: Callable[[BrokerSettings], None] = lambda settings: None,
+        watchdog: Watchdog | None = None,
     ) -> None:
         """Create a node without starting it.
 
         `metadata_disk` gives the metadata log a separate fsync executor. The test kit passes an
         `age_clock` that it can advance, and `intercept`, which is called once with the broker's
         dispatcher and returns the request interceptor (ADR 17). `check_volumes` runs before the
-        directories are opened, and raises `StorageError` if they must not be used.
+        directories are opened, and raises `StorageError` if they must not be used. Without a
+        `watchdog`, the node does not notice a stalled disk or a blocked event loop.
         """
         self._settings = settings
         self._given_cluster_id = cluster_id
@@ -123,6 +127,7 @@ class Broker:
         self._given_age_clock = age_clock
         self._intercept = intercept
         self._check_volumes = check_volumes
+        self._watchdog = watchdog
         self.status = NodeStatus()
         self._metrics: MetricsEndpoint | None = None
         self.controller: ClusterController | None = None
@@ -217,9 +222,11 @@ class Broker:
                 status=self.status,
                 intercept=self._intercept,
             )
+            self._start_watchdog()
             node_arguments = self._service_arguments(storage, quorum.image, controller=channel)
             await server.start(self.failed, partial(self._provision, channel), **node_arguments)
         else:
+            self._start_watchdog()
             await unless_failed(self.failed, wait_for_leader(quorum))
             await self._provision(channel)
         bound = [*self.addresses, *self.controller_addresses]
@@ -316,6 +323,8 @@ class Broker:
         """Release all of the node's resources. Each component is closed before the components that
         it depends on.
         """
+        if self._watchdog is not None:
+            self._watchdog.close()
         if self._metrics is not None:
             self._metrics.close()
         if self._server is not None:
@@ -347,6 +356,13 @@ class Broker:
             self._metrics = MetricsEndpoint(
                 self._settings, self.status, self._disk, self._wall_clock
             )
+
+    def _start_watchdog(self) -> None:
+        if watchdog := self._watchdog:
+            guard = StallGuard(
+                self._settings, self.status, watchdog, self._server, self._controllers
+            )
+            watchdog.start(guard.observe)
 
     async def _provision(self, controller: NodeToControllerChannel) -> None:
         settings = self._settings

@@ -97,6 +97,7 @@ class BrokerLifecycleManager:
         self._heartbeats: asyncio.Task[None] | None = None
         self._heartbeat_now = asyncio.Event()
         self._applied = asyncio.Event()
+        self._wants_fence = False
         self.broker_epoch = -1
 
     # -- registration ------------------------------------------------------------------------------
@@ -189,7 +190,7 @@ class BrokerLifecycleManager:
                     raise
             if not self._online_directory_ids():
                 raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "all log directories are offline")
-            await asyncio.sleep(_UNFENCE_RETRY_S)
+            await asyncio.sleep(self._interval_s if self._wants_fence else _UNFENCE_RETRY_S)
         self._heartbeat_now.clear()
         self._heartbeats = self._scope.spawn(self._keep_session(), "heartbeats")
 
@@ -197,6 +198,11 @@ class BrokerLifecycleManager:
 
     def send_heartbeat_now(self) -> None:
         self._heartbeat_now.set()
+
+    def request_fencing(self, is_wanted: bool) -> None:
+        """Ask the controller to fence this broker and keep it fenced, or withdraw that request."""
+        self._wants_fence = is_wanted
+        self.send_heartbeat_now()
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
         """Handle a committed metadata change.
@@ -225,7 +231,7 @@ class BrokerLifecycleManager:
             self._heartbeat_now.clear()
             try:
                 answer = await self._heartbeat()
-                if answer.is_fenced:
+                if answer.is_fenced and not self._wants_fence:
                     # The broker was fenced after a network failure, or has just registered again.
                     # Keep sending heartbeats until it has caught up.
                     await asyncio.sleep(_SHUTDOWN_RETRY_S)
@@ -299,6 +305,7 @@ class BrokerLifecycleManager:
             broker_id=self._settings.node_id,
             broker_epoch=self.broker_epoch,
             current_metadata_offset=self._image.offset,
+            want_fence=self._wants_fence,
             want_shut_down=want_shut_down,
             offline_log_dirs=[found for found in self._directory_ids if found not in online],
             cordoned_log_dirs=self.cordoned_directory_ids(),

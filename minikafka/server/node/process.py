@@ -27,6 +27,7 @@ from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.parent import Parent, call_when_orphaned, follow_stdin, stop_signals
 from minikafka.runtime.system import HANGUP, allow_background_output, raise_descriptor_limit
+from minikafka.runtime.watchdog import ThreadWatchdog
 from minikafka.server.network.listeners import warn_of_unauthenticated
 from minikafka.server.node.banner import Addresses, connectable_host
 from minikafka.server.node.broker import Broker
@@ -87,14 +88,16 @@ async def _serve(
 ) -> int:
     stop_signal = _first_signal(parent)
     disk = LocalDisk()
+    metadata_disk = LocalDisk("metadata", METADATA_FILES, lender=disk)
     broker = Broker(
         settings,
         cluster_id=cluster_id,
         disk=disk,
-        metadata_disk=LocalDisk("metadata", METADATA_FILES, lender=disk),
+        metadata_disk=metadata_disk,
         wall_clock=WallClock(),
         random=random_source(),
         check_volumes=require_usable,
+        watchdog=ThreadWatchdog(disk, metadata_disk),
     )
     with _service_manager(broker):
         return await _start_and_stop(broker, settings, announce, stop_signal)

@@ -114,6 +114,10 @@ class BrokerServer:
         """Send a heartbeat immediately to report the failed log directory to the controller."""
         self._lifecycle.send_heartbeat_now()
 
+    def request_fencing(self, is_wanted: bool) -> None:
+        """Ask the controller to keep this broker fenced, or withdraw that request."""
+        self._lifecycle.request_fencing(is_wanted)
+
     async def start(
         self,
         failed: asyncio.Future[None],

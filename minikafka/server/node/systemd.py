@@ -16,6 +16,7 @@ def notifying_systemd(status: NodeStatus) -> Iterator[None]:
     """
     with closing(SystemdNotifier(os.environ)) as notifier:
         status.watchers.append(partial(_notify, notifier))
+        status.keep_alive = notifier.keep_alive
         yield
 
 

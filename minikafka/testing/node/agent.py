@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from minikafka.runtime.entropy import random_source
+from minikafka.runtime.watchdog import ThreadWatchdog
 from minikafka.server.coordinators.runtime.coordinator_runtime import partition_for
 from minikafka.server.dispatch.dispatcher import BrokerDispatcher, Interceptor
 from minikafka.server.node.broker import Broker
@@ -103,6 +104,8 @@ class Agent:
         # Disk faults never apply to the metadata log.
         metadata_disk = FaultyDisk(spec.node_id, fsync=spec.fsync)
         format_node(spec, settings, metadata_disk, random, self._clock.wall.now_ms())
+        # Unless the test asks for more, an injected disk latency must only delay requests.
+        detects_stalls = settings.minikafka_disk_stall_timeout_ms is not None
         self._broker = Broker(
             settings,
             cluster_id=spec.cluster_id,
@@ -112,6 +115,7 @@ class Agent:
             random=random,
             age_clock=self._clock,
             intercept=self._intercept,
+            watchdog=ThreadWatchdog(self._disk, metadata_disk) if detects_stalls else None,
         )
         await self._broker.start()
         self._is_serving = True

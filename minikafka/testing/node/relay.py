@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from random import Random
 from typing import Any, Final
 
+from minikafka.runtime.disconnecting import DISCONNECT, disconnect
 from minikafka.runtime.link import Link
 from minikafka.server.dispatch.request_header import FIXED_BYTES, unpack_fixed
 from minikafka.testing.ipc.specs import CLIENTS, LinkFault, Peer
@@ -195,6 +196,8 @@ class Relay(asyncio.Protocol):
         """Return information about the underlying transport, but hide its socket, so that the
         broker cannot bypass injected network faults with sendfile or splice.
         """
+        if name == DISCONNECT:
+            return lambda: disconnect(self._transport)
         return default if name == "socket" else self._transport.get_extra_info(name, default)
 
     # -- forwarding -------------------------------------------------------------------------------

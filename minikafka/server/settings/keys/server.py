@@ -221,6 +221,15 @@ class ServerSettings(Declared):
         internal=True,
         doc="The format of the log on stderr: plain text, or one JSON object per line.",
     )
+    minikafka_disk_stall_timeout_ms = optional(
+        "minikafka.disk.stall.timeout.ms",
+        kind=INT,
+        at_least=0,
+        internal=True,
+        doc="If a disk makes no progress for this long (at least a second), the node gives up its "
+        "leaderships and disconnects its clients until the disk responds. The default is "
+        "broker.session.timeout.ms. With 0, the node only reports the stall.",
+    )
     minikafka_metrics_port = setting(
         "minikafka.metrics.port",
         -1,

@@ -1,0 +1,58 @@
+"""Turns clients away from another thread, while the event loop that owns the sockets is blocked.
+
+The sockets are shut down but never closed, so the event loop's descriptors stay valid.
+"""
+
+import asyncio
+import errno
+import socket
+import sys
+from contextlib import suppress
+from typing import Final
+
+DISCONNECT: Final = "disconnect"
+"""The key of `get_extra_info` for a function that replaces `disconnect`, which a transport must
+provide if it exposes no socket.
+"""
+_REJECTIONS_MAX: Final = 1024
+
+
+def disconnect(transport: asyncio.BaseTransport) -> None:
+    """End a connection. The peer and the event loop both see the end of the stream."""
+    if (replacement := transport.get_extra_info(DISCONNECT)) is not None:
+        replacement()
+        return
+    with suppress(OSError, ValueError):  # The connection has ended already.
+        if (exposed := transport.get_extra_info("socket")) is None:
+            return
+        borrowed = socket.socket(fileno=exposed.fileno())  # uvloop's socket has no `shutdown`.
+        try:
+            # If the loop is running, it may have reused the descriptor for another connection.
+            if borrowed.getpeername() == transport.get_extra_info("peername"):
+                borrowed.shutdown(socket.SHUT_RDWR)
+        finally:
+            borrowed.detach()
+
+
+def stop_listening(listening: socket.socket) -> None:
+    """Make a non-blocking socket refuse connections until `listen_again` is called.
+
+    Only Linux can do that. Elsewhere, each call accepts and closes the waiting connections.
+    """
+    with suppress(OSError):  # The socket has stopped already, or no connection is waiting.
+        if sys.platform == "linux":
+            listening.shutdown(socket.SHUT_RD)
+        for _ in range(_REJECTIONS_MAX):
+            listening.accept()[0].close()
+
+
+def listen_again(listening: socket.socket, backlog: int) -> None:
+    """Undo `stop_listening`. Raises `OSError` if another process has taken the port."""
+    if sys.platform == "linux":
+        try:
+            # Linux has released the port if it was chosen by binding port 0.
+            listening.bind(listening.getsockname())
+        except OSError as error:
+            if error.errno != errno.EINVAL:  # EINVAL means that the socket is still bound.
+                raise
+        listening.listen(backlog)

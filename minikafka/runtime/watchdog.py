@@ -1,0 +1,181 @@
+"""A thread that samples what a node's event loop and disk threads are waiting for (ADR 67).
+
+The thread must keep running when a disk hangs, so it never touches a disk and never logs. The event
+loop records nothing for it. Only when the loop stops responding does the thread read the loop's
+stack, which shows where the loop is and whether that is a disk call.
+"""
+
+import asyncio
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from itertools import islice
+from threading import BoundedSemaphore, Lock, Thread, get_ident
+from time import process_time
+from types import FrameType
+from typing import Final, Protocol
+
+from minikafka.runtime.clock import real_time_s
+from minikafka.runtime.disk import FileRegion
+from minikafka.runtime.disk_calls import DiskCall
+from minikafka.runtime.disk_progress import DiskProgress
+from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.local_file import LocalFile
+from minikafka.runtime.stalls import SAMPLE_INTERVAL_S, Sample
+
+_IDLE_INTERVAL_S: Final = 1.0
+_LOCATION_FRAMES: Final = 4
+_REPORTS_MAX: Final = 8
+_IDLE_FUNCTIONS: Final = ("Runner.run", "Selector.select", "Selector._select")
+"""The innermost Python functions of uvloop and of asyncio's loops while they wait for events."""
+
+Observer = Callable[[Sample], Sequence[str]]
+"""Receives each sample, and returns the directories whose progress the next one must report."""
+
+
+class Watchdog(Protocol):
+    """Samples a node from outside its event loop. The simulation has its own implementation."""
+
+    def start(self, observe: Observer) -> None:
+        """Watch the running event loop, and call `observe` regularly, even while it is blocked."""
+        ...
+
+    def report(self, log: Callable[[], None]) -> None:
+        """Call `log` without waiting for it, because the log output may be on a stalled disk."""
+        ...
+
+    def close(self) -> None:
+        """Stop sampling. Repeated calls are harmless."""
+        ...
+
+
+class ThreadWatchdog:
+    """The `Watchdog` of a real process that uses `disks`."""
+
+    def __init__(self, *disks: LocalDisk) -> None:
+        self._disks = disks
+        self._thread: Thread | None = None
+        self._running = Lock()  # Waiting for a lock costs an idle node less than for an `Event`.
+        self._reports = BoundedSemaphore(_REPORTS_MAX)
+        self._progress: dict[str, DiskProgress] = {}
+        self._awaits_loop = False
+        self._loop_call: DiskCall | None = None
+
+    def start(self, observe: Observer) -> None:
+        self._loop, self._loop_thread = asyncio.get_running_loop(), get_ident()
+        self._running.acquire()
+        self._thread = Thread(
+            target=self._run, args=(observe,), name="minikafka-watchdog", daemon=True
+        )
+        self._thread.start()
+
+    def report(self, log: Callable[[], None]) -> None:
+        def run() -> None:
+            try:
+                log()
+            finally:
+                self._reports.release()
+
+        if self._reports.acquire(blocking=False):  # Otherwise the log output itself is blocked.
+            try:
+                Thread(target=run, name="minikafka-report", daemon=True).start()
+            except RuntimeError:  # The process has reached its limit of threads.
+                self._loop.call_soon_threadsafe(run)
+
+    def close(self) -> None:
+        if self._thread is not None:
+            self._running.release()
+            self._thread.join()
+            self._thread = None
+
+    def _run(self, observe: Observer) -> None:
+        while not self._running.acquire(timeout=_IDLE_INTERVAL_S):
+            if self._is_busy() and not self._sample_while_busy(observe):
+                return
+
+    def _is_busy(self) -> bool:
+        function = sys._current_frames()[self._loop_thread].f_code.co_qualname
+        return not function.endswith(_IDLE_FUNCTIONS) or bool(self._pending_calls())
+
+    def _pending_calls(self) -> list[DiskCall]:
+        return [call for disk in self._disks for call in disk.calls.pending()]
+
+    def _sample_while_busy(self, observe: Observer) -> bool:
+        """Take samples until the node is idle. Return False if the watchdog was closed."""
+        suspects = observe(self._sample(_IDLE_INTERVAL_S, ()))
+        while True:
+            before_s, cpu_before_s = real_time_s(), process_time()
+            self._ping_loop()
+            if self._running.acquire(timeout=SAMPLE_INTERVAL_S):
+                return False
+            elapsed_s = running_time_s(real_time_s() - before_s, process_time() - cpu_before_s)
+            sample = self._sample(elapsed_s, suspects)
+            suspects = observe(sample)
+            if not (sample.calls or sample.loop_location or self._is_busy()):
+                return True
+
+    def _ping_loop(self) -> None:
+        def respond() -> None:
+            self._awaits_loop = False
+
+        if not self._awaits_loop:
+            self._awaits_loop = True
+            with suppress(RuntimeError):  # The loop has been closed.
+                self._loop.call_soon_threadsafe(respond)
+
+    def _sample(self, elapsed_s: float, suspects: Sequence[str]) -> Sample:
+        location, call = _inspect(self._loop_thread) if self._awaits_loop else (None, None)
+        last = self._loop_call
+        if not (call and last and (call.operation, call.path) == (last.operation, last.path)):
+            self._loop_call = call
+        working = [
+            each for each in suspects if self._progress.setdefault(each, DiskProgress(each)).check()
+        ]
+        calls = self._pending_calls()
+        return Sample(real_time_s(), elapsed_s, calls, location, self._loop_call, working)
+
+
+def running_time_s(real_s: float, cpu_s: float) -> float:
+    """Return how much of the time between two samples the process was running.
+
+    If a sample is late although the process used no CPU time, the process or its machine was
+    suspended, which is not the fault of a disk or of the event loop.
+    """
+    return min(real_s, SAMPLE_INTERVAL_S + cpu_s)
+
+
+def _inspect(thread_id: int) -> tuple[str, DiskCall | None]:
+    """Return where a thread is executing, and the disk call that it is in, if any."""
+    frames = list(_stack(thread_id))
+    own = (each for each in frames[1:] if _module(each).startswith("minikafka."))
+    location = ", called from ".join(
+        f"{each.f_code.co_qualname} ({_module(each)}:{each.f_lineno})"
+        for each in (frames[0], *islice(own, _LOCATION_FRAMES - 1))
+    )
+    return location, next(filter(None, map(_disk_call, reversed(frames))), None)
+
+
+def _stack(thread_id: int) -> Iterator[FrameType]:
+    frame: FrameType | None = sys._current_frames()[thread_id]
+    while frame is not None:
+        yield frame
+        frame = frame.f_back
+
+
+def _module(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__"))
+
+
+def _disk_call(frame: FrameType) -> DiskCall | None:
+    """Describe the frame if it belongs to a method of a file or a disk, or to sendfile."""
+    owner, _, name = frame.f_code.co_qualname.rpartition(".")
+    if name == "sendfile" and frame.f_back is not None:
+        frame = frame.f_back  # Only the caller knows which file the descriptor belongs to.
+    elif not owner.endswith(("File", "Disk")):
+        return None  # Reading a frame's variables keeps their values alive for longer.
+    match list(frame.f_locals.values()):
+        case [LocalFile(path=path), *_] | [_, FileRegion(file=LocalFile(path=path)), *_]:
+            return DiskCall(name, path)
+        case [LocalDisk(), str(path) | [str(path), *_], *_]:
+            return DiskCall(name, path)
+    return None
