@@ -14,9 +14,11 @@ from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, exa
 from minikafka.doctor.findings import Finding, Report
 from minikafka.doctor.judging.host import judge_closed_port, judge_host, judge_own_port
 from minikafka.doctor.judging.quorum import judge_quorum
+from minikafka.doctor.judging.stalls import judge_stalls
 from minikafka.doctor.observations import Address, Host, Probe, Voter
 from minikafka.doctor.observing.host import User, observe_host
 from minikafka.doctor.observing.probes import CLIENT_ID, Connector, as_client, probe_all, probe_port
+from minikafka.doctor.observing.stalls import observe_stalls
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
 from minikafka.server.node.configuration import LoadedConfig, load
@@ -32,6 +34,7 @@ from minikafka.server.settings.keys.sasl import system_properties
 from minikafka.server.settings.text_file import TextFileError
 from minikafka_client.config import ClientConfig
 
+_UNSEEN_WHILE_STALLED: Final = "the node's directories and its cluster: the node does not respond."
 _UNSEEN_PROCESS: Final = "the node's open files: its process is not visible to this user."
 
 
@@ -66,12 +69,15 @@ async def examine_node(
         settings = loaded.settings(system_properties(os.environ))
     except (SettingError, TextFileError) as error:
         return Report.of([_wrong_setting(start.file, error)])
+    report = Report.of(judge_stalls(await observe_stalls(settings, timeout_s)))
+    if report.findings:  # Reading the directories could block the doctor too.
+        return report + Report(unseen=(_UNSEEN_WHILE_STALLED,))
     host = observe_host(settings, start.user)
     # The container image uses CLUSTER_ID only to format empty directories, so it does not affect a
     # running node.
     of_image = None if host.process or not loaded.translation else loaded.translation.cluster_id
     cluster_id = start.cluster_id or of_image
-    report = Report.of([*judge_host(settings, host, cluster_id), *_misspelt(loaded)])
+    report += Report.of([*judge_host(settings, host, cluster_id), *_misspelt(loaded)])
     report += await _examine_quorum(start.file, settings, host, timeout_s)
     unseen = [] if host.process else [_UNSEEN_PROCESS]
     own_port = await _probe_own_port(settings, timeout_s)
@@ -121,8 +127,7 @@ async def _probe_own_port(settings: BrokerSettings, timeout_s: float) -> Probe |
 
 
 def _local(listener: Listener) -> Address:
-    is_any = listener.host in ("", "0.0.0.0", "::")
-    return Address("localhost" if is_any else listener.host, listener.port)
+    return Address.of_listener(listener.host, listener.port)
 
 
 def _own_address(settings: BrokerSettings, client_options: Mapping[str, Any]) -> str | None:

@@ -20,6 +20,11 @@ class Address(NamedTuple):
     host: str
     port: int
 
+    @classmethod
+    def of_listener(cls, host: str, port: int) -> Address:
+        """Return the address at which a listener can be reached from its own machine."""
+        return cls("localhost" if host in ("", "0.0.0.0", "::") else host, port)
+
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
@@ -178,6 +183,19 @@ class Process(NamedTuple):
     file_limit: int
     file_count: int
     socket_count: int
+
+
+class Stalls(NamedTuple):
+    """What a running node is waiting for, and has waited for since it started.
+
+    At least one directory in `stalled` is on a disk that does not respond. `slow_counts` gives the
+    number of slow disk operations by directory. `loop_blocked_s` is 0 if the event loop responds.
+    """
+
+    stalled: tuple[str, ...] = ()
+    slow_counts: Sequence[tuple[str, int]] = ()
+    loop_blocked_s: float = 0.0
+    loop_block_count: int = 0
 
 
 class Host(NamedTuple):

@@ -24,13 +24,17 @@ _USER_AGENT: Final = {"User-Agent": f"minikafka/{__version__}"}
 
 
 class HttpRequest(NamedTuple):
-    """An HTTP request: a POST if it has a `body`, otherwise a GET. `tls` is used for https URLs."""
+    """An HTTP request: a POST if it has a `body`, otherwise a GET. `tls` is used for https URLs.
+
+    If `enough_bytes` is set, the client stops reading the response once it has that much.
+    """
 
     url: str
     headers: Mapping[str, str]
     body: bytes | None = None
     tls: ssl.SSLContext | None = None
     timeout_s: float = 20.0
+    enough_bytes: int | None = None
 
     def __repr__(self) -> str:
         return "HttpRequest(...)"  # The headers may contain secrets.
@@ -79,6 +83,8 @@ def _exchange(request: HttpRequest) -> tuple[int, bytes]:
             body = b""
             while piece := response.read1(_BODY_MAX_BYTES):
                 body += piece
+                if request.enough_bytes is not None and len(body) >= request.enough_bytes:
+                    break
                 if len(body) > _BODY_MAX_BYTES or time.monotonic() > deadline:
                     raise OSError(
                         "the HTTP response exceeds the size limit or did not arrive within the "

@@ -27,8 +27,8 @@ _OBSTACLES: Final = {
         "nothing is listening (connection refused)",
         "Check that the broker is running, that `listeners` includes this port and interface, "
         "and that the port is published if the broker runs in a container. A broker keeps its "
-        "port closed until a majority of the voters is available. For details, run `minikafka "
-        "doctor server.properties` on the broker's machine.",
+        "port closed until a majority of the voters is available, and while its disk is stalled. "
+        "For details, run `minikafka doctor server.properties` on the broker's machine.",
     ),
     Obstacle.UNREACHABLE: (
         "a connection cannot be established ({detail})",
@@ -37,8 +37,8 @@ _OBSTACLES: Final = {
     ),
     Obstacle.SILENT: (
         "connections are accepted but requests get no response",
-        "The broker is frozen, overloaded, out of file descriptors, or still waiting for a "
-        "majority of the voters. Run `minikafka doctor server.properties` on the broker's "
+        "The broker is frozen, overloaded, out of file descriptors, or waiting for its disk or "
+        "for a majority of the voters. Run `minikafka doctor server.properties` on the broker's "
         "machine.",
     ),
     Obstacle.CLOSED: (
@@ -204,8 +204,8 @@ def _judge_advertised(
             )
         else:
             remedy = (
-                f"{remedy} If the address is correct, the broker has just stopped or is frozen, "
-                "so restart it."
+                f"{remedy} If the address is correct, the broker has just stopped, is frozen or "
+                "has a stalled disk. Run `minikafka doctor server.properties` on its machine."
             )
         effect = "Clients can list topics, but producing and consuming hang"
         problem = f"{advertisement}, where {obstacle_text(probe)}. {effect}."

@@ -104,7 +104,9 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
         yield Finding(
             "broker-down",
             f"{named('Broker', down)} {'is' if len(down) == 1 else 'are'} down.",
-            f"Start each broker that is down. {_ON_ITS_MACHINE} If a broker is permanently gone, "
+            "Start each broker that has stopped. A broker that is still running may have a "
+            "stalled disk, and then rejoins by itself when the disk responds. "
+            f"{_ON_ITS_MACHINE} If a broker is permanently gone, "
             f"decommission it with {command('cluster', 'retire', down[0])}.",
             _texts(down),
         )
@@ -112,8 +114,8 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
         yield Finding(
             "broker-silent",
             f"No response was received from {named('broker', state.silent_brokers)}.",
-            "The broker has just stopped, is frozen, or advertises an address that cannot be "
-            "reached from this machine (advertised.listeners).",
+            "The broker has just stopped, is frozen, is waiting for its disk, or advertises an "
+            "address that cannot be reached from this machine (advertised.listeners).",
             _texts(state.silent_brokers),
         )
     if state.is_quorum_silent:

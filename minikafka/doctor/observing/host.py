@@ -70,7 +70,7 @@ def observe_host(settings: BrokerSettings, user: User | None) -> Host:
     When run as root, it defaults to the owner of the data instead of root.
     """
     metadata_directory = settings.metadata_log_dir or settings.log_dirs[0]
-    process = _find_process(metadata_directory)
+    process = find_process(metadata_directory)
     start = Path(process.directory if process else ".").absolute()
     paths = [start / each for each in dict.fromkeys((metadata_directory, *settings.log_dirs))]
     user = user or User.of(_likely_user_id(process, paths[0]))
@@ -201,7 +201,7 @@ def _forbidden(paths: list[Path], user: User, access: int) -> list[Path]:
 # --- the process
 
 
-def _find_process(directory: str) -> Process | None:
+def find_process(directory: str) -> Process | None:
     """Return the process that has the lock file of a log directory open, or None if no such process
     is visible.
 
