@@ -5,6 +5,8 @@ to the same directory can be flushed. That write may itself be queued behind the
 Linux it also counts if the block device is constantly busy and keeps completing writes.
 """
 
+# ruff: noqa: PTH108, PTH116, PTH123  # Importing pathlib would slow down the start of a node.
+
 import os
 import sys
 from contextlib import suppress

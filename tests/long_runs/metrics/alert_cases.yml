@@ -138,3 +138,13 @@ tests:
         exp_alerts:
           - exp_labels: { kafka_cluster: a, consumergroup: g, topic: t, severity: warning }
             exp_annotations: { summary: "Records of t were deleted before consumer group g read them." }
+  - interval: 1m
+    input_series:
+      - { series: 'minikafka_log_directory_stalled{kafka_cluster="a",instance="n1",directory="/d"}', values: 1x15 }
+      - { series: 'minikafka_log_directory_stalled{kafka_cluster="b",instance="n2",directory="/d"}', values: 0x15 }
+    alert_rule_test:
+      - alertname: KafkaDiskStalled
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, directory: /d, severity: critical }
+            exp_annotations: { summary: "The disk of /d on n1 does not respond." }

@@ -48,6 +48,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A log directory of {{ $labels.instance }} has failed."
+      - alert: KafkaDiskStalled
+        expr: minikafka_log_directory_stalled > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.directory }} on {{ $labels.instance }} does not respond."
       - alert: KafkaDiskAlmostFull
         expr: minikafka_log_directory_free_bytes / minikafka_log_directory_size_bytes < 0.1
         for: 5m
