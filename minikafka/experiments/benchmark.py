@@ -105,7 +105,9 @@ class Benchmark:
             self._show_progress(f"  throughput, round {len(rounds) + 1}: {size_mb:.3g} MB")
             rounds.append(await self._round(target, size_mb))
             s_per_mb = sum(1 / figures["mb_s"] for figures in rounds[-1].values())
-            size_mb = min(max_mb, size_mb * _MAX_GROWTH, self._plan.load_s / 3 / s_per_mb)
+            # On a distant cluster, a smaller round would measure only the round trips.
+            affordable_mb = max(_FIRST_ROUND_MB, self._plan.load_s / _REPORTED_ROUNDS / s_per_mb)
+            size_mb = min(max_mb, size_mb * _MAX_GROWTH, affordable_mb)
         for load in rounds[0]:
             reported = [each[load] for each in rounds[1:][-_REPORTED_ROUNDS:]]
             reported.sort(key=lambda figures: figures["mb_s"])
