@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from math import inf
-from typing import TypeAlias, TypeVar
+from typing import Any, TypeAlias, TypeVar
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.tasks import let_loop_poll
@@ -24,8 +24,11 @@ Wait: TypeAlias = Callable[[], asyncio.Future[None]]
 
 Skipping a wait never changes the generator's result.
 """
-Steps: TypeAlias = Generator[Wait | None, None, ResultT]
-"""A generator that yields wherever its work may be paused, and finally returns its result."""
+Steps: TypeAlias = Generator[Any, None, ResultT]
+"""A generator that yields wherever its work may be paused, and finally returns its result.
+
+It yields None or a `Wait`. The type says `Any`, because mypy would otherwise reject a bare `yield`.
+"""
 
 _SLICE_NS: ContextVar[float] = ContextVar("slice_ns", default=2_000_000)
 
