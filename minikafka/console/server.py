@@ -25,8 +25,8 @@ from minikafka.console.views.topic_changes import PROTECTED_TOPICS
 from minikafka.console.watching.session import Session, SessionManager
 from minikafka.console.what_if.runner import SceneRunner
 from minikafka.operations import OperationError
+from minikafka.protocol.hosts import is_loopback
 from minikafka.runtime.entropy import new_nonce
-from minikafka.runtime.web_origins import is_loopback
 from minikafka.runtime.web_server import WebServer
 from minikafka.testing.cluster import Cluster
 from minikafka_client import Admin, ClientError

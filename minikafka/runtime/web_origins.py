@@ -1,16 +1,9 @@
 """Detects cross-site HTTP requests, which another website makes through a user's browser."""
 
 from collections.abc import Mapping
-from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-
-def is_loopback(host: str) -> bool:
-    """Return whether `host` is "localhost" or a loopback address, without using DNS."""
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
+from minikafka.protocol.hosts import is_loopback
 
 
 def names_loopback(headers: Mapping[str, str]) -> bool:

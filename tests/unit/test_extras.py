@@ -65,3 +65,8 @@ def test_hint_matches_the_installer(tmp_path, monkeypatch, prefix, marker, instr
     monkeypatch.setattr(sys, "prefix", str(environment))
 
     assert install_hint("compression") == f"the extra minikafka[compression]: {instruction}"
+
+
+def test_extra_all_installs_every_optional_feature():
+    features = EXTRAS.keys() - {"all", "test"}
+    assert set(declared("all")) == {each for extra in features for each in declared(extra)}

@@ -9,8 +9,9 @@ from base64 import b64decode
 from collections.abc import Mapping
 from hmac import compare_digest
 
+from minikafka.protocol.hosts import is_loopback
 from minikafka.registry.core.errors import Code, RegistryError
-from minikafka.runtime.web_origins import is_from_other_site, is_loopback, names_loopback
+from minikafka.runtime.web_origins import is_from_other_site, names_loopback
 
 
 class Access:

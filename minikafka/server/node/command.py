@@ -25,6 +25,7 @@ from minikafka.server.node.process import Announcement, run_broker
 from minikafka.server.node.volumes import is_formatted
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.derived import listed_voters
 from minikafka.server.settings.keys.accepted import is_removed
 from minikafka.server.settings.keys.sasl import require_allowed_urls, system_properties
 from minikafka.server.settings.presets import DATA_DIRECTORY, DEV, internal_replication
@@ -118,12 +119,18 @@ def _load(line: CommandLine) -> LoadedConfig:
         defaults["listeners"] = f"PLAINTEXT://{host}:{line.port}"
     loaded = load(from_file, line.overrides, os.environ, defaults)
     if from_file is None:
-        brokers = 1 if loaded.translation is None else loaded.translation.broker_count
-        for key, value in internal_replication(brokers).items():
+        for key, value in internal_replication(_expected_brokers(loaded)).items():
             loaded.values.setdefault(key, value)
         if not line.dev and not _names_a_directory(loaded):
             loaded.values["log.dirs"] = DATA_DIRECTORY
     return loaded
+
+
+def _expected_brokers(loaded: LoadedConfig) -> int:
+    if loaded.translation is not None:
+        return loaded.translation.broker_count
+    # Without process.roles, every voter is also a broker.
+    return 1 if "process.roles" in loaded.values else max(len(listed_voters(loaded.values)), 1)
 
 
 def _names_a_directory(loaded: LoadedConfig) -> bool:

@@ -8,13 +8,15 @@ usage: minikafka-broker [server.properties] [options]
 
 Run a Kafka broker and controller. The file uses the same settings as Apache Kafka's. Without a
 file, the broker runs as a single-node cluster on port 9092 and stores its data in ./data.
+For a cluster, give each node its own node.id, listeners and log.dirs, and give all nodes the same
+controller.quorum.voters. See docs/getting-started.md#starting-three-brokers-by-hand.
 
   --override KEY=VALUE   override a setting from the file or the environment; can be repeated
   --cluster-id ID        the cluster id with which to format an empty data directory
   --dev                  development mode: listen on 127.0.0.1:9092, use a temporary directory,
                          no rebalance delay, and one partition and replica per internal topic
   --port PORT            listen on PORT instead of 9092, or on a free port if 0; not allowed with
-                         a file; the controller listens on an additional free port
+                         a file; the controller listens on an additional port
   --metrics-port PORT    serve /metrics, /livez and /readyz on PORT without authentication;
                          0 picks a free port
   --banner               print the startup banner even if stdout is not a terminal

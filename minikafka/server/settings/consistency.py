@@ -80,9 +80,11 @@ def _require_controller_listeners(settings: NodeSettings) -> None:
             if name not in security_protocols(settings):
                 raise SettingError(key, name, "is not found in listener.security.protocol.map")
     elif not set(names) <= own:
-        raise SettingError(
-            key, ",".join(names), "must only name listeners that are defined in 'listeners'"
-        )
+        text = "must only name listeners that are defined in 'listeners'"
+        for voter in settings.controller_quorum_voters:
+            if voter.id == settings.node_id and names[0] not in own:
+                text += f"; add {Listener(names[0], voter.host, voter.port, '').address} there"
+        raise SettingError(key, ",".join(names), text)
     elif "broker" not in settings.process_roles and not own <= set(names):
         text = "must only contain controller listeners when process.roles=controller"
         raise SettingError("listeners", listeners_text(settings.listeners), text)

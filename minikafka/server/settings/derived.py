@@ -13,29 +13,31 @@ from minikafka.server.settings.keys.listeners import (
     parse_protocol_map,
 )
 from minikafka.server.settings.keys.node import NodeSettings
+from minikafka.server.settings.keys.quorum import Voter
 
+_CLIENT_LISTENER = "PLAINTEXT://:9092"
 _MINUTE_MS = 60 * 1000
 _HOUR_MS = 60 * _MINUTE_MS
 
 
 def standalone(values: dict[str, str]) -> dict[str, str]:
     """Return the raw settings in `values`, completed with the settings of a standalone node. Such a
-    node is a broker, a controller and the only voter.
+    node is both a broker and a controller.
 
-    Unless `values` says otherwise, the node id is 1, clients connect to port 9092 on any interface,
-    and the controller listens on a free loopback port.
+    Unless `values` says otherwise, the node id is 1, the node is the only voter, and clients
+    connect to port 9092 on any interface.
     """
+    node_id = values.get("node.id", values.get("broker.id", "1")).strip()
     names = values.get("controller.listener.names", "CONTROLLER")
     controller = names.split(",")[0].strip().upper()
-    listeners = values.get("listeners", "PLAINTEXT://:9092")
+    listeners = values.get("listeners", _CLIENT_LISTENER)
     protocols = values.get("listener.security.protocol.map", DEFAULT_PROTOCOL_MAP)
     if controller not in {
         word.partition("://")[0].strip().upper() for word in listeners.split(",")
     }:
-        listeners = f"{listeners},{controller}://127.0.0.1:0"
+        listeners = f"{listeners},{_controller_listener(controller, node_id, values)}"
     if controller not in {word.partition(":")[0].strip().upper() for word in protocols.split(",")}:
         protocols = f"{protocols},{controller}:PLAINTEXT"
-    node_id = values.get("node.id", values.get("broker.id", "1")).strip()
     return {
         "node.id": node_id,
         "controller.quorum.voters": f"{node_id}@localhost:0",
@@ -45,6 +47,33 @@ def standalone(values: dict[str, str]) -> dict[str, str]:
         "listeners": listeners,
         "listener.security.protocol.map": protocols,
     }
+
+
+def listed_voters(values: dict[str, str]) -> tuple[Voter, ...]:
+    """Return the static voters in raw settings. Raises SettingError if the list is malformed."""
+    key = "controller.quorum.voters"
+    return tuple(NodeSettings.declarations[key].parse(values[key])) if key in values else ()
+
+
+def _controller_listener(name: str, node_id: str, values: dict[str, str]) -> str:
+    """Return the controller listener of a standalone node whose `listeners` has none.
+
+    The only voter can use any free port, but one of several must listen where the others expect it.
+    Raises SettingError if that is not a loopback address, because only the operator may open a
+    controller to the network.
+    """
+    voters = listed_voters(values)
+    own = next((voter for voter in voters if str(voter.id) == node_id), None)
+    if own is None or len(voters) == 1:
+        return f"{name}://127.0.0.1:0"
+    # Most nodes never need this module, and importing it would delay their startup.
+    from minikafka.protocol.hosts import is_loopback
+
+    listener = Listener(name, own.host, own.port, "").address
+    if not is_loopback(own.host):
+        advice = f"add {listener}, so that the other voters can reach this node's controller"
+        raise SettingError("listeners", values.get("listeners", _CLIENT_LISTENER), advice)
+    return listener
 
 
 def with_node_and_broker_id(values: dict[str, str]) -> dict[str, str]:

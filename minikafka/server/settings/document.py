@@ -157,11 +157,15 @@ them to read the broker's files.
 
 If `process.roles` is not set, the node runs standalone:
 
-- It is both a broker and a controller, and it is the only voter of its quorum.
+- It is both a broker and a controller. By default, it is the only voter of its quorum.
 - Its node id is 1 by default.
 - By default, clients connect to port 9092 on any interface, and the controller listens on a free \
 port of the loopback
   interface.
+- If `controller.quorum.voters` lists several nodes and `listeners` has no controller listener, \
+the controller listens
+  on the node's own address in that list. If that is not a loopback address, the node fails at \
+startup instead.
 - If the node is started without a properties file, it stores its data in `./data` by default.
 
 If `process.roles` is set, these standalone defaults do not apply. As in Kafka, you must then also \

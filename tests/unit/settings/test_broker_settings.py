@@ -365,3 +365,19 @@ def test_ineffective_keys_with_non_default_values_are_reported() -> None:
 def test_directories_in_quotation_marks_are_refused() -> None:
     with pytest.raises(SettingError, match="without quotation marks"):
         BrokerSettings.parse({"log.dirs": '"/data"'})
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "[::1]"])
+def test_one_of_several_voters_listens_on_its_loopback_address(host: str) -> None:
+    voters = f"1@{host}:7001,2@{host}:7002,3@{host}:7003"
+    settings = BrokerSettings.parse({"node.id": "2", "controller.quorum.voters": voters})
+    assert settings.listeners[1].address == f"CONTROLLER://{host}:7002"
+
+
+@pytest.mark.parametrize(
+    "more", [{}, {"process.roles": "broker,controller", "controller.listener.names": "CONTROLLER"}]
+)
+def test_voter_on_a_network_is_told_which_listener_to_add(more: dict[str, str]) -> None:
+    values = {"node.id": "2", "controller.quorum.voters": "1@a:7001,2@b:7002,3@c:7003"}
+    with pytest.raises(SettingError, match="add CONTROLLER://b:7002"):
+        BrokerSettings.parse(values | more)

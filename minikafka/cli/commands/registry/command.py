@@ -17,7 +17,7 @@ from minikafka.cli.commands.registry.starting import listen, serve_registry, url
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, UsageError
-from minikafka.runtime.web_origins import is_loopback
+from minikafka.protocol.hosts import is_loopback
 
 
 def run(options: Namespace) -> int:
