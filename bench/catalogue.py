@@ -66,6 +66,13 @@ SUITES = (
         "5 min",
         ("only", "directory"),
     ),
+    Suite(
+        "neighbours",
+        "bench.neighbours",
+        "latency beside a heavy client or on a slow disk",
+        "13 min",
+        _ALL_OPTIONS,
+    ),
     Suite("coordinators", "bench.coordinators", "transactions, groups and queues", "8 min"),
     Suite("metrics", "bench.metrics", "the cost of collecting metrics", "2 min", _WITHOUT_KAFKA),
     Suite(

@@ -79,6 +79,7 @@ class FranzGo:
     seconds: float = 3.0
     records: int = 0
     lz4: bool = False
+    linger_ms: int = 5
     time_first_records: bool = False
 
     @property
@@ -100,11 +101,14 @@ class FranzGo:
             return f"Go could not build the franz-go program ({reason})"
         return None
 
-    def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
+    def command(self, cluster: RunningCluster, topics: EndOffsets) -> list[str]:
         plan = asdict(self) | {"brokers": cluster.bootstrap.split(","), "end_offsets": topics}
         if isinstance(cluster, SecuredCluster):
             plan |= cluster.access
-        return run_program(cluster, [str(_GO_PROGRAM), json.dumps(plan)])
+        return [str(_GO_PROGRAM), json.dumps(plan)]
+
+    def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
+        return run_program(cluster, self.command(cluster, topics))
 
 
 @dataclass(frozen=True)

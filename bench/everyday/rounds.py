@@ -116,12 +116,12 @@ class Program:
 
 
 @contextmanager
-def running(command: Sequence[str]) -> Iterator[Program]:
+def running(command: Sequence[str], stdin: IO[str] | None = None) -> Iterator[Program]:
     """Run the command as a child process, and kill it when the block exits."""
     with (
         tempfile.TemporaryFile("w+") as stderr_file,
         subprocess.Popen(
-            command, stdout=subprocess.PIPE, stderr=stderr_file, text=True, cwd=PROJECT
+            command, stdin=stdin, stdout=subprocess.PIPE, stderr=stderr_file, text=True, cwd=PROJECT
         ) as process,
     ):
         try:

@@ -40,8 +40,9 @@ type plan struct {
 	RecordsPerSecond float64 `json:"records_per_s"`
 	Seconds          float64 `json:"seconds"`
 	// Without a rate, this many records are sent as fast as possible.
-	Records int64 `json:"records"`
-	Lz4     bool  `json:"lz4"`
+	Records  int64 `json:"records"`
+	Lz4      bool  `json:"lz4"`
+	LingerMs int   `json:"linger_ms"`
 	// TimeFirstRecords counts the latency of records sent while the producers were connecting.
 	TimeFirstRecords bool `json:"time_first_records"`
 }

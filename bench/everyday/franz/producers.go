@@ -15,7 +15,6 @@ import (
 )
 
 const (
-	linger           = 5 * time.Millisecond
 	keyCount         = 50_000
 	valueCount       = 4096
 	medianValueBytes = 300
@@ -49,7 +48,7 @@ func startProducers(work plan, book *ledger) *producers {
 		client, err := work.newClient(
 			index,
 			kgo.DefaultProduceTopic(topics[index%len(topics)]),
-			kgo.ProducerLinger(linger),
+			kgo.ProducerLinger(time.Duration(work.LingerMs)*time.Millisecond),
 			kgo.ProducerBatchCompression(codec),
 		)
 		must(err)

@@ -1,0 +1,46 @@
+"""Gives the node of each compared Kafka implementation a slow disk of its own."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from harness.cluster import RunningCluster
+
+from bench.cluster.comparison import ClusterComparison
+from bench.neighbours.slow_disk import SlowDisk, slow_disk
+from bench.scenario import BaseScenario
+
+
+class SlowDiskCluster(RunningCluster):
+    """A cluster whose data is on a slow disk. The nodes' own log messages are stored elsewhere."""
+
+    disk: SlowDisk
+
+    def store_on(self, disk: SlowDisk) -> None:
+        self.disk = disk
+        for node in self.nodes:
+            node.log_dir = disk.path / node.directory.name
+            node.configure(self.node_settings)
+
+
+class SlowDiskComparison(ClusterComparison):
+    """Runs benchmark scenarios on clusters whose data is on slow disks."""
+
+    _newest_disk: SlowDisk
+
+    @contextmanager
+    def _running(
+        self, name: str, directory: Path, scenarios: Sequence[BaseScenario[RunningCluster]]
+    ) -> Iterator[RunningCluster]:
+        with slow_disk(directory.with_suffix(".disk")) as disk:
+            self._newest_disk = disk
+            with super()._running(name, directory, scenarios) as cluster:
+                yield cluster
+
+    def _cluster(
+        self, name: str, directory: Path, node_count: int, settings: dict[str, str]
+    ) -> RunningCluster:
+        software = self.contestants[name]
+        cluster = SlowDiskCluster(directory, node_count, settings, software, first_id=1)
+        cluster.store_on(self._newest_disk)
+        return cluster
