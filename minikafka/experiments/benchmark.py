@@ -29,6 +29,7 @@ _MAX_ROUNDS: Final = 5
 _REPORTED_ROUNDS: Final = 3
 _DISTINCT_VALUES: Final = 50_000
 _SATURATED_CORES: Final = 0.8
+_MIN_RELIABLE_MB: Final = 10
 _MIN_SHARE_OF_RATE: Final = 0.9
 
 
@@ -54,6 +55,7 @@ class LoadResult:
     p99_ms: float
     broker_cores: float
     client_cores: float
+    size_mb: float
 
     @property
     def is_limited_by_client(self) -> bool:
@@ -124,7 +126,7 @@ class Benchmark:
             await verify_records(target, topic, sent)
             consumed = await consume_bulk(target, topic, produced["record_count"])
         self.verified_count += sent.total()
-        return {"produce": produced, "consume": consumed}
+        return {"produce": produced, "consume": produced | consumed}
 
     def _add(self, target: Target, load: str, figures: Mapping[str, float]) -> None:
         gb_per_s = figures["mb_s"] / 1000
@@ -139,6 +141,7 @@ class Benchmark:
                 p99_ms=figures.get("p99_ms", math.nan),
                 broker_cores=figures["broker_cpu"] * gb_per_s,
                 client_cores=figures["client_cpu"] * gb_per_s,
+                size_mb=figures["record_count"] * self._plan.record_bytes / 1e6,
             )
         )
 
@@ -151,6 +154,9 @@ def limit_warnings(results: Sequence[LoadResult], plan: Plan, core_count: int) -
         ),
         "The brokers and the load generator used all cores of this machine": (
             lambda each: each.client_cores + each.broker_cores >= _SATURATED_CORES * core_count
+        ),
+        "The rounds were so small that round trips lower the result; increase --seconds": (
+            lambda each: each.load != "paced" and each.size_mb < _MIN_RELIABLE_MB
         ),
         f"{plan.records_per_s:,} records/s were not reached, so the latency includes a backlog": (
             lambda each: (

@@ -96,12 +96,13 @@ async def test_latency_includes_the_way_to_the_consumer(cluster):
         ("produce", 9_000, math.nan, 0.9, "generator was the limit"),
         ("produce", 9_000, 0.2, 0.5, "generator was the limit"),
         ("produce", 9_000, 1.3, 0.6, "all cores"),
+        ("consume", 100, 0.2, 0.1, "rounds were so small"),
         ("paced", 990, 0.2, 0.5, None),
         ("paced", 500, 0.9, 0.3, "were not reached"),
     ],
 )
 def test_warning_names_what_limited_a_load(load, rate, broker_cores, client_cores, expected):
-    result = LoadResult(3, 3, load, rate, 1, 1, 1, broker_cores, client_cores)
+    result = LoadResult(3, 3, load, rate, 1, 1, 1, broker_cores, client_cores, size_mb=rate / 100)
     warnings = "".join(limit_warnings([result], Plan(100, 1_000, 1), core_count=2))
     assert expected in warnings if expected else not warnings
 

@@ -77,8 +77,8 @@ async def consume_bulk(
     the record values that were read.
     """
     size_bytes = 0
-    watch = Stopwatch(target.pids)
     async with target.consumer(topic, **options) as consumer:
+        watch = Stopwatch(target.pids)
         async for batch in consumer.batches(_TIMEOUT_S * 1000):
             size_bytes += sum(map(len, filter(None, batch.values())))
             record_count -= len(batch)
@@ -153,6 +153,7 @@ async def end_to_end_at_rate(
     (padding,) = random_values(1, record_bytes - _NUMBER.size)
     in_flight: dict[bytes, float] = {}
     waits_s: list[float] = []
+    arrivals_s: list[float] = []
     sent = Counter[int]()
 
     async def send(producer: Producer) -> None:
@@ -170,7 +171,7 @@ async def end_to_end_at_rate(
 
     async def receive(consumer: Consumer) -> None:
         async for batch in consumer.batches():
-            received_s = now_s()
+            arrivals_s.append(received_s := now_s())
             times_s = (in_flight.pop(each[: _NUMBER.size], None) for each in batch.values() if each)
             waits_s.extend(received_s - each for each in times_s if each is not None)
 
@@ -190,8 +191,11 @@ async def end_to_end_at_rate(
                 if now_s() > deadline_s:
                     raise ExperimentError(f"{len(in_flight):,} records never reached the consumer")
                 await asyncio.sleep(_TICK_S)
-        volume = watch.read().per_volume(sent.total() * record_bytes)
+        usage = watch.read()
     await verify_records(target, topic, sent)
+    # A constant latency does not lower the rate, but a growing backlog does.
+    elapsed_s = max(sent.total() / per_s, duration_s, arrivals_s[-1] - arrivals_s[0])
+    volume = usage._replace(elapsed_s=elapsed_s).per_volume(sent.total() * record_bytes)
     return {**_percentiles(waits_s), **volume, "record_count": sent.total()}
 
 

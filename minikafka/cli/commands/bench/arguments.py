@@ -106,7 +106,7 @@ def _add_benchmark(parser: ArgumentParser) -> None:
         "--seconds",
         type=float,
         default=4,
-        help="how long latency is measured; a low value also shortens the other loads (default: "
+        help="how long latency is measured; the time for the other loads scales with it (default: "
         "%(default)s)",
     )
     group.add_argument("--json", action="store_true", help="print one JSON document")
