@@ -33,8 +33,12 @@ REQUIREMENTS: Final = {
     "bench": (
         *_COMPRESSION,
         *_SECURITY,
+        "aiokafka>=0.12",
+        "confluent-kafka>=2.13",
         "matplotlib>=3.9",
+        "pip",
         "py-spy>=0.4; platform_system == 'Linux'",
+        "pytest>=8.3",
     ),
 }
 """The requirements of each extra. A test checks that they match pyproject.toml."""
