@@ -1,8 +1,10 @@
 """Loading a coordinator's log yields exactly the latest record of each key."""
 
+import tracemalloc
 from collections.abc import Sequence
 from typing import NamedTuple
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,11 +13,11 @@ from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.records.record import decode_records
+from minikafka.server.coordinators.runtime import latest_records
 from minikafka.server.coordinators.runtime.latest_records import (
     Entry,
     LatestRecords,
     PendingRecord,
-    UndecodedBatch,
 )
 
 NO_PRODUCER = -1
@@ -102,11 +104,13 @@ def compacted(log: Sequence[Commit | End]) -> Contents:
     return {key: value for key, (_, value) in newest.items()}
 
 
-def read(batches: Sequence[bytes]) -> LatestRecords:
+def read(batches: Sequence[bytes]) -> list[Entry]:
     latest = LatestRecords()
     for batch in batches:
         latest.add(read_header(batch), batch)
-    return latest
+    while not latest.sort_some(3):
+        pass
+    return latest.take_oldest(10_000)
 
 
 def replayed(entries: Sequence[Entry], committed: Sequence[int] = ()) -> Contents:
@@ -115,33 +119,62 @@ def replayed(entries: Sequence[Entry], committed: Sequence[int] = ()) -> Content
     The open transactions of the producers in `committed` count as committed.
     """
     contents: Contents = {}
-    for entry in reversed(entries):
+    for entry in entries:
         if isinstance(entry, PendingRecord):
             records = [entry.record] if entry.producer_id in committed else []
         else:
-            records = decode_records(entry.batch) if isinstance(entry, UndecodedBatch) else [entry]
+            records = [entry]
         for record in records:
             assert record.key is not None
             contents[record.key] = record.value
     return contents
 
 
-@given(st.lists(events, max_size=30), st.sets(st.sampled_from([7, 8])))
-def test_the_newest_record_of_each_key_counts(log: list[Commit | End], committed: set[int]) -> None:
+@given(st.lists(events, max_size=30), st.sets(st.sampled_from([7, 8])), st.integers(0, 1000))
+def test_the_newest_record_of_each_key_counts(
+    log: list[Commit | End], committed: set[int], undecoded_bytes: int
+) -> None:
     """This also holds if a transaction's marker arrives after the log was loaded."""
-    entries = read(write(log)).take_newest_first()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(latest_records, "UNDECODED_BYTES_MAX", undecoded_bytes)
+        entries = read(write(log))
     ends = [End(producer_id, committed=True) for producer_id in committed]
     assert replayed(entries, [*committed]) == compacted([*log, *ends])
 
 
-def test_batches_with_the_same_keys_are_superseded_without_decoding() -> None:
+def test_memory_does_not_grow_with_commits_of_varying_partitions() -> None:
+    subsets = ([bit for bit in range(10) if number >> bit & 1] for number in range(1, 1024))
+    batches = write([Commit([(b"%d" % bit, bytes(500)) for bit in each]) for each in subsets])
+    latest = LatestRecords()
+    tracemalloc.start()
+    try:
+        for batch in batches:
+            latest.add(read_header(batch), bytes(bytearray(batch)))
+        assert tracemalloc.get_traced_memory()[1] < sum(map(len, batches)) / 5
+    finally:
+        tracemalloc.stop()
+
+
+def test_the_later_record_wins_although_its_transaction_commits_first() -> None:
+    log = [Commit([(b"a", b"1")], producer_id=7), Commit([(b"a", b"2")], producer_id=8)]
+    assert replayed(read(write([*log, End(8, True), End(7, True)]))) == {b"a": b"2"}
+
+
+@pytest.mark.parametrize("producer_id", [NO_PRODUCER, 7])
+def test_batches_with_the_same_keys_are_superseded_without_decoding(monkeypatch, producer_id):
     commits = [
-        Commit([(group + b"-0", b"%08d" % number), (group + b"-1", b"%08d" % number)])
-        for number in range(100)
+        Commit([(group + b"-0", value), (group + b"-1", value)], producer_id=producer_id)
+        for value in (b"%08d" % number for number in range(100))
         for group in (b"g", b"h")
     ]
-    entries = read(write(commits)).take_newest_first()
-    assert len(entries) == 2
+    decoded = []
+    monkeypatch.setattr(
+        latest_records,
+        "decode_records",
+        lambda batch: decoded.append(batch) or decode_records(batch),
+    )
+    entries = read(write([*commits, *[End(7, committed=True)] * 100]))
+    assert len(decoded) < 10
     assert replayed(entries) == dict.fromkeys((b"g-0", b"g-1", b"h-0", b"h-1"), b"00000099")
 
 
@@ -151,4 +184,4 @@ def test_batches_of_equal_size_may_have_keys_at_different_positions() -> None:
     second_is_long = Commit([(b"a", b""), (b"b", long)])
     other_key = Commit([(b"a", b""), (b"c", long)])
     log = [first_is_long, first_is_long, second_is_long, second_is_long, other_key]
-    assert replayed(read(write(log)).take_newest_first()) == {b"a": b"", b"b": long, b"c": long}
+    assert replayed(read(write(log))) == {b"a": b"", b"b": long, b"c": long}

@@ -123,8 +123,8 @@ def keep_aborted_offsets(original: Any, offsets: Any, producer_id: int, *, commi
 
 @wrap(CoordinatorLoader, "_replay_piece")
 def load_no_pending_offsets(original: Any, loader: Any, remaining: list[Any]) -> Any:
-    remaining[:] = [entry for entry in remaining if not isinstance(entry, PendingRecord)]
-    return original(loader, remaining)
+    original(loader, [entry for entry in remaining if not isinstance(entry, PendingRecord)])
+    return not remaining
 
 
 @wrap(modern_membership, "reconcile")

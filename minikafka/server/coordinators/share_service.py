@@ -5,16 +5,20 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Any
 
+from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
 from minikafka.server.metadata.topic_names import SHARE_GROUP_STATE_TOPIC
 
 if TYPE_CHECKING:
     from minikafka.protocol.errors import KafkaError
+    from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
     from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
     from minikafka.server.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.coordinators")
+
+LENGTH_CHECK_MS = 15_000
 
 
 class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
@@ -47,6 +51,7 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
         deletion of their obsolete log records.
         """
         super().start()
+        self._schedule_length_check()
         self._broker.age_clock.call_later(self._prune_interval_ms, self._prune)
 
     def _prune(self) -> None:
@@ -54,8 +59,28 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
             return
         self._broker.age_clock.call_later(self._prune_interval_ms, self._prune)
         for context in self.contexts():
-            pruning = _Pruning(context.replica, self._broker)
-            context.read(pruning, lambda shard: shard.first_needed_offset())
+            self._prune_log(context)
+
+    def _prune_log(self, context: CoordinatorContext[ShareCoordinatorShard]) -> None:
+        pruning = _Pruning(context.replica, self._broker)
+        context.read(pruning, lambda shard: shard.first_needed_offset())
+
+    def _schedule_length_check(self) -> None:
+        if self._is_open:
+            self._broker.age_clock.call_later(
+                LENGTH_CHECK_MS, lambda: run_in_slices(self._prune_long_logs())
+            )
+
+    def _prune_long_logs(self) -> Steps[None]:
+        """Prune the busy logs without waiting for the prune interval, because the next coordinator
+        has to replay every record.
+        """
+        for context in self.contexts():
+            log = context.replica.log
+            if log.log_end_offset - log.log_start_offset > context.shard.max_log_records:
+                yield from context.remove_expired()
+                self._prune_log(context)
+        self._schedule_length_check()
 
 
 class _Pruning:

@@ -23,6 +23,7 @@ from minikafka.protocol.records.metadata.partition_record import PartitionRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.runtime.clock import AgeClock
+from minikafka.runtime.slices import slices_of
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.server.coordinators.runtime.coordinator_runtime import (
     CoordinatorRuntime,
@@ -169,23 +170,43 @@ async def test_offsets_are_deleted_with_their_topic(broker: Broker, is_loading: 
     assert committed(fetch(environment.shard())) == []
 
 
-async def test_shards_are_loaded_one_after_the_other(broker: Broker) -> None:
+async def test_a_short_log_does_not_wait_for_a_long_one(broker: Broker) -> None:
     broker.create_topic()
-    for environment in broker.environments:
-        for offset in range(40):
-            commit(environment.shard(), offset, partitions=100, metadata="x" * 200)
+    long, short = (environment.shard() for environment in broker.environments)
+    for offset in range(40):
+        commit(long, offset, partitions=100, metadata="x" * 200)
+    commit(short, 5)
     broker.runtime.start()
-    loading = [ErrorCode.COORDINATOR_LOAD_IN_PROGRESS] * 2
-    assert broker.groups() == loading
-    seen = []
-    async with asyncio.timeout(30):
-        while ErrorCode.COORDINATOR_LOAD_IN_PROGRESS in (now := broker.groups()):
-            if seen[-1:] != [now]:
-                seen.append(now)
-            await asyncio.sleep(0)
-    first, second = broker.groups()
-    assert seen == [loading, [first, loading[1]]]
-    assert first == second
+    long, short = broker.runtime.contexts()
+    for _ in range(3):
+        await asyncio.sleep(0)
+    assert committed(fetch(short)) == [5]
+    assert fetch(long).error is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    await broker.loaded()
+    assert committed(fetch(long)) == [39] * 100
+
+
+async def test_an_unloaded_shard_is_freed_gradually(broker: Broker) -> None:
+    broker.create_topic()
+    broker.runtime.start()
+    old = next(broker.runtime.contexts())
+    for number in range(20):
+        commit(old, 5, group_id=str(number))
+    broker.environments[0].lead([ME], epoch=1)
+    with slices_of(0):
+        broker.moved(0)
+    assert len(old.shard.state.offsets) > 10
+    await eventually(lambda: not any(old.shard.tables()))
+    await broker.loaded()
+    assert sum(map(len, broker.groups())) == 20
+
+
+async def test_large_groups_expire_in_separate_steps(broker: Broker) -> None:
+    shard = broker.environments[0].shard()
+    for name in "abc":
+        commit(shard, 5, partitions=1000, group_id=name)
+    await broker.clock.advance(2 * HOUR_MS)
+    assert [len(shard.shard.state.offsets) for _ in shard.remove_expired()] == [2, 1, 0]
 
 
 async def test_shards_follow_partition_leadership(broker: Broker) -> None:

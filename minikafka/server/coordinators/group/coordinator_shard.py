@@ -8,7 +8,7 @@ coordinator's `state`, so that those packages are imported only on first use.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.coordinator_records import GROUP
 from minikafka.protocol.messages.delete_groups import DeletableGroupResult
@@ -83,6 +83,9 @@ class GroupCoordinatorShard:
                 self.state.extend_session(group, member, now.monotonic_ms)
         for modern in self.state.modern_groups.values():
             modern_timers.watch_members(self.state, modern, now.monotonic_ms)
+
+    def tables(self) -> list[dict[Any, Any]]:
+        return [self.state.offsets, self.state.groups, self.state.modern_groups]
 
     def waiters(self) -> Iterator[Waiter]:
         """Yield the pending JoinGroup and SyncGroup requests of all groups."""

@@ -13,6 +13,7 @@ requests that the operation would have responded to fail.
 from __future__ import annotations
 
 import logging
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
@@ -42,6 +43,7 @@ ShardT = TypeVar("ShardT", bound=CoordinatorShard)
 logger = logging.getLogger("minikafka.coordinators")
 
 _KEYS_PER_STEP = 50
+_TIMERS_PER_STEP = 50
 
 # Maps append errors to the errors that clients receive, as in Kafka. Any other error becomes
 # UNKNOWN_SERVER_ERROR.
@@ -92,7 +94,9 @@ class CoordinatorContext(Generic[ShardT]):
         self._deleted_topics: dict[str, None] = {}
         self.unavailable: ErrorCode | None = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
         self._shard = make_shard()
-        self._loader = CoordinatorLoader(replica.log, self._shard, config.is_compacted)
+        self._loader: CoordinatorLoader | None = CoordinatorLoader(
+            replica.log, self._shard, config.is_compacted
+        )
         self._late_markers: list[tuple[int, bool]] = []
         self._deferred: CommitQueue[tuple[int, Answer]] = CommitQueue()
         """The responses that wait for their records to be replicated. Each has a deadline, in
@@ -142,6 +146,7 @@ class CoordinatorContext(Generic[ShardT]):
         """
         if self.unavailable is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
             return True
+        assert self._loader is not None, "a loading coordinator must have a loader"
         try:
             self._loader.log = self.replica.log  # It may be in a new log directory.
             loaded = self._loader.load_piece()
@@ -156,7 +161,7 @@ class CoordinatorContext(Generic[ShardT]):
             logger.error("could not load coordinator partition %s: %s", self.name, error)
             return True
         if loaded:
-            self.unavailable = None
+            self.unavailable = self._loader = None
             for producer_id, committed in self._late_markers:
                 self.end_transaction(producer_id, committed=committed)
             self._late_markers.clear()
@@ -213,12 +218,15 @@ class CoordinatorContext(Generic[ShardT]):
         This generator yields after each small part of the work, so that other requests can run.
         """
         yield from self.remove_deleted_topics()
-        keys = self._shard.expirable() if self.is_active else []
-        for at in range(0, len(keys), _KEYS_PER_STEP):
+        keys = iter(self._shard.expirable() if self.is_active else ())
+        for first in keys:
             if not self.is_active:
                 return
             decision, now = Decision(), self.now()
-            self._shard.remove_expired(decision, now, keys[at : at + _KEYS_PER_STEP])
+            for key in chain([first], islice(keys, _KEYS_PER_STEP - 1)):
+                self._shard.remove_expired(decision, now, [key])
+                if len(decision.records) >= MAX_TOMBSTONES_PER_STEP:
+                    break
             self._apply(decision, now)
             yield
 
@@ -376,14 +384,16 @@ class CoordinatorContext(Generic[ShardT]):
     def _expire_timers(self) -> None:
         self._timer = None
         now = self.now()
-        while self.is_active:
+        # The sessions of all members that were loaded together also expire together.
+        for _ in range(_TIMERS_PER_STEP):
             due_ms = self._shard.next_deadline_ms()
-            if due_ms is None or due_ms > now.monotonic_ms:
-                self._schedule_timer()
-                return
+            if not self.is_active or due_ms is None or due_ms > now.monotonic_ms:
+                break
             decision = Decision()
             self._shard.expire_timers(decision, now)
             self._apply(decision, now)
+        if self.is_active:
+            self._schedule_timer()
 
     # -- closing ----------------------------------------------------------------------------------
 
@@ -401,6 +411,15 @@ class CoordinatorContext(Generic[ShardT]):
             self._timer = None
         for waiter in waiters.values():
             waiter.fail(KafkaError(ErrorCode.NOT_COORDINATOR))
+
+    def free(self) -> Steps[None]:
+        """Free the state of a closed coordinator in steps. Dropping the last reference to it would
+        free all of its objects at once.
+        """
+        for table in self._shard.tables():
+            while table:
+                table.popitem()
+                yield
 
 
 def _answer(waiter: Waiter, response: Any) -> None:

@@ -11,11 +11,7 @@ from minikafka.protocol.errors import UnsupportedVersion
 from minikafka.records.batch import walk
 from minikafka.records.record import decode_records
 from minikafka.server.coordinators.decision import CoordinatorRecord
-from minikafka.server.coordinators.runtime.latest_records import (
-    LatestRecords,
-    PendingRecord,
-    UndecodedBatch,
-)
+from minikafka.server.coordinators.runtime.latest_records import LatestRecords, PendingRecord
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -29,6 +25,7 @@ logger = logging.getLogger("minikafka.coordinators")
 
 _PIECE_BYTES = 64 << 10
 _REPLAYED_PIECE_BYTES = 16 << 10
+_SORTED_PIECE_RECORDS = 1000
 _PIECE_RECORDS = 100
 """The maximum number of records to replay in one loading step. Together with the byte limits, it
 keeps a step within a few milliseconds.
@@ -48,7 +45,6 @@ class CoordinatorLoader:
         "_is_compacted",
         "_latest",
         "_offset",
-        "_remaining",
         "_shard",
         "log",
     )
@@ -60,10 +56,6 @@ class CoordinatorLoader:
         self._offset = log.log_start_offset
         self._end_offset = log.log_end_offset
         self._latest = LatestRecords()
-        self._remaining: list[Entry] | None = None
-        """The records and batches left to replay, in reverse order, or None while the log is being
-        read.
-        """
 
     def load_piece(self) -> bool:
         """Read or replay the next part of the coordinator's log, and return whether loading is
@@ -73,11 +65,12 @@ class CoordinatorLoader:
         """
         if not self._is_compacted:
             return self._read_piece(_REPLAYED_PIECE_BYTES, self._replay_batch)
-        if self._remaining is None:
-            if not self._read_piece(_PIECE_BYTES, self._latest.add):
-                return False
-            self._remaining = self._latest.take_newest_first()
-        return self._replay_piece(self._remaining)
+        latest = self._latest
+        return (
+            self._read_piece(_PIECE_BYTES, latest.add)
+            and latest.sort_some(_SORTED_PIECE_RECORDS)
+            and self._replay_piece(latest.take_oldest(_PIECE_RECORDS))
+        )
 
     def _read_piece(self, size_bytes: int, add: Callable[[BatchHeader, bytes], None]) -> bool:
         """Read about `size_bytes` of the coordinator's log, and pass each record batch to the
@@ -92,6 +85,7 @@ class CoordinatorLoader:
         )
         if found.region is None:
             # Compaction has removed the remaining records.
+            self._offset = self._end_offset
             return True
         try:
             data = found.region.read(0, found.size)
@@ -106,27 +100,16 @@ class CoordinatorLoader:
         self._offset = offset
         return bool(offset >= self._end_offset)
 
-    def _replay_piece(self, remaining: list[Entry]) -> bool:
-        """Apply the next few records in `remaining` to the coordinator's state, and return whether
-        none are left.
-        """
-        replayed = 0
-        while remaining and replayed < _PIECE_RECORDS:
-            entry = remaining.pop()
-            if isinstance(entry, UndecodedBatch):
-                records = decode_records(entry.batch)
-                for record in records:
-                    self._replay(record)
-                replayed += len(records)
-            elif isinstance(entry, PendingRecord):
+    def _replay_piece(self, entries: list[Entry]) -> bool:
+        """Apply records to the coordinator's state, and return whether they were the last ones."""
+        for entry in entries:
+            if isinstance(entry, PendingRecord):
                 decoded = self._decode(entry.record)
                 if decoded is not None:
                     self._shard.replay_in_transaction(entry.producer_id, decoded)
-                replayed += 1
             else:
                 self._replay(entry)
-                replayed += 1
-        return not remaining
+        return len(entries) < _PIECE_RECORDS
 
     def _replay_batch(self, header: BatchHeader, batch: bytes) -> None:
         for record in () if header.is_control else decode_records(batch):

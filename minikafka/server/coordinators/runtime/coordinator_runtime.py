@@ -59,8 +59,8 @@ def partition_for(key: str, count: int) -> int:
 class CoordinatorRuntime(Generic[ShardT]):
     """Runs a coordinator for each partition of an internal topic that this broker leads.
 
-    The partitions are loaded one at a time. The function `make_shard` creates the empty state
-    machine of one partition.
+    The partitions load in turns, so that a short log does not wait for a long one. The function
+    `make_shard` creates the empty state machine of one partition.
     """
 
     __slots__ = (
@@ -70,6 +70,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         "_is_open",
         "_loading",
         "_make_shard",
+        "_unloaded",
         "topic",
     )
 
@@ -86,6 +87,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._config = config
         self._contexts: dict[int, CoordinatorContext[ShardT]] = {}
         self._loading: deque[CoordinatorContext[ShardT]] = deque()
+        self._unloaded: deque[CoordinatorContext[ShardT]] = deque()
         self._is_open = False
 
     def start(self) -> None:
@@ -229,6 +231,15 @@ class CoordinatorRuntime(Generic[ShardT]):
         context = self._contexts.pop(index, None)
         if context is not None:
             context.close()
+            if self._is_open:
+                self._unloaded.append(context)
+                if len(self._unloaded) == 1:
+                    run_in_slices(self._free_unloaded())
+
+    def _free_unloaded(self) -> Steps[None]:
+        while self._unloaded and self._is_open:
+            yield from self._unloaded[0].free()
+            self._unloaded.popleft()
 
     # -- loading ----------------------------------------------------------------------------------
 
@@ -255,8 +266,9 @@ class CoordinatorRuntime(Generic[ShardT]):
             self._broker.loop.call_soon(self._continue_loading, loaded)
 
     def _continue_loading(self, loaded: bool) -> None:
-        if loaded:
-            self._loading.popleft()
+        context = self._loading.popleft()
+        if not loaded:
+            self._loading.append(context)
         if self._loading:
             self._load_piece()
 

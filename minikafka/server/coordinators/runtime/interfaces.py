@@ -58,6 +58,12 @@ class CoordinatorShard(Protocol):
         """
         ...
 
+    def tables(self) -> list[dict[Any, Any]]:
+        """Return the dicts that hold most of the state, so that the runtime can empty them
+        gradually after it has closed the coordinator.
+        """
+        ...
+
     def next_deadline_ms(self) -> int | None:
         """Return the coordinator's earliest timer deadline in milliseconds of event loop time, or
         None if it has no timers.

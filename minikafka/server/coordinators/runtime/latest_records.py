@@ -7,7 +7,7 @@ commits, the one with the later record wins, regardless of the order of their ma
 
 from __future__ import annotations
 
-from operator import itemgetter
+from heapq import heappop, heappush
 from struct import Struct
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -17,9 +17,11 @@ from minikafka.records.record import Record, decode_records
 from minikafka.records.varint import read_varint
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from minikafka.records.batch import BatchHeader
+
+UNDECODED_BYTES_MAX = 128 << 10
+"""The total size of the batches that stay undecoded in the hope that later batches replace them."""
+_LAYOUTS_MAX = 256
 
 
 class PendingRecord(NamedTuple):
@@ -30,125 +32,139 @@ class PendingRecord(NamedTuple):
     record: Record
 
 
-class UndecodedBatch(NamedTuple):
-    """A record batch from a coordinator's log that stays undecoded until all of its records are
-    replayed together.
-    """
-
-    base_offset: int
-    batch: bytes
-
-
-Entry = Record | PendingRecord | UndecodedBatch
-"""A record or batch that a loading coordinator has to replay. The first field of each type is its
+Entry = Record | PendingRecord
+"""A record that a loading coordinator has to replay. The first field of both types is the record's
 offset in the log.
 """
 
-_offset_of = itemgetter(0)
+
+class _Layout:
+    """The positions of the record values in a batch. `without_values` extracts all other bytes."""
+
+    __slots__ = ("widths", "without_values")
+
+    def __init__(self, batch: bytes) -> None:
+        self.widths = _widths(batch)
+        fields = "".join(f"{gap}s{value}x" for gap, value in self.widths)
+        self.without_values = Struct(f"{HEADER_BYTES}x{fields}").unpack_from
 
 
 class LatestRecords:
     """Collects the latest record of each key while a coordinator's log is being read.
 
-    Most batches have the same keys as an earlier batch, because a group commits the same partitions
+    Call `add` for each batch, then `sort_some` until it returns True, and then `take_oldest` until
+    it returns nothing. The cost of one call does not depend on the length of the log.
+
+    Most batches have the same keys as a recent batch, because a group commits the same partitions
     repeatedly. If two batches are equal except for their record values, the newer one replaces the
-    older one without being decoded.
+    older one, which is then never decoded.
     """
 
-    __slots__ = ("_entries", "_layouts", "_open_transactions")
+    __slots__ = ("_layouts", "_open", "_records", "_sorted", "_undecoded", "_undecoded_bytes")
 
     def __init__(self) -> None:
-        self._entries: dict[bytes | tuple[bytes, ...] | None, Entry] = {}
-        """The records and batches to replay. A record is stored under its key. An undecoded batch
-        is stored under its bytes without the record values.
+        self._records: dict[bytes | None, Record] = {}
+        self._undecoded: dict[tuple[bytes, ...], tuple[int, bytes, _Layout | None]] = {}
+        """The recent batches, by their bytes without the record values. Each has its base offset,
+        and its layout if that has been confirmed.
         """
-        self._layouts: dict[tuple[int, int], tuple[list[tuple[int, int]], Struct]] = {}
-        """The positions of the values in a batch, by batch length and record count."""
-        self._open_transactions: dict[int, list[Record]] = {}
+        self._undecoded_bytes = 0
+        self._layouts: dict[tuple[int, int], _Layout] = {}
+        """The probable layout of a batch, by batch length and record count."""
+        self._open: dict[int, list[tuple[BatchHeader, bytes]]] = {}
+        """The batches of the open transactions, by producer id."""
+        self._sorted: list[Entry] = []  # This is a heap.
 
     def add(self, header: BatchHeader, batch: bytes) -> None:
-        """Add the next batch of the coordinator's log, replacing earlier records with the same
-        keys. Raises `CorruptRecordError` if the batch is malformed.
+        """Add the next batch of the coordinator's log.
+
+        Transactional batches are set aside until their marker arrives, and are kept only if the
+        transaction commits. Raises `CorruptRecordError` if this or an earlier batch is malformed.
         """
-        if header.attributes:
-            self._add_special(header, batch)
-            return
-        entries = self._entries
-        known = self._layouts.get((header.batch_length, header.record_count))
-        if known is not None:
-            around = known[1].unpack_from(batch, HEADER_BYTES)
-            if entries.pop(around, None) is not None:
-                entries[around] = UndecodedBatch(header.base_offset, batch)
-                return
-        records = decode_records(batch)
-        if records and records[0].key in entries and self._keep_whole(header, batch, records):
-            return
-        self._keep(records)
-
-    def _keep(self, records: Sequence[Record]) -> None:
-        entries = self._entries
-        for record in records:
-            # Reinsert the key to keep the entries nearly in log order, which speeds up sorting.
-            entries.pop(record.key, None)
-            entries[record.key] = record
-
-    def _keep_whole(self, header: BatchHeader, batch: bytes, records: Sequence[Record]) -> bool:
-        """Try to store a record batch undecoded, in place of earlier records with the same keys,
-        and return whether it was stored.
-
-        It is not stored if its record values are at other byte positions than in earlier batches
-        with the same length and record count.
-        """
-        size = header.batch_length, header.record_count
-        widths = _widths(batch, records)
-        if size not in self._layouts:
-            layout = Struct("".join(f"{around}s{value}x" for around, value in widths))
-            self._layouts[size] = widths, layout
-        known, layout = self._layouts[size]
-        if known != widths:
-            return False
-        for record in records:
-            self._entries.pop(record.key, None)
-        around = layout.unpack_from(batch, HEADER_BYTES)
-        self._entries[around] = UndecodedBatch(header.base_offset, batch)
-        return True
-
-    def _add_special(self, header: BatchHeader, batch: bytes) -> None:
-        """Process a batch of the coordinator's log that is compressed, is transactional or holds a
-        transaction marker.
-
-        Transactional records are set aside until their marker arrives, and are kept only if the
-        transaction commits.
-        """
-        records = decode_records(batch)
         if header.is_control:
-            for record in records:
-                marker = decode_end_transaction(record.key, record.value)
-                if marker is not None:
-                    ended = self._open_transactions.pop(header.producer_id, [])
-                    if marker.committed:
-                        self._keep([each for each in ended if self._is_newest(each)])
+            # Markers outlive their records by `delete.retention.ms`, so most of them end nothing.
+            if header.producer_id in self._open:
+                self._end_transaction(header.producer_id, batch)
         elif header.is_transactional:
-            self._open_transactions.setdefault(header.producer_id, []).extend(records)
+            self._open.setdefault(header.producer_id, []).append((header, batch))
         else:
-            self._keep(records)
+            self._add_committed(header, batch)
 
-    def _is_newest(self, record: Record) -> bool:
-        known = self._entries.get(record.key)
-        return known is None or known[0] < record.offset
+    def _end_transaction(self, producer_id: int, control_batch: bytes) -> None:
+        for record in decode_records(control_batch):
+            marker = decode_end_transaction(record.key, record.value)
+            if marker is not None:
+                ended = self._open.pop(producer_id, ())
+                for header, batch in ended if marker.committed else ():
+                    self._add_committed(header, batch)
 
-    def take_newest_first(self) -> list[Entry]:
-        """Remove and return all collected records and batches, sorted by descending offset. The
-        result includes the records of open transactions.
+    def _add_committed(self, header: BatchHeader, batch: bytes) -> None:
+        if header.codec or not header.record_count:
+            self._decode(batch)
+            return
+        size = header.batch_length, header.record_count
+        layout = self._layouts.get(size)
+        if layout is None:
+            if len(self._layouts) >= _LAYOUTS_MAX:
+                self._layouts.clear()
+            layout = self._layouts[size] = _Layout(batch)
+        keys = layout.without_values(batch)
+        similar = self._undecoded.get(keys)
+        if similar is None:
+            # Make room first, so that even a batch above the limit can be replaced.
+            while self._undecoded and self._undecoded_bytes + len(batch) > UNDECODED_BYTES_MAX:
+                self._decode_oldest()
+            self._undecoded[keys] = header.base_offset, batch, None
+            self._undecoded_bytes += len(batch)
+            return
+        base_offset, similar_batch, confirmed = similar
+        if confirmed is not layout and not (
+            _widths(similar_batch) == layout.widths and layout.without_values(similar_batch) == keys
+        ):
+            self._decode(batch)  # The bytes that were taken for values may include keys.
+        elif base_offset < header.base_offset:
+            self._undecoded[keys] = header.base_offset, batch, layout
+
+    def _decode_oldest(self) -> None:
+        _, batch, _ = self._undecoded.pop(next(iter(self._undecoded)))
+        self._undecoded_bytes -= len(batch)
+        self._decode(batch)
+
+    def _decode(self, batch: bytes) -> None:
+        latest = self._records
+        for record in decode_records(batch):
+            known = latest.get(record.key)
+            if known is None or known.offset < record.offset:
+                latest[record.key] = record
+
+    def sort_some(self, count: int) -> bool:
+        """Bring about `count` more records into log order, and return whether all are in order.
+
+        Raises `CorruptRecordError` if a batch is malformed.
         """
-        entries, self._entries = list(self._entries.values()), {}
-        for producer_id, records in self._open_transactions.items():
-            entries += [PendingRecord(each.offset, producer_id, each) for each in records]
-        self._open_transactions = {}
-        return sorted(entries, key=_offset_of, reverse=True)
+        for _ in range(count):
+            if self._undecoded:
+                self._decode_oldest()
+            elif self._records:
+                heappush(self._sorted, self._records.popitem()[1])
+            elif self._open:
+                producer_id, batches = self._open.popitem()
+                for _, batch in batches:
+                    for record in decode_records(batch):
+                        heappush(self._sorted, PendingRecord(record.offset, producer_id, record))
+            else:
+                return True
+        return False
+
+    def take_oldest(self, count: int) -> list[Entry]:
+        """Remove and return the next `count` records in log order, or as many as remain.
+
+        The records of open transactions are included.
+        """
+        return [heappop(self._sorted) for _ in range(min(count, len(self._sorted)))]
 
 
-def _widths(batch: bytes, records: Sequence[Record]) -> list[tuple[int, int]]:
+def _widths(batch: bytes) -> list[tuple[int, int]]:
     """Describe where the record values are in an encoded batch, as a list of (gap, value length)
     pairs.
 
@@ -157,7 +173,7 @@ def _widths(batch: bytes, records: Sequence[Record]) -> list[tuple[int, int]]:
     the range reported as its value is shifted, but it never includes a key.
     """
     widths, start, end = [], HEADER_BYTES, HEADER_BYTES
-    for record in records:
+    for record in decode_records(batch):
         length, at = read_varint(batch, end)
         end = at + length
         value_bytes = len(record.value or b"")

@@ -7,7 +7,7 @@ state. The group coordinator sets the *state epoch* each time it initializes the
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.protocol.coordinator_records import SHARE
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -94,6 +94,15 @@ class ShareCoordinatorShard:
         offsets = (state.snapshot_offset for state in self.states.values())
         return min(offsets, default=self._next_offset)
 
+    @property
+    def max_log_records(self) -> int:
+        """The length of the log above which it is pruned early, so that it stays quick to load.
+
+        The limit grows with the number of share partitions, so that the snapshots that pruning
+        needs are at most a tenth of the records.
+        """
+        return max(5000, 10 * len(self.states))
+
     def expirable(self) -> list[SharePartitionKey]:
         return list(self.states)
 
@@ -110,7 +119,9 @@ class ShareCoordinatorShard:
             state = self.states[key]
             if key.topic_id not in self._image.topics_by_id:
                 decision.records.append(records.tombstone(key))
-            elif state.written_ms <= cold_ms and self._holds_back_pruning(state):
+            elif self._next_offset - state.snapshot_offset > self.max_log_records or (
+                state.written_ms <= cold_ms and self._holds_back_pruning(state)
+            ):
                 decision.records.append(_next_snapshot(key, state, now))
 
     def _holds_back_pruning(self, state: ShareState) -> bool:
@@ -145,6 +156,9 @@ class ShareCoordinatorShard:
         """Do nothing after loading, because replaying the log restores the share coordinator's
         whole state.
         """
+
+    def tables(self) -> list[dict[Any, Any]]:
+        return [self.states]
 
     def waiters(self) -> Iterator[Waiter]:
         """Return an empty iterator, because the share coordinator never keeps a request waiting for

@@ -6,7 +6,7 @@ while a transaction is unfinished, so a broker without transactions runs no time
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.coordinator_records import TRANSACTION
 from minikafka.protocol.records.transaction.transaction_log_key import TransactionLogKey
@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 ProducerOfTransaction = tuple[str, int, int]
 """A transactional id, a producer id and a producer epoch."""
 
+_CHECKS_PER_STEP = 4
 _UNFINISHED = (
     TransactionState.ONGOING,
     TransactionState.PREPARE_COMMIT,
@@ -52,7 +53,7 @@ _UNFINISHED = (
 class TransactionCoordinatorShard:
     """The transaction coordinator's state machine for one partition of `__transaction_state`."""
 
-    __slots__ = ("_next_check_ms", "_unfinished", "state")
+    __slots__ = ("_next_check_ms", "_unchecked", "_unfinished", "state")
 
     schemas = TRANSACTION
 
@@ -61,6 +62,8 @@ class TransactionCoordinatorShard:
         self._unfinished: dict[str, None] = {}
         # The event loop time of the next timeout check. It is unused while no transaction is open.
         self._next_check_ms = 0
+        # The transactional ids that the timeout check in progress has not reached.
+        self._unchecked: list[str] = []
 
     # -- the log ----------------------------------------------------------------------------------
 
@@ -100,6 +103,9 @@ class TransactionCoordinatorShard:
         """
         self._next_check_ms = now.monotonic_ms
 
+    def tables(self) -> list[dict[Any, Any]]:
+        return [self.state.transactions, self.state.previous_epochs]
+
     def waiters(self) -> Iterator[Waiter]:
         """Return an empty iterator, because the transaction coordinator never keeps a request
         waiting for a later operation.
@@ -116,18 +122,23 @@ class TransactionCoordinatorShard:
         """Run the transaction coordinator's periodic check if it is due.
 
         The check aborts timed-out transactions, and requests the markers again for transactions in
-        PrepareCommit or PrepareAbort.
+        PrepareCommit or PrepareAbort. One call checks a few transactions, and the check stays due
+        until all have been checked.
         """
         if now.monotonic_ms < self._next_check_ms:
             return
         state = self.state
-        self._next_check_ms = now.monotonic_ms + state.rules.timeout_check_interval_ms
-        for transactional_id in self._unfinished:
+        unchecked = self._unchecked = self._unchecked or list(self._unfinished)
+        checked = [each for each in unchecked[:_CHECKS_PER_STEP] if each in self._unfinished]
+        del unchecked[:_CHECKS_PER_STEP]
+        if not unchecked:
+            self._next_check_ms = now.monotonic_ms + state.rules.timeout_check_interval_ms
+        for transactional_id in checked:
             transaction = state.transactions[transactional_id]
             if transaction.is_ending:
                 markers_to_write = ending.markers_of(transactional_id, transaction)
                 decision.answer(state.rules.markers, markers_to_write)
-        ending.abort_timed_out(state, self._unfinished, decision, now)
+        ending.abort_timed_out(state, checked, decision, now)
 
     def expirable(self) -> list[str]:
         return list(self.state.transactions)
