@@ -306,11 +306,22 @@ async def test_offset_map_spills_recent_keys_into_shards(bench: Bench) -> None:
     for value in "12":
         put(bench.log, *[(f"{n:06}", value) for n in range(count)])
     put(bench.log, ("000000", "3"))
-    await bench.clean(keys_max=2 * count)
+    await bench.clean(keys_max=20 * count)
     assert texts(bench.log) == [
         *(f"{count + n} {n:06}=2" for n in range(1, count)),
         f"{2 * count} 000000=3",
     ]
+
+
+async def test_one_pass_compacts_a_key_for_every_24_bytes(bench: Bench, monkeypatch) -> None:
+    """The first keys go into the shards, and are packed when more keys follow."""
+    monkeypatch.setattr("minikafka.server.log.compaction.offset_map.RECENT_KEYS_MAX", 100)
+    draw, keys = Random(3), [f"{n}".ljust(n % 60) for n in range(3000)]
+    for value in "123":
+        put(bench.log, *[(key, value) for key in draw.sample(keys, 2010)])
+    newest = {each.key: each for each in records(stored(bench.log))}
+    assert await bench.clean(keys_max=3200 * 24 // ENTRY_BYTES) == bench.log.log_end_offset
+    assert list(records(stored(bench.log))) == sorted(newest.values())
 
 
 async def test_small_adjacent_segments_are_merged(bench: Bench) -> None:

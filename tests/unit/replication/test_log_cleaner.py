@@ -199,3 +199,41 @@ async def test_cleaner_yields_to_the_event_loop_during_a_pass(cleaning: Cleaning
         await asyncio.sleep(0)
         turns += 1
     assert turns > 20
+
+
+def append_large(cleaning: Cleaning, topic: str, keys: bytes) -> None:
+    """Append a record of 300 kB for each byte of `keys`."""
+    partition = cleaning.broker.replicas.partition(topic, 0)
+    now_ms = cleaning.broker.wall_clock.now_ms()
+    for key in keys:
+        view = memoryview(bytearray(build_batch([(now_ms, bytes([key]), bytes(300_000), ())])))
+        partition.append(view, read_header(view), acks=1, wall_ms=now_ms)
+
+
+@pytest.mark.parametrize(
+    ("topic", "kept"), [("__consumer_offsets", 1), ("__transaction_state", 1), ("other", 4)]
+)
+async def test_only_internal_topics_are_compacted_before_a_segment_is_full(cleaning, topic, kept):
+    log = cleaning.compacted(topic, 0)
+    cleaning.broker.configure(topic, "segment.bytes", "104857600")
+    append_large(cleaning, topic, b"aaaa")
+    await cleaning.wake()
+    assert len(texts(log)) == kept
+
+
+@pytest.mark.parametrize("lag_ms", ["0", "3600000"])
+async def test_internal_topic_is_not_rolled_unless_compaction_can_follow(cleaning, lag_ms):
+    """Either the dirty ratio is too low, or the sealed segment is too young."""
+    log = cleaning.compacted("__consumer_offsets", 0)
+    cleaning.broker.configure(log.topic, "min.compaction.lag.ms", lag_ms)
+    for keys in (b"abcde", b"abcd"):
+        append_large(cleaning, log.topic, keys)
+        await cleaning.wake()
+    assert log.segments.base_offsets == [0, 5]
+
+
+async def test_records_are_flushed_before_they_replace_older_ones(cleaning: Cleaning) -> None:
+    log = cleaning.compacted("a")
+    assert log.recovery_point == 0
+    await cleaning.wake()
+    assert log.recovery_point == 2

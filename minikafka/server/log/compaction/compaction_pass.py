@@ -90,8 +90,8 @@ async def compact(
 ) -> int:
     """Run one compaction pass over `log`, and return the first offset that is still not compacted.
 
-    `offsets` is the map from keys to their newest offsets that the pass fills. It must be empty,
-    and is empty again after a successful pass. `is_open` returns whether the log is still in use.
+    `offsets` is the map from keys to their newest offsets that the pass fills. It must be empty.
+    `is_open` returns whether the log is still in use.
 
     Raises `LogChangedError` if the log is closed, truncated or loses its first segment during the
     pass. Raises `CorruptLogError` for unreadable data, `MissingExtraError` if a codec is not
@@ -107,6 +107,10 @@ async def compact(
                 work.require_unchanged(is_open())
 
     try:
+        if log.recovery_point < span.end:
+            # A record must not be removed while a power failure could lose its replacement.
+            await log.flush()
+            work.require_unchanged(is_open())
         await walk(work.build_offset_map())
         await walk(work.find_live_offsets())
         for group in work.groups():
@@ -120,11 +124,7 @@ async def compact(
             work.require_unchanged(is_open())
     finally:
         await work.discard()
-    end = offsets.latest_offset + 1
-    for _ in offsets.clear():
-        if pace.is_over(0):
-            await pace.rest()
-    return end
+    return offsets.latest_offset + 1
 
 
 class Compaction:

@@ -83,6 +83,15 @@ def is_due(log: PartitionLog, span: DirtySpan) -> bool:
     return span.is_overdue or span.dirty_ratio > log.settings.min_cleanable_dirty_ratio
 
 
+def is_due_once_rolled(log: PartitionLog, span: DirtySpan) -> bool:
+    """Return whether sealing the active segment would make the log due for compaction."""
+    active = log.segments.active
+    if span.end < active.base_offset:
+        return False  # An earlier segment is not cleanable yet.
+    dirty_bytes = span.dirty_bytes + active.size
+    return dirty_bytes > (span.clean_bytes + dirty_bytes) * log.settings.min_cleanable_dirty_ratio
+
+
 def _first_timestamp(segments: Sequence[Segment], wall_ms: int) -> int:
     """Return the earliest timestamp among the first batches of the given segments.
 

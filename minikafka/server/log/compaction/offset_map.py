@@ -8,7 +8,8 @@ Keys that are shorter than a digest, such as UUIDs, are stored directly. Longer 
 BLAKE2 digests to bound the memory per entry. (Kafka stores MD5 digests of all keys.)
 
 Resizing one large dict would block the event loop for many milliseconds. New keys therefore go into
-a small dict, whose entries are moved to many shards when it is full.
+a small dict, whose entries are moved to many shards when it is full. If the shards would exceed the
+memory limit, `PackedOffsets` replaces them, which is slower but holds seven times as many keys.
 """
 
 from _blake2 import blake2b
@@ -18,9 +19,12 @@ from struct import Struct
 
 from minikafka.records.boundaries import FIRST_OF_LENGTH
 from minikafka.records.varint import MalformedRecordError, read_varint
+from minikafka.server.log.compaction.packed_offsets import PACKED_ENTRY_BYTES, PackedOffsets
 
-ENTRY_BYTES = 160
-"""The memory used by one map entry with a long key, in bytes."""
+ENTRY_BYTES = PACKED_ENTRY_BYTES
+"""The memory used by one key of a full map."""
+_SHARD_ENTRY_BYTES = 160 + PACKED_ENTRY_BYTES
+"""The memory used by a long key in a shard, with room for its packed copy."""
 
 NO_OFFSET = -1
 
@@ -46,21 +50,25 @@ class OffsetMap:
         self._size_bound = 0
         self._recent: dict[bytes, int] = {}
         self._shards: list[dict[bytes, int]] = [{} for _ in range(_SHARDS)]
+        self._packed: PackedOffsets | None = None
 
     @property
     def is_full(self) -> bool:
         """Whether the number of keys in the map has reached `capacity`."""
         # The bound counts records, which is cheaper than counting distinct keys.
         if self._size_bound >= self.capacity:
-            self._size_bound = len(self._recent) + sum(map(len, self._shards))
+            self._size_bound = len(self._recent) + self._older_count()
         return self._size_bound >= self.capacity
+
+    def _older_count(self) -> int:
+        return sum(map(len, self._shards)) + (self._packed.key_count if self._packed else 0)
 
     @property
     def has_older_offsets(self) -> bool:
         """Whether the map may hold a second, older offset for some keys, which `newest_offsets`
         would also yield.
         """
-        return bool(self._recent) and any(self._shards)
+        return bool(self._recent) and self._older_count() > 0
 
     def latest(self, key: bytes) -> int:
         """Return the offset of the newest record for `key`, or -1 if the key is not in the map."""
@@ -68,6 +76,8 @@ class OffsetMap:
             key = blake2b(key, digest_size=_DIGEST_BYTES).digest()
         if (offset := self._recent.get(key)) is not None:
             return offset
+        if self._packed is not None:
+            return self._packed.get(key, NO_OFFSET)
         return self._shards[hash(key) & _MASK].get(key, NO_OFFSET)
 
     def put_records(self, data: bytes, at: int, offsets: range) -> Iterator[None]:
@@ -88,6 +98,13 @@ class OffsetMap:
 
     def _spread_recent(self) -> Iterator[None]:
         recent, shards = self._recent, self._shards
+        shard_bytes = (self._older_count() + len(recent)) * _SHARD_ENTRY_BYTES
+        if self._packed is None and shard_bytes > self.capacity * ENTRY_BYTES:
+            # The map is not full, or the caller would have stopped, so packing runs to its end.
+            self._packed = PackedOffsets(self.capacity)
+            yield from _pack(shards, self._packed)
+        if self._packed is not None:
+            yield from _pack([recent], self._packed)
         while recent:
             for _ in range(min(len(recent), _ENTRIES_PER_STEP)):
                 key, offset = recent.popitem()
@@ -137,7 +154,8 @@ class OffsetMap:
         Superseded offsets of recently added keys may be included. The number of chunks does not
         depend on the hash seed.
         """
-        offsets = chain.from_iterable(each.values() for each in (self._recent, *self._shards))
+        older = self._shards if self._packed is None else [self._packed]
+        offsets = chain(self._recent.values(), *(each.values() for each in older))
         while part := list(islice(offsets, _ENTRIES_PER_STEP)):
             yield part
 
@@ -150,6 +168,21 @@ class OffsetMap:
         for entries in (self._recent, *self._shards):
             entries.clear()
             yield
+        packed, self._packed = self._packed, None
+        if packed is not None:
+            yield from packed.free()
+
+
+def _pack(tables: Iterable[dict[bytes, int]], packed: PackedOffsets) -> Iterator[None]:
+    """Move all entries of `tables` to `packed`, in steps that do not depend on the hash seed."""
+    moved = 0
+    for table in tables:
+        while table:
+            packed.put(*table.popitem())
+            moved += 1
+            if not moved % _KEYS_PER_STEP:
+                yield
+        table.clear()  # An emptied dict would keep its memory.
 
 
 def _find_key(data: bytes, at: int) -> tuple[int, int, int]:

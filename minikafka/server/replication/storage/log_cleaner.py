@@ -17,10 +17,16 @@ from minikafka.records.errors import MissingExtraError, OversizedRecordError
 from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.tasks import Scope
-from minikafka.server.log.compaction.dirty_range import DirtySpan, dirty_span, is_due
+from minikafka.server.log.compaction.dirty_range import (
+    DirtySpan,
+    dirty_span,
+    is_due,
+    is_due_once_rolled,
+)
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.cleaner_pace import CleanerPace
@@ -29,6 +35,12 @@ from minikafka.server.settings.broker import BrokerSettings
 logger = logging.getLogger("minikafka.cleaner")
 
 PARTITIONS_PER_STEP = 100
+INTERNAL_ROLL_BYTES = 1 << 20
+"""The size from which the cleaner seals the active segment of an internal topic to compact it.
+
+A new coordinator must read its whole log before it serves requests, so the cleaner does not wait
+for `segment.bytes` (ADR 65).
+"""
 
 
 class LogToClean(NamedTuple):
@@ -149,16 +161,22 @@ class LogCleaner:
     ) -> DirtySpan | None:
         """Return the range of a log that needs compaction, or None if compaction is not due.
 
-        For a corrupt log, disable its compaction and return None. Raises `OSError` if the log
-        cannot be read.
+        This may seal the active segment of an internal topic. For a corrupt log, disable its
+        compaction and return None. Raises `OSError` if the log cannot be read or rolled.
         """
+        first_dirty, committed = (
+            directory.cleaner_offsets.first_dirty(log),
+            partition.high_watermark,
+        )
         try:
-            span = dirty_span(
-                log,
-                directory.cleaner_offsets.first_dirty(log),
-                high_watermark=partition.high_watermark,
-                wall_ms=wall_ms,
-            )
+            span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
+            if (
+                log.topic in INTERNAL_TOPICS
+                and log.segments.active.size >= INTERNAL_ROLL_BYTES
+                and is_due_once_rolled(log, span)
+            ):
+                log.roll(wall_ms)
+                span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
         except CorruptLogError as error:
             self._mark_uncleanable(log, error)
             return None
@@ -176,6 +194,7 @@ class LogCleaner:
         keys = OffsetMap(
             settings.log_cleaner_dedupe_buffer_size, settings.log_cleaner_io_buffer_load_factor
         )
+        has_io_error = False
         try:
             await directory.cleaner_offsets.record_gaps(log)
             first_dirty = await compact(
@@ -200,7 +219,7 @@ class LogCleaner:
         except OSError as error:
             if is_open(directory, log):
                 self._replicas.directory_failed(directory, error)
-            return False
+            has_io_error = True
         else:
             logger.info(
                 "%s-%d: compacted up to offset %d; %d of %d bytes remain",
@@ -210,7 +229,10 @@ class LogCleaner:
                 log.segments.size_bytes,
                 size_before,
             )
-        return True
+        for _ in keys.clear():
+            if pace.is_over(0):
+                await pace.rest()
+        return not has_io_error
 
     def _mark_uncleanable(self, log: PartitionLog, error: Exception) -> None:
         self._uncleanable.add(log)
