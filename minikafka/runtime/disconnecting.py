@@ -39,11 +39,13 @@ def stop_listening(listening: socket.socket) -> None:
 
     Only Linux can do that. Elsewhere, each call accepts and closes the waiting connections.
     """
-    with suppress(OSError):  # The socket has stopped already, or no connection is waiting.
-        if sys.platform == "linux":
+    with suppress(OSError):  # The socket has been closed, or no connection is waiting.
+        if sys.platform != "linux":
+            for _ in range(_REJECTIONS_MAX):
+                listening.accept()[0].close()
+        elif listening.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
+            # A second shutdown would set a flag that all later connections inherit.
             listening.shutdown(socket.SHUT_RD)
-        for _ in range(_REJECTIONS_MAX):
-            listening.accept()[0].close()
 
 
 def listen_again(listening: socket.socket, backlog: int) -> None:

@@ -147,12 +147,14 @@ def running_time_s(real_s: float, cpu_s: float) -> float:
 def _inspect(thread_id: int) -> tuple[str, DiskCall | None]:
     """Return where a thread is executing, and the disk call that it is in, if any."""
     frames = list(_stack(thread_id))
-    own = (each for each in frames[1:] if _module(each).startswith("minikafka."))
+    calls = [(depth, call) for depth, each in enumerate(frames) if (call := _disk_call(each))]
+    depth, call = calls[-1] if calls else (0, None)
+    own = (each for each in frames[depth + 1 :] if _module(each).startswith("minikafka."))
     location = ", called from ".join(
         f"{each.f_code.co_qualname} ({_module(each)}:{each.f_lineno})"
-        for each in (frames[0], *islice(own, _LOCATION_FRAMES - 1))
+        for each in (frames[depth], *islice(own, _LOCATION_FRAMES - 1))
     )
-    return location, next(filter(None, map(_disk_call, reversed(frames))), None)
+    return location, call
 
 
 def _stack(thread_id: int) -> Iterator[FrameType]:

@@ -146,5 +146,9 @@ def test_port_turns_clients_away_and_then_listens_on_the_same_number(platform, m
         address = listening.getsockname()
         for _ in range(2):
             assert [is_turned_away(), is_turned_away()] == [True, True]
+            stop_listening(listening)
             listen_again(listening, 5)
-            socket.create_connection(address, 10).close()
+            with socket.create_connection(address, 10):
+                select.select([listening], [], [], 10)
+                with listening.accept()[0] as accepted:
+                    assert select.select([accepted], [], [], 0)[0] == [], "it is shut down too"
