@@ -4,6 +4,7 @@ A test fills one broker, stops it, and starts the other software with the same d
 server.properties. It reads everything back, appends more, and then switches back.
 """
 
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -14,8 +15,9 @@ from harness.broker import RunningBroker, Software
 from harness.clients import CODECS
 from harness.contents import ConsumedRecord, Written, commit, committed, produce, read
 from harness.java import dump_log
-from harness.peer import Peer
+from harness.peer import Peer, Topic
 from harness.waiting import wait_until
+from unit.log.making import batch
 
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -243,3 +245,47 @@ def test_brokers_take_turns_on_one_directory(
     check_written(Contents(broker), "third")
     end(broker, "stopped")
     check_files(broker)
+
+
+def test_kafka_recovers_a_log_with_a_snapshot_inside_its_segment(broker: RunningBroker) -> None:
+    now_ms = int(time.time() * 1000)
+
+    def send(sequences: range, producer_id: int = 900_000) -> int:
+        """Produce one batch for each sequence number, and return the offset of the last."""
+        with Peer(broker.host, broker.port, timeout_s=60) as peer:
+            for sequence in sequences:
+                made = batch(timestamp=now_ms + sequence, producer=(producer_id, 0, sequence))
+                response = Topic(peer, "transactions").produce(bytes(made))
+                assert response.error_code == 0
+        return response.base_offset
+
+    broker.software = Software.MINIKAFKA
+    broker.format()
+    broker.start()
+    with Peer(broker.host, broker.port, timeout_s=60) as peer:
+        peer.create_topic("transactions", 1)
+    transact(broker, "before")
+    early_offset = send(range(1), producer_id=900_001)
+    send(range(1_100))
+    folder = broker.log_dir / "transactions-0"
+    checkpoint = broker.log_dir / "recovery-point-offset-checkpoint"
+    wait_until(
+        lambda: any(
+            f"transactions 0 {int(path.stem)}\n" in checkpoint.read_text()
+            for path in folder.glob("*.snapshot")
+        ),
+        what="a recovery point at a snapshot",
+    )
+    transact(broker, "after")
+    last_offset = send(range(1_100, 1_110))
+    written = read(broker.bootstrap, "transactions")
+    assert len(list(folder.glob("*.log"))) == 1
+
+    for software in (Software.MINIKAFKA, Software.APACHE, Software.MINIKAFKA):
+        broker.kill()
+        broker.software = software
+        broker.start()
+        assert read(broker.bootstrap, "transactions") == written
+        # Retries from before and after the snapshot are recognized as duplicates.
+        assert send(range(1), producer_id=900_001) == early_offset
+        assert send(range(1_109, 1_110)) == last_offset

@@ -19,6 +19,8 @@ from minikafka.server.log.batches import find_batch
 from minikafka.server.log.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.recovery import SegmentRecovery
 from minikafka.server.log.segment import Segment
 from minikafka.server.log.unflushed_files import UnflushedFiles
 
@@ -100,7 +102,7 @@ CRASHES: dict[str, Mutant] = {
     ),
     "torn tail not cut": _replace_with(Segment, "truncate_file", _nothing),
     "segments kept behind a cut": _replace_with(
-        minikafka.server.log.recovery, "_drop_from", _nothing
+        minikafka.server.log.recovery, "_drop_from", lambda *_: iter(())
     ),
     "deletion answered before its checkpoint": _replace_with(
         DirectoryCheckpoints, "keep_log_starts", _lower_nothing
@@ -110,6 +112,32 @@ CRASHES: dict[str, Mutant] = {
     ),
 }
 """The mutants that the crash tests must detect."""
+
+_resume = SegmentRecovery.resume
+
+
+def _resume_without_producers(recovery: Any, *arguments: Any) -> Any:
+    offset = yield from _resume(recovery, *arguments)
+    recovery._loaded.producers.clear()
+    return offset
+
+
+SNAPSHOTS: dict[str, Mutant] = {
+    "resumed without the producers": _replace_with(
+        SegmentRecovery, "resume", _resume_without_producers
+    ),
+    "resumed with the later aborts": _replace_with(
+        minikafka.server.log.recovery, "restore_transaction_index", lambda *_: iter(())
+    ),
+    "snapshot includes later appends": _replace_with(
+        ProducerStates, "_copy_before_update", _nothing
+    ),
+    "unfinished snapshot kept at a truncation": _replace_with(
+        ProducerSnapshots, "cancel_above", _nothing
+    ),
+    "producers kept at a truncation": _replace_with(ProducerStates, "replace_with", _nothing),
+}
+"""The mutants that the crash tests with snapshots must detect."""
 
 FLIPS: dict[str, Mutant] = {
     "snapshot without CRC": _replace_with(

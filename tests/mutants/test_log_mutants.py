@@ -1,11 +1,11 @@
 """Checks that the log's crash tests and bit flip tests detect deliberately planted bugs."""
 
 import pytest
-from long_runs.crashes.scenarios import scenario
+from long_runs.crashes.scenarios import AROUND_SNAPSHOTS, scenario
 from long_runs.crashes.trial import every_crash
 from long_runs.crashes.world import Broken
 from long_runs.flips.run import run
-from mutants.log_mutants import CRASHES, FLIPS
+from mutants.log_mutants import CRASHES, FLIPS, SNAPSHOTS
 
 _SEEDS = {
     "no CRC check in recovery": 18,
@@ -25,6 +25,13 @@ async def test_planted_bug_is_found_by_crash_tests(name: str) -> None:
     first = _SEEDS.get(name, 1)
     with CRASHES[name](), pytest.raises(Broken):
         await _crash_all(range(first, first + 12))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", SNAPSHOTS)
+async def test_planted_bug_is_found_by_crashes_around_snapshots(name: str) -> None:
+    with SNAPSHOTS[name](), pytest.raises(Broken):
+        await every_crash(1, AROUND_SNAPSHOTS, every_append=False, stride=7)
 
 
 async def _crash_all(seeds: range) -> None:

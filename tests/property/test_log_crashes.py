@@ -9,7 +9,7 @@ import asyncio
 import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
-from long_runs.crashes.scenarios import STEPS, scenario
+from long_runs.crashes.scenarios import AROUND_SNAPSHOTS, STEPS, scenario
 from long_runs.crashes.trial import every_crash
 
 
@@ -22,6 +22,12 @@ async def test_a_crash_at_every_file_operation(every_append: bool) -> None:
         assert checks > 0
         cases += ran
     assert cases > 300
+
+
+@pytest.mark.slow
+async def test_a_crash_around_snapshots() -> None:
+    cases, _ = await every_crash(1, AROUND_SNAPSHOTS, every_append=False, stride=2)
+    assert cases > 50
 
 
 async def test_a_crash_while_a_reopened_log_is_emptied_below_its_start() -> None:

@@ -13,6 +13,7 @@ from simulation.mutant import Mutant, Plant
 from minikafka.protocol.types import Buffer
 from minikafka.server.log import batches, log_loader, recovery
 from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.snapshotter import Snapshotter
 from minikafka.server.log.unflushed_files import UnflushedFiles
 from minikafka.server.node import log_directories
 from minikafka.server.replication.partition import Partition
@@ -113,8 +114,12 @@ def forget_producers_at_recovery(patch: pytest.MonkeyPatch) -> None:
     def nothing(*_: Any, **__: Any) -> None:
         return None
 
-    patch.setattr(recovery, "rebuild_producers", nothing)
-    patch.setattr(log_loader, "rebuild_producers", nothing)
+    def no_steps(*_: Any, **__: Any) -> Any:
+        yield
+        return 0
+
+    patch.setattr(recovery, "rebuild_producers", no_steps)
+    patch.setattr(log_loader, "rebuild_producers", no_steps)
     patch.setattr(ProducerStates, "update", nothing)
 
 
@@ -138,6 +143,39 @@ def skip_log_start_checkpoint(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(LogManager, "keep_log_starts", later)
 
 
+def snapshot_without_fsync(patch: pytest.MonkeyPatch) -> None:
+    """Let a background snapshot advance the recovery point without flushing the segment."""
+    take = Snapshotter.take
+
+    async def take_without_segment(self: Any) -> None:
+        file = self._segments.active.file
+        skipped.append(file)
+        try:
+            await take(self)
+        finally:
+            skipped.remove(file)
+
+    async def fsync_others(self: SimFile) -> None:
+        if self not in skipped:
+            await fsync(self)
+
+    fsync, skipped = SimFile.fsync, []
+    patch.setattr(Snapshotter, "take", take_without_segment)
+    patch.setattr(SimFile, "fsync", fsync_others)
+
+
+def forget_producers_when_resuming(patch: pytest.MonkeyPatch) -> None:
+    """Resume recovery at a snapshot, but drop the snapshot's producers."""
+    resume = recovery.SegmentRecovery.resume
+
+    def resume_and_forget(self: Any, *arguments: Any) -> Any:
+        offset = yield from resume(self, *arguments)
+        self._loaded.producers.clear()
+        return offset
+
+    patch.setattr(recovery.SegmentRecovery, "resume", resume_and_forget)
+
+
 MUTANTS: dict[str, Mutant] = {
     "fsync left out before the acknowledgement": mutant(
         acknowledge_without_fsync, "not durable", durability="fsync"
@@ -151,6 +189,10 @@ MUTANTS: dict[str, Mutant] = {
         forget_directory_fsync, "could undo the creation", durability="fsync"
     ),
     "producers forgotten at recovery": mutant(forget_producers_at_recovery, faults=KILLS),
+    "snapshot without fsync": mutant(snapshot_without_fsync, faults=POWER_LOSSES),
+    "producers forgotten when resuming": mutant(
+        forget_producers_when_resuming, faults=(*POWER_LOSSES, "cut")
+    ),
     "torn tail not truncated": mutant(never_truncate, faults=POWER_LOSSES),
     "missing disk replaced by empty logs": mutant(
         replace_missing_logs_with_empty_logs, ", is lost", "changed from", faults=("missing disk",)

@@ -12,10 +12,10 @@ from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError, i
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.log_state import LogState
 from minikafka.server.log.markers import read_marker
-from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segment_files import LOG_SUFFIX
 from minikafka.server.log.segments import LogSegments
+from minikafka.server.log.snapshotter import Snapshotter
 from minikafka.server.log.unflushed_files import UnflushedFiles
 
 _RECENT_BATCHES = 16
@@ -29,7 +29,7 @@ fetch, so the lookup costs little per batch.
 class LogAppender:
     """Writes batches to the active segment of a log and advances the log end offset."""
 
-    __slots__ = ("_leader_epochs", "_log", "_producers", "_segments", "_snapshots", "_unflushed")
+    __slots__ = ("_leader_epochs", "_log", "_producers", "_segments", "_snapshotter", "_unflushed")
 
     def __init__(
         self,
@@ -37,14 +37,14 @@ class LogAppender:
         segments: LogSegments,
         leader_epochs: LeaderEpochs,
         producers: ProducerStates,
-        snapshots: ProducerSnapshots,
+        snapshotter: Snapshotter,
         unflushed: UnflushedFiles,
     ) -> None:
         self._log = log
         self._segments = segments
         self._leader_epochs = leader_epochs
         self._producers = producers
-        self._snapshots = snapshots
+        self._snapshotter = snapshotter
         self._unflushed = unflushed
 
     def append(
@@ -158,6 +158,7 @@ class LogAppender:
             last_offset, header.max_timestamp, len(batch), segments.index_interval_bytes
         )
         self._log.log_end_offset = last_offset + 1
+        self._snapshotter.batch_count += 1
         if header.producer_id < 0:
             return
         marker = read_marker(header, batch) if header.attributes & CONTROL_BIT else None
@@ -202,7 +203,7 @@ class LogAppender:
 
         The new segment starts at `base_offset` or at the log end offset, whichever is higher.
 
-        The indexes of the sealed segment and a producer state snapshot are written first. If the
+        The indexes of the sealed segment are written and a producer snapshot is started. If the
         active segment is empty and already starts at that offset, nothing happens.
         """
         segments, unflushed = self._segments, self._unflushed
@@ -210,8 +211,10 @@ class LogAppender:
         base_offset = max(base_offset, self._log.log_end_offset)
         if base_offset == segments.active.base_offset:
             return
-        unflushed.add(*segments.active.write_indexes())
-        unflushed.add(self._snapshots.write(base_offset, self._producers))
+        sealed = segments.active
+        unflushed.add(*sealed.write_indexes())
+        self._snapshotter.begin(base_offset)
         segments.add(base_offset)
+        sealed.forget_indexes()
         unflushed.add(segments.active.files.path(LOG_SUFFIX))
         unflushed.request_flush()

@@ -137,15 +137,14 @@ def walk_headers(file: DataFile, position: int, end: int) -> Iterator[tuple[int,
 
 
 def scan_batches(
-    file: DataFile, path: str, end: int
+    file: DataFile, path: str, end: int, position: int = 0
 ) -> Iterator[tuple[int, BatchHeader, memoryview]]:
-    """Yield (position, header, bytes) for each batch in the file, and verify each CRC.
+    """Yield (position, header, bytes) for each batch from `position` on, and verify each CRC.
 
     Raises `NoBatchError` at the first torn or corrupt batch. Raises `CorruptLogError` for the
     message formats of Kafka 0.10 and earlier, because that is valid data which recovery must not
     truncate.
     """
-    position = 0
     chunk = memoryview(b"")
     at = 0
     while position < end:

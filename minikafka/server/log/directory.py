@@ -10,10 +10,12 @@ meta.properties         the node id, the cluster id and the permanent directory 
 import logging
 from collections.abc import Callable, Mapping
 from random import Random
+from typing import Any
 from uuid import UUID
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk, Lock
+from minikafka.runtime.slices import Steps, result_in_slices, run_to_completion
 from minikafka.server.log.checkpoints import (
     CLEAN_SHUTDOWN,
     META_PROPERTIES,
@@ -36,6 +38,7 @@ from minikafka.server.log.partition_directories import (
     scan_partitions,
 )
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.settings.topic import TopicSettings
 
 _LOG = logging.getLogger("minikafka.log")
@@ -179,7 +182,11 @@ class LogDirectory:
     def log_path(self, topic: str, partition: int) -> str:
         return f"{self.path}/{topic}-{partition}"
 
-    def open_log(
+    def open_log(self, topic: str, partition: int, **options: Any) -> PartitionLog:
+        """Run `open_log_in_steps` without yielding to the event loop."""
+        return run_to_completion(self.open_log_in_steps(topic, partition, **options))
+
+    def open_log_in_steps(
         self,
         topic: str,
         partition: int,
@@ -188,7 +195,7 @@ class LogDirectory:
         wall_ms: int,
         producer_expiration_ms: int,
         random: Random | None = None,
-    ) -> PartitionLog:
+    ) -> Steps[PartitionLog]:
         """Open the log of a partition in this log directory, and recover the log if the last
         shutdown was not clean.
 
@@ -197,7 +204,7 @@ class LogDirectory:
         key = (topic, partition)
         assert key not in self.logs, f"the log of {topic}-{partition} is already open"
         self._remove_marker()
-        log = PartitionLog.open(
+        log = yield from PartitionLog.open_in_steps(
             self.disk,
             self.log_path(topic, partition),
             topic=topic,
@@ -211,6 +218,8 @@ class LogDirectory:
             was_compacted=key in self.cleaner_offsets.compacted,
             random=random,
         )
+        # If flushed data was lost, the records that take its offsets must not count as flushed.
+        self.checkpoints.recovery_points.lower_now(key, log.recovery_point)
         self.add(log)
         return log
 
@@ -263,16 +272,20 @@ class LogDirectory:
     ) -> None:
         """Truncate a log so that it ends at `offset`. See `PartitionLog.truncate_to`.
 
-        Checkpoints beyond the new end are lowered first. Otherwise, recovery after a crash could
-        skip data that was written after the truncation, or fail to notice that the truncation was
-        lost. If `is_wanted` returns false after the checkpoints are written, the log is not
-        truncated.
+        The new producer state is computed in time slices while the log is still unchanged. Then the
+        checkpoints beyond the new end are lowered. Otherwise, recovery after a crash could skip
+        data that was written after the truncation, or fail to notice that the truncation was lost.
+        If `is_wanted` returns false in the meantime, the log is not truncated. It must do so once
+        the log has been appended to or closed.
         """
-        bases = self.logs[topic, partition].segments.base_offsets
-        base_offset = max((base for base in bases if base <= offset), default=offset)
-        await self.checkpoints.lower((topic, partition), base_offset, offset)
+        log = self.logs[topic, partition]
+        producers = await result_in_slices(_prepare_truncation(log, offset, is_wanted))
+        if not is_wanted():
+            return
+        recovery_point = log.recovery_point_after_truncation(offset)
+        await self.checkpoints.lower((topic, partition), recovery_point, offset)
         if is_wanted():
-            self.logs[topic, partition].truncate_to(offset)
+            log.truncate_to(offset, producers)
 
     async def truncate_log_fully(
         self,
@@ -371,3 +384,19 @@ class LogDirectory:
                 await self.disk.replace_atomically(marker, encode_clean_shutdown(broker_epoch))
         finally:
             self._lock.release()
+
+
+def _prepare_truncation(
+    log: PartitionLog, offset: int, is_wanted: Callable[[], bool]
+) -> Steps[ProducerStates | None]:
+    """Return the log's producer state after a truncation, or None if that is no longer wanted."""
+    segments, steps = log.segments.all, log.producers_after_truncation(offset)
+    while is_wanted():
+        if log.segments.all is not segments:  # Retention or compaction has removed segments.
+            segments, steps = log.segments.all, log.producers_after_truncation(offset)
+        try:
+            yield next(steps)
+        except StopIteration as end:
+            producers: ProducerStates = end.value
+            return producers
+    return None

@@ -10,8 +10,10 @@ from typing import TYPE_CHECKING
 
 from minikafka.server.log.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.errors import BatchAroundStartError
+from minikafka.server.log.log_loader import load_moved
 from minikafka.server.log.partition_directories import FUTURE_SUFFIX, renamed_directory_name
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segments import LogSegments
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -33,7 +35,17 @@ def create_future_log(
     path = f"{directory.path}/{name}"
     disk.mkdir(path)
     disk.replace(f"{path}/{PARTITION_METADATA}", encode_partition_metadata(topic_id))
-    return _open(directory, path, source, wall_ms)
+    return PartitionLog.open(
+        disk,
+        path,
+        topic=source.topic,
+        partition=source.partition,
+        settings=source.settings,
+        wall_ms=wall_ms,
+        clean=True,
+        producer_expiration_ms=source.producers.expiration_ms,
+        log_start_offset=source.log_start_offset,
+    )
 
 
 def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) -> int:
@@ -58,6 +70,8 @@ def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) 
     except BatchAroundStartError as found:
         future.truncate_fully_and_start_at(found.base_offset)
         future.append_replicated(batches, wall_ms)
+    # The copy has no high watermark. It takes over the source's transactions when it is complete.
+    future.producers.transactions.forget_ended_below(future.log_end_offset)
     return len(batches)
 
 
@@ -73,31 +87,25 @@ def replace_log(
     """
     disk = directory.disk
     topic, partition = source.topic, source.partition
-    disk.sync_paths_now(future.close(clean=True))
+    future.advance_log_start(source.log_start_offset)
+    disk.sync_paths_now(future.close(clean=True, finish_snapshots=False))
     directory.checkpoints.forget(topic, partition, durably=True)
     path = directory.log_path(topic, partition)
     disk.rename(future.directory, path)
     try:
         disk.fsync_dir_now(directory.path)
-        log = _open(directory, path, source, wall_ms)
+        loaded = load_moved(
+            disk, path, future.leader_epochs, source.producers, future.log_end_offset
+        )
     except OSError:
         # Undo the rename, so that the source remains the replica's only log.
         disk.rename(path, future.directory)
         raise
+    segments = LogSegments(disk, path, loaded.segments, source.settings, None, wall_ms)
+    log = PartitionLog(disk, path, topic, partition, segments, loaded)
+    log.log_start_offset = future.log_start_offset
+    # The directory has no recovery point for this log until its next snapshot or checkpoint.
+    log.snapshotter.batch_count = future.snapshotter.batch_count
     log.may_have_gaps = source.may_have_gaps
     directory.add(log)
     return log
-
-
-def _open(directory: LogDirectory, path: str, source: PartitionLog, wall_ms: int) -> PartitionLog:
-    return PartitionLog.open(
-        directory.disk,
-        path,
-        topic=source.topic,
-        partition=source.partition,
-        settings=source.settings,
-        wall_ms=wall_ms,
-        clean=True,
-        producer_expiration_ms=source.producers.expiration_ms,
-        log_start_offset=source.log_start_offset,
-    )

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from struct import Struct
 
 from minikafka.records.batch import CONTROL_BIT, HEADER_BYTES, LOG_OVERHEAD_BYTES, has_valid_crc
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.batches import NoBatchError, walk_headers
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.markers import read_marker
@@ -140,7 +141,7 @@ def _derive_aborted(
     segments: Sequence[Segment], segment: Segment, snapshots: ProducerSnapshots
 ) -> list[AbortedTransaction]:
     states = ProducerStates(_NEVER_EXPIRES_MS)
-    start = snapshots.load(states, segment.base_offset, wall_ms=0)
+    start = run_to_completion(snapshots.restore(states, segment.base_offset, wall_ms=0))
     found: list[AbortedTransaction] = []
     first = max(0, index_of_segment(segments, start or 0))
     for one in segments[first : segments.index(segment) + 1]:

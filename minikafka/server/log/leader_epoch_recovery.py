@@ -11,6 +11,7 @@ from itertools import pairwise
 
 from minikafka.records.batch import BatchHeader
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.checkpoints import LEADER_EPOCHS, decode_leader_epochs
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
@@ -41,20 +42,20 @@ def verified_leader_epochs(
     segments: Sequence[Segment],
     log_start_offset: int,
     log_end_offset: int,
-) -> LeaderEpochs:
+) -> Steps[LeaderEpochs]:
     """Return the leader epoch cache `epochs` if it matches the log's batches, or else a rebuilt
     cache.
 
     Unreadable batches are skipped. A client that fetches them gets an error.
     """
     if epochs is not None:
-        fault = _contradiction(epochs, segments, log_start_offset, log_end_offset)
+        fault = yield from _contradiction(epochs, segments, log_start_offset, log_end_offset)
         if fault is None:
             return epochs
         _LOG.error(
             "%s/%s: the checkpoint does not match the log: %s", directory, LEADER_EPOCHS, fault
         )
-    found = _read_from_batches(
+    found = yield from _read_from_batches(
         segments, log_end_offset, NO_EPOCH if epochs is None else epochs.latest
     )
     if epochs is None or found.entries() != epochs.entries():
@@ -69,7 +70,7 @@ def verified_leader_epochs(
 
 def _read_from_batches(
     segments: Sequence[Segment], log_end_offset: int, latest: int
-) -> LeaderEpochs:
+) -> Steps[LeaderEpochs]:
     """Build the leader epoch cache from the batch headers.
 
     A batch's epoch is accepted only if the next batch's epoch is not lower. The epoch of the log's
@@ -86,6 +87,7 @@ def _read_from_batches(
                 ):
                     _take(found, previous, log_end_offset)
                 previous = header
+                yield
         except CorruptLogError as fault:
             _LOG.error("%s", fault)
     if previous is not None and (latest == NO_EPOCH or previous.partition_leader_epoch <= latest):
@@ -101,14 +103,14 @@ def _take(epochs: LeaderEpochs, header: BatchHeader, log_end_offset: int) -> Non
 
 def _contradiction(
     epochs: LeaderEpochs, segments: Sequence[Segment], log_start_offset: int, log_end_offset: int
-) -> str | None:
+) -> Steps[str | None]:
     """Compare the leader epoch cache with the batches in the log. Return a description of the first
     mismatch, or None if they agree.
     """
     first_offset = max(log_start_offset, segments[0].base_offset)
     entries = [entry for entry in epochs.entries() if entry[1] < log_end_offset]
     inside = [entry for entry in entries if entry[1] >= first_offset]
-    oldest = _batch_reaching(segments, first_offset)
+    oldest = yield from _batch_reaching(segments, first_offset)
     if oldest is not None:
         # A power failure can leave an empty checkpoint file, which parses as having no entries.
         offset, epoch = max(oldest.base_offset, first_offset), oldest.partition_leader_epoch
@@ -118,7 +120,7 @@ def _contradiction(
                 f"{epochs.at(offset)} in the checkpoint"
             )
     for epoch, start_offset in inside:
-        first = _batch_reaching(segments, start_offset)
+        first = yield from _batch_reaching(segments, start_offset)
         if first is None or first.partition_leader_epoch < epoch:
             return f"leader epoch {epoch} does not begin at offset {start_offset} in the log"
         # Compaction may have removed the epoch's first batch. If the batch exists, it must match.
@@ -131,7 +133,9 @@ def _contradiction(
                 f"{epoch}"
             )
     for (epoch, _), (_, next_offset) in pairwise([*entries, (NO_EPOCH, log_end_offset)]):
-        last = _batch_reaching(segments, next_offset - 1) if next_offset > first_offset else None
+        if next_offset <= first_offset:
+            continue
+        last = yield from _batch_reaching(segments, next_offset - 1)
         if last is None or last.base_offset >= next_offset:
             continue
         if last.partition_leader_epoch != epoch:
@@ -140,9 +144,10 @@ def _contradiction(
     return None
 
 
-def _batch_reaching(segments: Sequence[Segment], offset: int) -> BatchHeader | None:
+def _batch_reaching(segments: Sequence[Segment], offset: int) -> Steps[BatchHeader | None]:
     """Return the header of the first batch whose last offset is at least `offset`, if any."""
     for segment in segments[max(0, index_of_segment(segments, offset)) :]:
+        yield
         try:
             position, size, _, _ = segment.find(offset) if segment.size else (0, 0, 0, 0)
             if size:

@@ -12,6 +12,7 @@ be rebuilt from the start of the log, instead of being treated as empty.
 import logging
 
 from minikafka.runtime.disk import Disk, FileStatus
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.batches import NoBatchError, scan_batches, walk_headers
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.leader_epoch_recovery import read_leader_epochs, verified_leader_epochs
@@ -31,7 +32,7 @@ from minikafka.server.log.segment_files import (
     TIME_INDEX_SUFFIX,
     TRANSACTION_INDEX_SUFFIX,
 )
-from minikafka.server.log.segments import index_of_segment
+from minikafka.server.log.snapshotter import delete_superseded
 from minikafka.server.settings.topic import TopicSettings
 
 _LOG = logging.getLogger("minikafka.log")
@@ -51,7 +52,7 @@ def load(
     wall_ms: int,
     may_have_gaps: bool,
     keep_below: int = 0,
-) -> LoadedLog:
+) -> Steps[LoadedLog]:
     """Open the files of one log and repair them if necessary.
 
     `may_have_gaps` is true for compacted logs, in which offsets may be missing. Raises
@@ -59,7 +60,7 @@ def load(
     unreadable sealed segment, or damage before the offset `keep_below`.
     """
     names = {status.name: status for status in disk.scan(directory)}
-    _remove_leftovers(disk, directory, names)
+    yield from _remove_leftovers(disk, directory, names)
     segments = attach_segments(disk, directory, names)
     epochs = read_leader_epochs(disk, directory)
     loaded = LoadedLog(
@@ -78,11 +79,11 @@ def load(
     if clean and not _ends_with_whole_batch(segments[-1], loaded, may_have_gaps):
         clean, recovery_point = False, segments[-1].base_offset
     if not clean:
-        recover(
+        yield from recover(
             disk,
             directory,
             loaded,
-            first=max(0, index_of_segment(segments, recovery_point)),
+            recovery_point=recovery_point,
             log_start_offset=log_start_offset,
             index_interval_bytes=settings.index_interval_bytes,
             may_have_gaps=may_have_gaps,
@@ -91,8 +92,8 @@ def load(
         )
     loaded.snapshots.delete_above(loaded.log_end_offset)
     if clean:
-        loaded.snapshots.keep_only(segment.base_offset for segment in segments)
-        rebuild_producers(
+        delete_superseded(loaded.snapshots, segments)
+        loaded.replayed_count = yield from rebuild_producers(
             segments,
             loaded.producers,
             loaded.snapshots,
@@ -100,7 +101,7 @@ def load(
             end_offset=loaded.log_end_offset,
             wall_ms=wall_ms,
         )
-    loaded.leader_epochs = verified_leader_epochs(
+    loaded.leader_epochs = yield from verified_leader_epochs(
         epochs and loaded.leader_epochs,
         directory,
         segments,
@@ -111,10 +112,21 @@ def load(
     return loaded
 
 
+def load_moved(
+    disk: Disk, directory: str, epochs: LeaderEpochs, producers: ProducerStates, end_offset: int
+) -> LoadedLog:
+    """Attach the files of a log that was just closed and renamed, whose state is still known."""
+    names = {status.name: status for status in disk.scan(directory)}
+    run_to_completion(_remove_leftovers(disk, directory, names))
+    snapshots = ProducerSnapshots(disk, directory, _offsets_of(names, SNAPSHOT_SUFFIX))
+    segments = attach_segments(disk, directory, names)
+    return LoadedLog(segments, epochs, producers, snapshots, end_offset)
+
+
 # -- finding the files ----------------------------------------------------------------------------
 
 
-def _remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -> None:
+def _remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -> Steps[None]:
     """Delete the files that an interrupted segment deletion or compaction left in a partition
     directory.
 
@@ -122,10 +134,11 @@ def _remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) 
     that it was built from, and its offset and time indexes are rebuilt later.
     """
     for name in [name for name in names if name.endswith(LOG_SUFFIX + SWAP_SUFFIX)]:
-        _finish_swap(disk, directory, names, names[name])
+        yield from _finish_swap(disk, directory, names, names[name])
     for name in list(names):
         if name.endswith((DELETED_SUFFIX, CLEANED_SUFFIX, SWAP_SUFFIX, ".tmp")):
             disk.unlink(f"{directory}/{names.pop(name).name}")
+            yield
     logs = set(_offsets_of(names, LOG_SUFFIX))
     for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX):
         for base in _offsets_of(names, suffix):
@@ -142,7 +155,7 @@ def _remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) 
 
 def _finish_swap(
     disk: Disk, directory: str, names: dict[str, FileStatus], swap: FileStatus
-) -> None:
+) -> Steps[None]:
     base = int(swap.name[:_OFFSET_DIGITS])
     path = f"{directory}/{swap.name}"
     end = base + 1
@@ -150,6 +163,7 @@ def _finish_swap(
     try:
         for _, header, _ in scan_batches(file, path, swap.size):
             end = header.next_offset
+            yield
     except NoBatchError as fault:
         raise CorruptLogError(path, fault.position, fault.reason) from fault
     finally:

@@ -59,6 +59,12 @@ class OffsetCheckpoint:
         if self.exceeds(partition, offset):
             await self.write(self.offsets | {partition: offset})
 
+    def lower_now(self, partition: TopicPartition, offset: int) -> None:
+        """Do the same as `lower`, but block until the file is durable."""
+        if self.exceeds(partition, offset):
+            self.offsets[partition] = offset
+            self._write_now()
+
     def forget(self, partition: TopicPartition) -> None:
         """Drop a deleted partition's checkpoint entry from memory. The checkpoint file is updated
         by the next write.
@@ -73,5 +79,8 @@ class OffsetCheckpoint:
         """
         self.forget(partition)
         if self.durable.get(partition, 0):
-            self._disk.replace_atomically_now(self._path, self._encode(self.offsets))
-            self.durable = dict(self.offsets)
+            self._write_now()
+
+    def _write_now(self) -> None:
+        self._disk.replace_atomically_now(self._path, self._encode(self.offsets))
+        self.durable = dict(self.offsets)

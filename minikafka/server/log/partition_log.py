@@ -10,19 +10,23 @@ The same class stores user topics, the coordinators' internal topics and the clu
 import weakref
 from collections.abc import Callable, Sequence
 from random import Random
+from typing import Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.appending import LogAppender
 from minikafka.server.log.log_loader import load
-from minikafka.server.log.producers.recovery import rebuild_producers
+from minikafka.server.log.producers.recovery import has_producer_batches, rebuild_producers
+from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading import LogReader
 from minikafka.server.log.recovery import LoadedLog
 from minikafka.server.log.retention import deletable_counts
 from minikafka.server.log.segment import Segment
 from minikafka.server.log.segment_files import LOG_SUFFIX
 from minikafka.server.log.segments import LogSegments
+from minikafka.server.log.snapshotter import Snapshotter, delete_superseded
 from minikafka.server.log.unflushed_files import UnflushedFiles
 from minikafka.server.settings.topic import TopicSettings
 
@@ -35,6 +39,7 @@ class PartitionLog:
 
     `append` and `read` are the bound methods of the log's appender and reader. They are stored as
     attributes to save a call in every produce and fetch. `reader` offers further read-only queries.
+    `snapshotter` takes the snapshots at which recovery and truncation resume.
 
     `on_flush_due`, if set, is called when the log should be flushed soon, because a segment was
     sealed or a new log is getting its first batch. `may_have_gaps` is true if recovery will accept
@@ -60,6 +65,7 @@ class PartitionLog:
         "reader",
         "recovery_point",
         "segments",
+        "snapshotter",
         "topic",
     )
 
@@ -84,9 +90,14 @@ class PartitionLog:
         self.log_start_offset = segments.base_offsets[0]
         self.may_have_gaps = False
         self.on_flush_due: Callable[[PartitionLog], None] | None = None
-        self._unflushed = UnflushedFiles(disk, directory, segments, self)
+        self._unflushed = UnflushedFiles(disk, directory, segments, self._snapshots, self)
+        self._unflushed.add(*loaded.written_paths)
+        self.snapshotter = Snapshotter(
+            self, segments, self.producers, self._snapshots, self._unflushed
+        )
+        self.snapshotter.batch_count = loaded.replayed_count
         self._appender = LogAppender(
-            self, segments, self.leader_epochs, self.producers, self._snapshots, self._unflushed
+            self, segments, self.leader_epochs, self.producers, self.snapshotter, self._unflushed
         )
         self.append = self._appender.append
         self.reader = LogReader(self, segments, self.leader_epochs, self._snapshots)
@@ -94,7 +105,12 @@ class PartitionLog:
         self.producers.earlier_batches = self.reader.earlier_batches
 
     @classmethod
-    def open(
+    def open(cls, disk: Disk, directory_path: str, **options: Any) -> "PartitionLog":
+        """Open a log without yielding to the event loop. See `open_in_steps` for the options."""
+        return run_to_completion(cls.open_in_steps(disk, directory_path, **options))
+
+    @classmethod
+    def open_in_steps(
         cls,
         disk: Disk,
         directory_path: str,
@@ -110,20 +126,19 @@ class PartitionLog:
         was_compacted: bool = False,
         keep_below: int = 0,
         random: Random | None = None,
-    ) -> "PartitionLog":
+    ) -> Steps["PartitionLog"]:
         """Open the log in `directory_path`, or create an empty log there.
 
         `clean`, `recovery_point` and `log_start_offset` come from the log directory's clean
-        shutdown marker and checkpoints. The metadata log is always recovered from offset 0. If
-        `was_compacted` is true, offsets may be missing regardless of the current cleanup policy.
-        Recovery refuses to truncate below the offset `keep_below`. `random` is used for
-        `segment.jitter.ms`.
+        shutdown marker and checkpoints. If `was_compacted` is true, offsets may be missing
+        regardless of the current cleanup policy. Recovery refuses to truncate below the offset
+        `keep_below`. `random` is used for `segment.jitter.ms`.
 
         Raises `CorruptLogError` or `OSError` if the log cannot be opened.
         """
         if not disk.exists(directory_path):
             disk.mkdir(directory_path)
-        loaded = load(
+        loaded = yield from load(
             disk,
             directory_path,
             clean=clean,
@@ -191,7 +206,7 @@ class PartitionLog:
         The renames are durable only after `fsync_dir` of the log's directory.
         """
         segment = self.segments.replace(old, cleaned)
-        self._snapshots.keep_only(self.segments.base_offsets)
+        delete_superseded(self._snapshots, self.segments.all)
         return segment
 
     # -- truncating and deleting ----------------------------------------------------------------
@@ -209,13 +224,52 @@ class PartitionLog:
             self.leader_epochs.truncate_from_start(offset)
             self._unflushed.write_leader_epochs(self.leader_epochs)
             self.producers.transactions.forget_ended_below(offset)
+            # The records that supersede the deleted ones should be durable as soon as possible.
+            self._unflushed.request_flush()
 
-    def truncate_to(self, offset: int) -> None:
+    def producers_after_truncation(self, offset: int) -> Steps[ProducerStates]:
+        """Return the producer state that the log would have after a truncation to `offset`.
+
+        The log stays usable between the steps, but the caller must start again if `segments.all`
+        is replaced, and must not append.
+        """
+        segments = self.segments
+        producers = ProducerStates(self.producers.expiration_ms)
+        if offset < segments.base_offsets[0]:
+            return producers
+        if not (yield from has_producer_batches(segments.all, offset)):
+            return self.producers
+        _, _, base_offset, _ = segments.at(offset).find(offset)
+        end_offset = min(offset, base_offset)
+        replayed_count = yield from rebuild_producers(
+            segments.all,
+            producers,
+            self._snapshots,
+            log_start_offset=min(self.log_start_offset, end_offset),
+            end_offset=end_offset,
+            wall_ms=segments.wall_ms,
+        )
+        self.snapshotter.batch_count = max(self.snapshotter.batch_count, replayed_count)
+        return producers
+
+    def recovery_point_after_truncation(self, offset: int) -> int:
+        """Return the highest recovery point that is safe for a truncation to `offset`.
+
+        A power failure can bring back the truncated data, so recovery must start before it, at a
+        snapshot or at the start of a segment.
+        """
+        base_offset = self.segments.from_offset(offset)[0].base_offset
+        return min(offset, max(base_offset, self._snapshots.newest(offset)))
+
+    def truncate_to(self, offset: int, producers: ProducerStates | None = None) -> None:
         """Truncate the log so that it ends at `offset`. Do nothing if the log ends at or before
         that offset.
 
         If `offset` is inside a batch, the whole batch is removed. A `FileRegion` from an earlier
         read that covers removed data becomes invalid, and its `intact` property becomes false.
+
+        `producers` is the result of `producers_after_truncation`. Without it, this method blocks
+        while it computes that result, which is quick only if no removed batch has a producer id.
         """
         segments = self.segments
         if offset >= self.log_end_offset:
@@ -224,23 +278,19 @@ class PartitionLog:
             self.truncate_fully_and_start_at(offset)
             return
         self._require_descriptor()
+        if producers is None:
+            producers = run_to_completion(self.producers_after_truncation(offset))
         self.log_end_offset = segments.truncate(offset)
         # Until these paths are flushed, a power failure may restore the truncated data.
         self._unflushed.add(self.directory, segments.active.files.path(LOG_SUFFIX))
+        if segments.active.transaction_index.exists:
+            self._unflushed.add(segments.active.transaction_index.path)
         self.log_start_offset = min(self.log_start_offset, self.log_end_offset)
-        # Recovery must then read the segment in which that data may reappear.
-        self.recovery_point = min(self.recovery_point, segments.active.base_offset)
+        self.recovery_point = min(self.recovery_point, self.recovery_point_after_truncation(offset))
         self.leader_epochs.truncate_from_end(self.log_end_offset)
         self._unflushed.write_leader_epochs(self.leader_epochs)
         self._snapshots.delete_above(self.log_end_offset)
-        rebuild_producers(
-            segments.all,
-            self.producers,
-            self._snapshots,
-            log_start_offset=self.log_start_offset,
-            end_offset=self.log_end_offset,
-            wall_ms=segments.wall_ms,
-        )
+        self.producers.replace_with(producers)
 
     def truncate_fully_and_start_at(self, offset: int) -> None:
         """Delete all data and restart the log at `offset`, as after fetching a Raft snapshot."""
@@ -305,11 +355,12 @@ class PartitionLog:
         """
         return await self._unflushed.flush()
 
-    def close(self, clean: bool = True) -> list[str]:
+    def close(self, clean: bool = True, *, finish_snapshots: bool = True) -> list[str]:
         """Close the log.
 
         If `clean` is true, first write the indexes, a producer state snapshot and the leader epoch
-        checkpoint.
+        checkpoint. Without `finish_snapshots`, a snapshot of very many producers is left out, so
+        that it does not block the event loop.
 
         Return the paths that must be flushed before the directory is marked as cleanly shut down. A
         clean close raises `OSError` if an earlier flush has failed.
@@ -323,15 +374,20 @@ class PartitionLog:
                     unflushed.add(*segment.write_indexes())
             end_offset = self.log_end_offset
             if end_offset > 0 and self._snapshots.offsets[-1:] != [end_offset]:
-                unflushed.add(self._snapshots.write(end_offset, self.producers))
+                self.snapshotter.begin(end_offset)
+            if finish_snapshots:
+                run_to_completion(self._snapshots.finish())
             unflushed.write_leader_epochs(self.leader_epochs)
             paths = unflushed.take_all()
             self.recovery_point = end_offset
+        unflushed.is_closed = True
+        self._snapshots.cancel_above(-1)
         for segment in segments:
             segment.close()
         # Break the reference cycles, so that the log is freed with its last user. The garbage
         # collector would free it late, or never if it was opened at startup.
-        self.reader._log = self._appender._log = unflushed._log = weakref.proxy(self)
+        for part in (self.reader, self._appender, self.snapshotter, unflushed):
+            part._log = weakref.proxy(self)
         return paths
 
     # -- queries for replication ------------------------------------------------------------------

@@ -1,15 +1,19 @@
 """Recovers a log after a crash by truncating its damaged tail and rebuilding derived state.
 
-Recovery reads every batch from the segment that contains the recovery point onwards, and checks
-each CRC. It truncates the log at the first torn or corrupt batch and deletes all later segments. It
-then rebuilds the indexes, the producer state and the leader epochs. Earlier segments were flushed
-and are trusted. The removed data is saved next to the log (see `damage.cut_files`).
+Recovery starts in the segment that contains the recovery point: at the newest producer snapshot
+that does not exceed that point (see `resumption`), or else at the start of the segment. Earlier
+data was flushed, and is verified on first use.
+
+From there on, recovery checks each batch's CRC, and rebuilds the indexes, the producer state and
+the leader epochs. It truncates the log at the first torn or corrupt batch and deletes all later
+segments. The removed data is saved next to the log (see `damage.cut_files`).
 """
 
 import logging
 
 from minikafka.records.batch import BatchHeader
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.batches import NoBatchError, scan_batches
 from minikafka.server.log.damage.cut_files import CutBytes, CutFiles, examine_cut
 from minikafka.server.log.errors import CorruptLogError, is_shortage
@@ -18,16 +22,23 @@ from minikafka.server.log.markers import read_marker
 from minikafka.server.log.producers.recovery import rebuild_producers
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.resumption import is_resumable, restore_indexes, restore_transaction_index
 from minikafka.server.log.segment import MAX_RELATIVE_OFFSET, Segment
 from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.log.segments import index_of_segment
 
 _LOG = logging.getLogger("minikafka.log")
 
 _LAST_OFFSET_LIMIT = 2**63
+_STEP_BYTES = 16 << 10
 
 
 class LoadedLog:
-    """The segments and derived state that `log_loader.load` has read or rebuilt for a log."""
+    """The segments and derived state that `log_loader.load` has read or rebuilt for a log.
+
+    `replayed_count` is the number of batches that it had to read. `written_paths` lists the files
+    that it has changed without flushing them.
+    """
 
     def __init__(
         self,
@@ -42,6 +53,8 @@ class LoadedLog:
         self.producers = producers
         self.snapshots = snapshots
         self.log_end_offset = log_end_offset
+        self.replayed_count = 0
+        self.written_paths: list[str] = []
 
 
 def recover(
@@ -49,36 +62,38 @@ def recover(
     directory: str,
     loaded: LoadedLog,
     *,
-    first: int,
+    recovery_point: int,
     log_start_offset: int,
     index_interval_bytes: int,
     may_have_gaps: bool,
     keep_below: int,
     wall_ms: int,
-) -> None:
-    """Recover a log after a crash: verify its segments from list index `first` on, and truncate the
-    log at the first damage.
+) -> Steps[None]:
+    """Recover a log after a crash: verify the batches that may not have been flushed, and truncate
+    the log at the first damage.
 
     Raises `CorruptLogError` instead of truncating below the offset `keep_below`, unless the only
     damage is an incomplete batch at the end of the last segment.
     """
     cut_files = CutFiles(disk, directory, wall_ms)
     segments, snapshots = loaded.segments, loaded.snapshots
-    base = segments[first].base_offset
-    # Later snapshots may describe batches that are about to be truncated.
-    snapshots.delete_above(base)
-    end = base
+    first = max(0, index_of_segment(segments, recovery_point))
     known_epoch = loaded.leader_epochs.latest
-    loaded.leader_epochs.truncate_from_end(base)
-    rebuild_producers(
-        segments,
-        loaded.producers,
-        snapshots,
-        log_start_offset=log_start_offset,
-        end_offset=base,
-        wall_ms=wall_ms,
-    )
     recovery = SegmentRecovery(loaded, index_interval_bytes, may_have_gaps, known_epoch)
+    end = yield from recovery.resume(segments[first], recovery_point, wall_ms)
+    # Later snapshots may describe batches that are about to be truncated.
+    snapshots.delete_above(end)
+    loaded.leader_epochs.truncate_from_end(end)
+    if end == segments[first].base_offset:
+        _reset(segments[first])
+        loaded.replayed_count += yield from rebuild_producers(
+            segments,
+            loaded.producers,
+            snapshots,
+            log_start_offset=log_start_offset,
+            end_offset=end,
+            wall_ms=wall_ms,
+        )
     for at in range(first, len(segments)):
         segment = segments[at]
         if at > first:
@@ -89,22 +104,42 @@ def recover(
                 )
                 if end < keep_below:
                     raise CorruptLogError(segment.files.path(LOG_SUFFIX), 0, reason)
-                _drop_from(cut_files, segments, at, reason)
+                yield from _drop_from(cut_files, segments, at, reason)
                 break
-            snapshots.write(segment.base_offset, loaded.producers)
+            yield from _seal(loaded, segments[at - 1], segment.base_offset)
+            _reset(segment)
         next_base, following = _LAST_OFFSET_LIMIT, None
         if at + 1 < len(segments):
             next_base, following = segments[at + 1].base_offset, _first_batch(segments[at + 1])
-        end, fault = recovery.run(segment, max(end, segment.base_offset), next_base, following)
+        end = max(end, segment.base_offset)
+        end, fault = yield from recovery.run(segment, end, next_base, following)
+        if segment.transaction_index.exists:
+            loaded.written_paths.append(segment.transaction_index.path)
         if fault is not None:
-            cut = examine_cut(segment.file, segment.size, segment.base_offset)
+            cut = yield from examine_cut(segment.file, segment.size, segment.base_offset)
             # A file that only ends early may have been copied while it was being written.
             if end < keep_below and not (cut.is_torn and segment is segments[-1]):
                 raise CorruptLogError(segment.files.path(LOG_SUFFIX), segment.size, fault)
-            _drop_from(cut_files, segments, at + 1, "the log was truncated before this segment")
-            _cut_segment(cut_files, segment, end, fault, cut)
+            yield from _drop_from(
+                cut_files, segments, at + 1, "the log was truncated before this segment"
+            )
+            yield from _cut_segment(cut_files, segment, end, fault, cut)
             break
     loaded.log_end_offset = end
+
+
+def _reset(segment: Segment) -> None:
+    """Prepare a segment for being recovered from its start."""
+    segment.reset_indexes()
+    segment.transaction_index.replace([])
+    segment.size = 0
+
+
+def _seal(loaded: LoadedLog, segment: Segment, next_base: int) -> Steps[None]:
+    """Write the files that a roll writes, because the next recovery may start after `segment`."""
+    loaded.written_paths += [*segment.write_indexes(), loaded.snapshots.path(next_base)]
+    segment.forget_indexes()
+    yield from loaded.snapshots.write(next_base, loaded.producers)
 
 
 def _first_batch(segment: Segment) -> BatchHeader | None:
@@ -120,7 +155,7 @@ def _first_batch(segment: Segment) -> BatchHeader | None:
 
 def _cut_segment(
     cut_files: CutFiles, segment: Segment, end_offset: int, fault: str, cut: CutBytes
-) -> None:
+) -> Steps[None]:
     """Truncate the `.log` file after its last valid batch, and save the removed bytes.
 
     If the disk is full, the bytes are not saved, so that the log can still be opened.
@@ -128,7 +163,8 @@ def _cut_segment(
     file, kept = segment.file, "only zeros"
     if cut.end > segment.size:
         try:
-            kept = f"{cut}, kept in {cut_files.keep_bytes(file, segment.size, cut.end, end_offset)}"
+            path = yield from cut_files.keep_bytes(file, segment.size, cut.end, end_offset)
+            kept = f"{cut}, kept in {path}"
         except OSError as error:
             if not is_shortage(error):
                 raise
@@ -146,7 +182,7 @@ def _cut_segment(
     segment.truncate_file()
 
 
-def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: str) -> None:
+def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: str) -> Steps[None]:
     """Remove `segments[at:]` from the log, and keep their data in `.cut` files for inspection.
 
     The last segment is removed first, so that a crash cannot leave a gap in the log. The removal is
@@ -155,7 +191,7 @@ def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: st
     dropped = segments[at:]
     for segment in reversed(dropped):
         path, kept = segment.files.path(LOG_SUFFIX), "nothing"
-        cut = examine_cut(segment.file, 0, segment.base_offset)
+        cut = yield from examine_cut(segment.file, 0, segment.base_offset)
         segment.close()
         if cut.end:
             kept = f"{cut}, kept in {cut_files.keep_file(path, segment.base_offset)}"
@@ -187,26 +223,52 @@ class SegmentRecovery:
         self._end_offset = 0
         self._epoch = NO_EPOCH
 
+    def resume(self, segment: Segment, recovery_point: int, wall_ms: int) -> Steps[int]:
+        """Restore the segment and the producer state to the newest snapshot that does not exceed
+        `recovery_point`, and return its offset.
+
+        Return the segment's base offset if the segment has to be recovered from its start.
+        """
+        snapshots, producers = self._loaded.snapshots, self._loaded.producers
+        base_offset = segment.base_offset
+        if not is_resumable(segment) or snapshots.newest(recovery_point) <= base_offset:
+            return base_offset
+        offset = yield from snapshots.restore(producers, recovery_point, wall_ms)
+        if offset is None or offset <= base_offset:
+            return base_offset
+        try:
+            last = yield from restore_indexes(segment, offset, self._index_interval_bytes)
+        except (NoBatchError, FileNotFoundError) as fault:
+            path = segment.files.path(LOG_SUFFIX)
+            _LOG.warning("%s: recovering the whole segment instead of its end: %s", path, fault)
+            return base_offset
+        if last.partition_leader_epoch != self._loaded.leader_epochs.at(last.last_offset):
+            return base_offset  # Either the batch or the leader epoch checkpoint is damaged.
+        yield from restore_transaction_index(segment, offset, producers.transactions.open)
+        self._epoch = last.partition_leader_epoch
+        return offset
+
     def run(
         self, segment: Segment, end_offset: int, next_base: int, following: BatchHeader | None
-    ) -> tuple[int, str | None]:
-        """Recover one segment. Return its end offset and a description of the damage, if any.
+    ) -> Steps[tuple[int, str | None]]:
+        """Recover the batches that follow the first `segment.size` bytes of a segment. Return its
+        end offset and a description of the damage, if any.
 
         Afterwards, `segment.size` covers only the valid batches. `next_base` is the base offset of
         the next segment, and `following` is that segment's first batch.
         """
-        size = segment.size
-        segment.preexisting_bytes = 0  # Recovery verifies all of this data.
-        segment.reset_indexes()
-        segment.transaction_index.replace([])
-        segment.size = 0
+        segment.preexisting_bytes = step_position = segment.size  # Recovery verifies the rest.
         self._end_offset = end_offset
         previous: tuple[BatchHeader, memoryview] | None = None
         fault = None
         try:
             for position, header, batch in scan_batches(
-                segment.file, segment.files.path(LOG_SUFFIX), size
+                segment.file, segment.files.path(LOG_SUFFIX), segment.file.size, segment.size
             ):
+                if position - step_position >= _STEP_BYTES:
+                    step_position = position
+                    self._loaded.producers.transactions.forget_all_but_recent()
+                    yield
                 if previous is not None:
                     if self._contradict(previous[0], header):
                         previous = None
@@ -281,6 +343,7 @@ class SegmentRecovery:
             )
 
     def _accept(self, segment: Segment, header: BatchHeader, batch: memoryview) -> None:
+        self._loaded.replayed_count += 1
         self._end_offset = header.next_offset
         self._epoch = header.partition_leader_epoch
         epochs, producers = self._loaded.leader_epochs, self._loaded.producers

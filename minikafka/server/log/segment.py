@@ -217,6 +217,9 @@ class Segment:
         self.bytes_since_index_entry = 0
         self.indexes_written = False
 
+    def use_indexes(self, index: OffsetIndex, time_index: TimeIndex) -> None:
+        self._index, self._time_index = index, time_index
+
     def rebuild_indexes(self, reason: str) -> tuple[OffsetIndex, TimeIndex]:
         """Rebuild the segment's offset index and time index from its batch headers, and return
         them.
@@ -249,12 +252,12 @@ class Segment:
             self._index = None
             self._time_index = None
 
-    def write_indexes(self) -> list[str]:
+    def write_indexes(self, *, trim: bool = True) -> list[str]:
         """Write the segment's index files, and trim preallocated space from its `.log` file.
 
-        Return the paths of the offset index and the time index.
+        Pass `trim=False` if the segment stays active. Return the paths of the two indexes.
         """
-        if self._file is not None:
+        if trim and self._file is not None:
             self._file.trim()
         index, time_index = self.index, self.time_index
         self.load_timestamps()

@@ -15,6 +15,7 @@ from minikafka.server.log.segment_files import TRANSACTION_INDEX_SUFFIX, Segment
 
 _ENTRY = Struct(">hqqqq")
 _VERSION = 0
+ENTRY_BYTES = _ENTRY.size
 
 
 class AbortedTransaction(NamedTuple):

@@ -4,9 +4,11 @@ import asyncio
 from errno import EIO
 
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import in_slices
 from minikafka.server.log.checkpoints import LEADER_EPOCHS, PARTITION_METADATA, encode_leader_epochs
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.log_state import LogState
+from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.segment_files import LOG_SUFFIX
 from minikafka.server.log.segments import LogSegments
 
@@ -27,13 +29,23 @@ class UnflushedFiles:
         "_log",
         "_paths",
         "_segments",
+        "_snapshots",
+        "is_closed",
         "is_directory_new",
     )
 
-    def __init__(self, disk: Disk, directory: str, segments: LogSegments, log: LogState) -> None:
+    def __init__(
+        self,
+        disk: Disk,
+        directory: str,
+        segments: LogSegments,
+        snapshots: ProducerSnapshots,
+        log: LogState,
+    ) -> None:
         self._disk = disk
         self._directory = directory
         self._segments = segments
+        self._snapshots = snapshots
         self._log = log
         self._paths: list[str] = []
         # These are the paths whose fsync is in progress.
@@ -43,6 +55,7 @@ class UnflushedFiles:
         # succeed.
         self._failure: OSError | None = None
         self.is_directory_new = False
+        self.is_closed = False
 
     def add(self, *paths: str) -> None:
         self._paths += paths
@@ -69,7 +82,7 @@ class UnflushedFiles:
         if self._lock is None:
             self._lock = asyncio.Lock()
         async with self._lock:
-            while (
+            while not self.is_closed and (
                 log.recovery_point < min(wanted, log.log_end_offset)
                 or self._paths
                 or self._being_flushed
@@ -91,6 +104,10 @@ class UnflushedFiles:
         end_offset, truncations = log.log_end_offset, segments.truncation_count
         # Keep the paths until the fsync ends, so that a close or a cancellation cannot lose them.
         paths = self._being_flushed = (*self._being_flushed, *self._take_paths())
+        if self._snapshots.has_unfinished:
+            await in_slices(self._snapshots.finish())
+            if self.is_closed:
+                return
         try:
             for segment in unflushed:
                 if segment in segments.all:

@@ -14,6 +14,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
+from minikafka.runtime.slices import in_slices
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.metadata.directory_ids import is_real_directory
 from minikafka.server.raft_runtime.storage import Storage, StorageError, format_directory
@@ -72,6 +73,7 @@ class LogDirectories:
         self._metadata_directory = ""
         self._directories: list[LogDirectory] = []
         self._unformatted: dict[str, MetaProperties] = {}
+        self._loading: ReplicaManager | None = None
         self._replicas: ReplicaManager | None = None
         self._maintenance: Maintenance | None = None
         self._cleaner: LogCleaner | None = None
@@ -133,14 +135,12 @@ class LogDirectories:
                 format_directory(self._disk, path, meta)
                 self._open(path, meta.cluster_id)
 
-    def load(self, image: MetadataImage) -> ReplicaManager:
-        """Open the logs of the replicas that are assigned to this broker, start the task that
-        flushes them to disk, and return the replica manager.
-
-        Raises `StorageError` if the directory of the metadata log has failed.
+    async def recover(self, image: MetadataImage) -> None:
+        """Open and recover the existing logs in time slices, so that the node keeps taking part in
+        the metadata quorum.
         """
         self._open_new(image)
-        replicas = ReplicaManager(
+        self._loading = ReplicaManager(
             settings=self._settings,
             image=image,
             directories=self._directories,
@@ -149,6 +149,16 @@ class LogDirectories:
             random=self._random,
             on_offline=self._directory_offline,
         )
+        await in_slices(self._loading.recover_logs())
+
+    def load(self) -> ReplicaManager:
+        """Start the replicas that are assigned to this broker, start the task that flushes their
+        logs to disk, and return the replica manager.
+
+        Raises `StorageError` if the directory of the metadata log has failed.
+        """
+        replicas, self._loading = self._loading, None
+        assert replicas is not None, "the logs must be recovered before the replicas start"
         replicas.load()
         online = [directory.path for directory in replicas.log_manager.online_directories]
         if self._metadata_directory in set(self._settings.log_dirs).difference(online):

@@ -136,8 +136,8 @@ class BrokerServer:
         quorum.on_leader_change(lambda leader_id, epoch: lifecycle.send_heartbeat_now())
         self._status.enter(Phase.REGISTERING)
         await unless_failed(failed, self._register())
-        self._status.enter(Phase.RECOVERING)
-        replicas = self._logs.load(quorum.image)
+        await unless_failed(failed, self._recover())
+        replicas = self._logs.load()
         quorum.on_publish(self._log_changes)
         quorum.on_publish(replicas.publish)
         self._dynamic_config.follow(self._limit_connections)
@@ -188,6 +188,10 @@ class BrokerServer:
                 # node, as soon as it has fetched the metadata.
                 await self._quorum.has_joined.wait()
             raise
+
+    async def _recover(self) -> None:
+        self._status.enter(Phase.RECOVERING)
+        await self._logs.recover(self._quorum.image)
 
     def _start_assignments(self, services: BrokerServices) -> None:
         assignments = AssignmentsManager(

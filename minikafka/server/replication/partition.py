@@ -352,6 +352,8 @@ class Partition:
         if end <= self.high_watermark:
             return False
         self.high_watermark = end
+        if log.producers.transactions.ended:
+            log.producers.transactions.forget_ended_below(end)
         return True
 
     def follow_high_watermark(self, leader_high_watermark: int) -> bool:
@@ -364,6 +366,7 @@ class Partition:
         if reached <= self.high_watermark:
             return False
         self.high_watermark = reached
+        self.log.producers.transactions.forget_ended_below(reached)
         return True
 
     def last_stable_offset(self) -> int:

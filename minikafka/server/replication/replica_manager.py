@@ -18,6 +18,7 @@ from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.clock import WallClock
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import UnusableNameError, is_shortage
 from minikafka.server.log.partition_log import PartitionLog
@@ -68,6 +69,8 @@ class ReplicaManager:
         self._node_id = settings.node_id
         self._image = image
         self._configs = TopicConfigs(settings, image)
+        # This is the metadata offset at which `recover_logs` began.
+        self._recovered_at_offset: int | None = None
         self._purgatory = purgatory
         self._on_offline = on_offline
         self._by_name: dict[tuple[str, int], Partition] = {}
@@ -181,15 +184,28 @@ class ReplicaManager:
 
     # -- following the metadata ---------------------------------------------------------------
 
-    def load(self) -> None:
-        """Open the logs of all partitions assigned to this broker. Call this before serving
-        requests.
+    def recover_logs(self) -> Steps[None]:
+        """Open the existing logs, and recover them after a crash. The metadata may change between
+        the steps.
 
         Directories of partitions that are not assigned to this broker are marked as stray. Raises
         `LogDirectoryError` for an unexpected subdirectory, `OSError` if a log directory cannot be
         scanned, and `CorruptLogError` for a corrupt log.
         """
-        self.log_manager.scan(self._image)
+        self._recovered_at_offset = self._image.offset
+        yield from self.log_manager.load(self._image, self._configs)
+
+    def load(self) -> None:
+        """Start all replicas that are assigned to this broker. Call this before serving requests,
+        and pass each later metadata change to `publish`.
+
+        This first runs `recover_logs` if the caller has not, and raises the same exceptions.
+        """
+        if self._recovered_at_offset is None:
+            run_to_completion(self.recover_logs())
+        if self._recovered_at_offset != self._image.offset:
+            self._configs.clear()
+        self.log_manager.finish_loading(self._image, self._configs)
         for topic, index, partition in self._image.partitions():
             if self._node_id in partition.replicas:
                 self._start_replica(topic.name, index)
@@ -252,7 +268,8 @@ class ReplicaManager:
         self._by_id[topic.topic_id.int, index] = partition
         self._offline.pop(key, None)
         self._unusable_names.forget(key)
-        self._apply_role(partition, image)
+        partition.apply(image, loop_time_ms())
+        self._role_changed(partition)
         for started in self.on_started:
             started(partition)
 
@@ -264,12 +281,9 @@ class ReplicaManager:
         if partition is None:
             self._new.waiting[topic.name, index] = None
             return
-        self._apply_role(partition, image)
-        self._purgatory.changed(partition)
-
-    def _apply_role(self, partition: Partition, image: PartitionImage) -> None:
         partition.apply(image, loop_time_ms())
         self._role_changed(partition)
+        self._purgatory.changed(partition)
 
     def _role_changed(self, partition: Partition) -> None:
         self.follower_fetch_waits.role_changed(partition)

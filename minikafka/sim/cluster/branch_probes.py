@@ -13,14 +13,17 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.controller_runtime.liveness import BrokerLiveness
 from minikafka.server.coordinators.runtime import coordinator_loader
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.log import partition_log, recovery, resumption, snapshotter
+from minikafka.server.log.producers import snapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading import LogReader
-from minikafka.server.log.recovery import SegmentRecovery
+from minikafka.server.log.segment import Segment
 from minikafka.server.raft_core.vote_handler import VoteHandler
 from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.manager import RaftManager
 from minikafka.server.replication import reading
 from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.storage import maintenance
 from minikafka.server.replication.storage.full_directories import FullDirectories
 from minikafka_client.consumer.nearest import NearestReplicas
 
@@ -52,10 +55,6 @@ def _is_something(outcome: Any) -> bool:
     return outcome is not None
 
 
-def _has_fault(outcome: Any) -> bool:
-    return isinstance(outcome, tuple) and outcome[1] is not None
-
-
 _PROBES: Final = (
     _Probe("pre-vote refused", VoteHandler, "_would_grant_vote", ends=lambda granted: not granted),
     _Probe("metadata snapshot written", RaftLog, "snapshot_written"),
@@ -77,7 +76,21 @@ _PROBES: Final = (
     _Probe("out of range", LogReader, "read", ends=_refused_with(ErrorCode.OFFSET_OUT_OF_RANGE)),
     _Probe("duplicate answered from the window", ProducerStates, "check", ends=_is_something),
     _Probe("coordinator loading", CoordinatorContext, "write", begins=_is_loading),
-    _Probe("torn log cut at the start", SegmentRecovery, "run", ends=_has_fault),
+    _Probe("torn log cut at the start", Segment, "truncate_file"),
+    _Probe(
+        "log snapshot taken",
+        snapshotter.Snapshotter,
+        "take",
+        begins=lambda owner: resumption.is_resumable(owner._segments.active),
+    ),
+    _Probe(
+        "producer snapshot written in steps",
+        snapshots.ProducerSnapshots,
+        "finish",
+        begins=lambda owner: owner.has_unfinished,
+    ),
+    _Probe("recovery resumed at a snapshot", recovery, "restore_transaction_index"),
+    _Probe("producer state rebuilt for a truncation", partition_log, "rebuild_producers"),
     _Probe("disk full", FullDirectories, "add"),
     _Probe("consumer sent to a follower", NearestReplicas, "advise"),
 )
@@ -96,6 +109,25 @@ def loading_in_chunks(size_bytes: int) -> Iterator[None]:
         yield
     finally:
         coordinator_loader._PIECE_BYTES = usual
+
+
+@contextmanager
+def frequent_snapshots() -> Iterator[None]:
+    """Make brokers treat the short simulated logs like large ones inside the `with` block.
+
+    They take a snapshot every few batches, write it in steps, and resume there after a crash.
+    """
+    with ExitStack() as stack:
+        for module, name, value in (
+            (resumption, "MIN_SEGMENT_BYTES", 1),
+            (snapshotter, "DUE_BATCH_COUNT", 2),
+            (snapshots, "PRODUCERS_PER_STEP", 2),
+            (maintenance, "MAX_BACKLOG_BATCHES", 0),
+            (maintenance, "BACKLOG_CHECK_MS", 300),
+        ):
+            stack.callback(setattr, module, name, getattr(module, name))
+            setattr(module, name, value)
+        yield
 
 
 @contextmanager

@@ -3,13 +3,17 @@
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from typing import Any, Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.controller_runtime.quorum_controller import ACTIVATE_TASK
-from minikafka.sim.cluster.branch_probes import count_branches, loading_in_chunks
+from minikafka.sim.cluster.branch_probes import (
+    count_branches,
+    frequent_snapshots,
+    loading_in_chunks,
+)
 from minikafka.sim.cluster.coordinator_checker import watch_refused_writes
 from minikafka.sim.cluster.fault_injector import FaultInjector
 from minikafka.sim.cluster.findings import BRANCHES, Findings
@@ -158,6 +162,7 @@ class SimCluster:
             with (
                 count_branches(findings.reach),
                 loading_in_chunks(self.parameters.load_bytes),
+                frequent_snapshots() if self.parameters.frequent_snapshots else nullcontext(),
                 watch_refused_writes(findings),
                 report_logged_exceptions(partial(findings.violate, NO_EXCEPTION)),
             ):

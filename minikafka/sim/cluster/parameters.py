@@ -82,6 +82,7 @@ class ClusterParameters(NamedTuple):
     Attributes:
         rates: The speeds of the nodes' clocks.
         load_bytes: How much of its log a coordinator loads at a time.
+        frequent_snapshots: Whether brokers snapshot even the shortest logs, several times a second.
         racks: Whether consumers may fetch from followers.
         refusals: The number of faults during which coordinator writes are rejected.
         users: The users that can authenticate on an additional SASL listener.
@@ -101,6 +102,7 @@ class ClusterParameters(NamedTuple):
     faults_for_s: float = 0.0
     longest_fault_s: float = 12.0
     load_bytes: int = 64 << 10
+    frequent_snapshots: bool = False
     racks: bool = False
     refusals: int = 0
     users: tuple[str, ...] = ()
@@ -156,6 +158,7 @@ def random_parameters(
         load_bytes=1 if random() < 0.5 else 64 << 10,
         racks=random() < _RACKS_SHARE,
         refusals=int(random() * 4) if _DRAWN_SEPARATELY in faults else 0,
+        frequent_snapshots=random() < 0.5,
     )
 
 

@@ -21,7 +21,8 @@ async def main() -> None:
     began = time.monotonic()
     cases = checks = 0
     for seed in range(arguments.seed, arguments.seed + arguments.scenarios):
-        ran, promises = await every_crash(seed, scenario(seed), every_append=seed % 2 == 0)
+        steps = scenario(seed, snapshots=seed % 3 == 0)
+        ran, promises = await every_crash(seed, steps, every_append=seed % 2 == 0)
         cases, checks = cases + ran, checks + promises
     sys.stdout.write(
         f"{arguments.scenarios} scenarios, {cases} crashes, {checks} durability checks"

@@ -200,6 +200,7 @@ class World:
                 max(starts, default=-1) < log.log_end_offset, "a truncated leader epoch remains"
             )
         self._read_back()
+        check_derived(log, stored(log))
         await self._lead(0, 0)
 
     async def _restart_at(self, first: int, second: int) -> None:
@@ -238,6 +239,12 @@ class World:
     async def _checkpoint(self, first: int, second: int) -> None:
         await self.directory.checkpoints.write_recovery_points()
         await self.directory.checkpoints.write_log_start_offsets()
+
+    async def _snapshot(self, first: int, second: int) -> None:
+        await self.log.snapshotter.take()
+        self._promise()
+        if first % 4:
+            await self.directory.checkpoints.write_recovery_points()
 
     async def _stop(self, first: int, second: int) -> None:
         await self.directory.close(clean=True)

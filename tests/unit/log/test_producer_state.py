@@ -7,6 +7,7 @@ import pytest
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import CONTROL_BIT, TRANSACTIONAL_BIT, BatchHeader
 from minikafka.records.control import EndTransactionMarker
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.producers.snapshots import decode_snapshot, encode_snapshot
 from minikafka.server.log.producers.state import DuplicateBatch, ProducerStates
 from minikafka.server.log.producers.verification_state import VerificationState
@@ -176,8 +177,9 @@ def test_idle_producers_expire_unless_in_a_transaction() -> None:
     feed.send(header(0, producer=1, ts=1000))
     feed.send(header(0, producer=2, ts=1500))
     feed.send(header(0, producer=3, ts=1000, flags=TRANSACTIONAL_BIT))
-    assert feed.states.expire(1999) == 0
-    assert feed.states.expire(2000) == 1
+    run_to_completion(feed.states.expire(1999))
+    assert len(feed.states) == 3
+    run_to_completion(feed.states.expire(2000))
     assert sorted(feed.states.entries) == [2, 3]
 
 
@@ -191,7 +193,7 @@ def test_a_snapshot_keeps_the_last_batch_and_the_open_transaction() -> None:
     data = encode_snapshot(feed.states.entries.values())
     assert len(data) == 10 + 2 * 46
     loaded = ProducerStates(1000)
-    loaded.load(decode_snapshot(data), 500)
+    run_to_completion(loaded.load(decode_snapshot(data), 500))
     assert loaded.check(header(12, 3)) == DuplicateBatch(112, 12)
     with pytest.raises(KafkaError):
         loaded.check(header(9, 3))
@@ -199,7 +201,7 @@ def test_a_snapshot_keeps_the_last_batch_and_the_open_transaction() -> None:
     assert loaded.transactions.first_offset(117) == 115
     assert loaded.entries[4].batches[0].first_sequence == MAX
     late = ProducerStates(1000)
-    late.load(decode_snapshot(data), 5000)
+    run_to_completion(late.load(decode_snapshot(data), 5000))
     assert sorted(late.entries) == [4]
 
 

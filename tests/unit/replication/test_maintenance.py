@@ -209,3 +209,18 @@ async def test_retention_deletes_in_steps_and_logs_the_reason(
         f"many-0: deleted offsets 0 to {count - 1} ({count} segments) because "
         "they are older than retention.ms=604800000"
     ]
+
+
+@pytest.mark.parametrize(("limit", "wait_ms"), [(100_000, 60_000), (1000, 4_000)])
+async def test_busy_logs_are_snapshotted_in_the_background(
+    aging: Aging, monkeypatch: pytest.MonkeyPatch, limit: int, wait_ms: int
+) -> None:
+    monkeypatch.setattr(maintenance, "MAX_BACKLOG_BATCHES", limit)
+    for topic, count in (("busy", 1100), ("quiet", 900)):
+        aging.broker.create(topic)
+        for _ in range(count):
+            aging.append(topic)
+    await aging.pass_by(wait_ms)
+    await aging.broker.restart(clean=False)
+    replayed = {each.topic: each.log.snapshotter.batch_count for each in aging.broker.replicas}
+    assert replayed == {"busy": 0, "quiet": 900}

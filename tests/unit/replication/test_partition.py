@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from unit.log.making import NOW_MS, batch, open_log
+from unit.log.making import NOW_MS, batch, marker, open_log
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
@@ -186,3 +186,18 @@ def test_divergence_is_found_by_epoch_and_offset(make: Any) -> None:
     partition.delete_records(4)
     assert refusal(diverging_epoch, partition, 3, 4) == ErrorCode.OFFSET_OUT_OF_RANGE
     assert diverging_epoch(partition, 4, 4) is None
+
+
+@pytest.mark.parametrize("leader", [1, 2], ids=["leader", "follower"])
+def test_transactions_below_the_high_watermark_are_forgotten(make: Any, leader: int) -> None:
+    partition = make(leader=leader, isr=[1, 2])
+    for sequence in range(10):
+        data = batch(producer=(7, 0, sequence), transactional=True)
+        for made in (data, marker(7, 0, committed=True)):
+            partition.log.append(made, read_header(made), 4, NOW_MS)
+    if partition.is_leader:
+        partition.follower_fetched(2, 19)
+    else:
+        partition.follow_high_watermark(19)
+    assert len(partition.log.producers.transactions.ended) == 1
+    assert partition.last_stable_offset() == 18

@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from minikafka.runtime.disk import DataFile, Disk
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.damage.scan import WholeBatch, scan_for_damage
 
 CUT_SUFFIX: Final = ".cut"
@@ -40,9 +41,9 @@ class CutBytes(NamedTuple):
         return f"{self.record_count} readable records at {offsets}"
 
 
-def examine_cut(file: DataFile, position: int, base_offset: int) -> CutBytes:
+def examine_cut(file: DataFile, position: int, base_offset: int) -> Steps[CutBytes]:
     """Summarize a segment file from `position` on, ignoring trailing zeros from preallocation."""
-    found = CutBytes(_written_end(file, position))
+    found = CutBytes((yield from _written_end(file, position)))
     for part in scan_for_damage(file.pread, position, found.end, base_offset):
         if isinstance(part, WholeBatch):
             header = part.header
@@ -51,10 +52,11 @@ def examine_cut(file: DataFile, position: int, base_offset: int) -> CutBytes:
             found = CutBytes(found.end, count, first_offset, header.last_offset, is_torn=False)
         elif not part.is_torn:
             found = found._replace(is_torn=False)
+        yield
     return found
 
 
-def _written_end(file: DataFile, position: int) -> int:
+def _written_end(file: DataFile, position: int) -> Steps[int]:
     """Return the position in a segment file, at or after `position`, from which the file holds only
     preallocated zeros.
 
@@ -66,9 +68,12 @@ def _written_end(file: DataFile, position: int) -> int:
         chunk = file.pread(_COPY_BYTES, start)
         return chunk.count(0) == len(chunk)
 
-    if not is_blank(max(position, file.size - _COPY_BYTES)):
-        return file.size
-    return next(filter(is_blank, range(position, file.size, _COPY_BYTES)), file.size)
+    if is_blank(max(position, file.size - _COPY_BYTES)):
+        for start in range(position, file.size, _COPY_BYTES):
+            if is_blank(start):
+                return start
+            yield
+    return file.size
 
 
 class CutFiles:
@@ -88,7 +93,7 @@ class CutFiles:
         self._disk.rename(source, path)
         return path
 
-    def keep_bytes(self, source: DataFile, start: int, end: int, offset: int) -> str:
+    def keep_bytes(self, source: DataFile, start: int, end: int, offset: int) -> Steps[str]:
         """Copy part of a segment to a `.cut` file, flush the file, and return its path.
 
         If the copy fails with `OSError`, the partial file is removed.
@@ -98,6 +103,7 @@ class CutFiles:
         try:
             for position in range(start, end, _COPY_BYTES):
                 copy.append([source.pread(min(_COPY_BYTES, end - position), position)])
+                yield
         except OSError:
             self._disk.unlink(path)
             raise

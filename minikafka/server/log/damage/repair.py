@@ -19,6 +19,7 @@ from minikafka.records.batch import (
 )
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.compaction.batch_filter import empty_batch
 from minikafka.server.log.damage.cut_files import CutFiles
 from minikafka.server.log.damage.scan import Damage, WholeBatch, scan_for_damage
@@ -176,7 +177,8 @@ class LogRepair:
             try:
                 for loss in own:
                     start, end = loss.damage.position, loss.damage.position + loss.damage.size
-                    kept.append(cut_files.keep_bytes(segment.file, start, end, loss.first_offset))
+                    copying = cut_files.keep_bytes(segment.file, start, end, loss.first_offset)
+                    kept.append(run_to_completion(copying))
                 self._rewrite(segment, own)
             finally:
                 segment.close()

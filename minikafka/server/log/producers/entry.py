@@ -1,5 +1,6 @@
 """The state of one producer in a partition: its epoch, recent batches and open transaction."""
 
+from copy import copy
 from dataclasses import dataclass
 
 NO_SEQUENCE = -1
@@ -61,6 +62,11 @@ class ProducerState:
     def last_offset(self) -> int:
         """The offset of the producer's last data record in this epoch, or -1 if there is none."""
         return self.batches[-1].last_offset if self.batches else NO_OFFSET
+
+    def copy(self) -> "ProducerState":
+        clone = copy(self)
+        clone.batches = self.batches.copy()
+        return clone
 
     def enter_epoch(self, epoch: int) -> None:
         """Set the producer's epoch. If the epoch changes, clear the cached batches, because

@@ -9,6 +9,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 
 from minikafka.records.batch import CONTROL_BIT
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.markers import read_marker
 from minikafka.server.log.producers.entry import CachedBatch, ProducerState
@@ -18,6 +19,8 @@ from minikafka.server.log.segment import Segment
 from minikafka.server.log.segments import index_of_segment
 
 _LOG = logging.getLogger("minikafka.log")
+
+BATCHES_PER_STEP = 100
 
 _INDEX_ENTRIES_BACK = 64
 """The number of index entries to search backwards for a producer's earlier batches.
@@ -34,35 +37,66 @@ def rebuild_producers(
     log_start_offset: int,
     end_offset: int,
     wall_ms: int,
-) -> None:
-    """Restore `producers` to the state at `end_offset`.
+) -> Steps[int]:
+    """Restore `producers` to the state at `end_offset`, and return the number of replayed batches.
 
     Load the newest snapshot and then replay the batch headers after it. Unreadable parts of the log
     are skipped with an error in the broker's log. A client that fetches them gets an error too.
+    The segments must not change between the steps.
     """
-    found = snapshots.load(producers, end_offset, wall_ms)
-    start = log_start_offset if found is None else max(found, log_start_offset)
+    found = yield from snapshots.restore(producers, end_offset, wall_ms)
+    # Records below the log start offset can still end a transaction that is open in the snapshot.
+    start = log_start_offset if found is None else found
+    batch_count = 0
     for segment in segments[max(0, index_of_segment(segments, start)) :]:
         if start >= end_offset or segment.base_offset >= end_offset:
             break
         if segment.size:
             try:
-                _replay(segment, producers, start, end_offset)
+                batch_count += yield from _replay(segment, producers, start, end_offset)
             except CorruptLogError as fault:
                 _LOG.error(
                     "skipping a corrupt part of the log while rebuilding the producer state: %s",
                     fault,
                 )
+            yield
+    return batch_count
 
 
-def _replay(segment: Segment, producers: ProducerStates, start: int, end_offset: int) -> None:
-    for position, header in segment.headers(segment.find(start)[0]):
+def _replay(segment: Segment, producers: ProducerStates, start: int, end_offset: int) -> Steps[int]:
+    count = 0
+    for position, header in segment.headers((yield from _position_of(segment, start))):
         if header.base_offset >= end_offset:
-            return
+            break
         if header.producer_id >= 0 and header.last_offset >= start:
             is_control = header.attributes & CONTROL_BIT
             batch = segment.file.pread(header.size_bytes, position) if is_control else b""
             producers.update(header, header.base_offset, read_marker(header, batch))
+        count += 1
+        if not count % BATCHES_PER_STEP:
+            producers.transactions.forget_all_but_recent()
+            yield
+    return count
+
+
+def has_producer_batches(segments: Sequence[Segment], offset: int) -> Steps[bool]:
+    """Return whether any batch from `offset` on has a producer id, or is unreadable."""
+    try:
+        for segment in segments[max(0, index_of_segment(segments, offset)) :]:
+            for _, header in segment.headers((yield from _position_of(segment, offset))):
+                if header.producer_id >= 0:
+                    return True
+                yield
+    except CorruptLogError:
+        return True
+    return False
+
+
+def _position_of(segment: Segment, offset: int) -> Steps[int]:
+    if offset <= segment.base_offset:
+        return 0
+    yield
+    return segment.find(offset)[0]
 
 
 def earlier_batches(segments: Sequence[Segment], producer: ProducerState) -> list[CachedBatch]:

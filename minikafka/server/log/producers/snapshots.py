@@ -1,7 +1,7 @@
 """Reads and writes `.snapshot` files, which store the producer state at an offset.
 
-A snapshot is written at each segment roll and at a clean shutdown, in Kafka's ProducerSnapshot
-format:
+A snapshot is written at each segment roll, at a clean shutdown and in the background (see
+`snapshotter`), in Kafka's ProducerSnapshot format:
 
     int16 version 1 · uint32 CRC-32C of all that follows · int32 count · count × 46 bytes:
     int64 producer id · int16 epoch · int32 last sequence · int64 last offset · int32 offset delta
@@ -9,18 +9,20 @@ format:
 
 Only each producer's last data batch is stored. The `recovery` module finds earlier batches in the
 log. The file name is the first offset that the snapshot does not cover. The log keeps the snapshot
-at each segment's base offset, and the newest snapshot.
+at each segment's base offset, and the newest one or two.
 """
 
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from itertools import starmap
 from struct import Struct
 from struct import error as StructError
 
 from minikafka.records.crc import crc32c
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.producers.entry import NO_OFFSET, NO_SEQUENCE, CachedBatch, ProducerState
-from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.producers.state import PRODUCERS_PER_STEP, ProducerStates
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -35,29 +37,38 @@ SUFFIX = ".snapshot"
 
 def encode_snapshot(entries: Iterable[ProducerState]) -> bytes:
     """Encode the given producer states as the contents of a snapshot file."""
-    parts = []
-    for entry in entries:
+    return run_to_completion(_encode(entries))
+
+
+def _encode(entries: Iterable[ProducerState]) -> Steps[bytes]:
+    body, count = bytearray(_COUNT.size), 0
+    for count, entry in enumerate(entries, 1):
         if entry.batches:
             last = entry.batches[-1]
             batch = (last.last_sequence, last.last_offset, last.offset_delta)
         else:
             batch = (NO_SEQUENCE, NO_OFFSET, 0)
-        parts.append(
-            _ENTRY.pack(
-                entry.producer_id,
-                entry.epoch,
-                *batch,
-                entry.last_timestamp,
-                entry.coordinator_epoch,
-                entry.transaction_first_offset,
-            )
+        body += _ENTRY.pack(
+            entry.producer_id,
+            entry.epoch,
+            *batch,
+            entry.last_timestamp,
+            entry.coordinator_epoch,
+            entry.transaction_first_offset,
         )
-    body = _COUNT.pack(len(parts)) + b"".join(parts)
+        if not count % PRODUCERS_PER_STEP:
+            yield
+    _COUNT.pack_into(body, 0, count)
     return _PREFIX.pack(_VERSION, crc32c(body)) + body
 
 
 def decode_snapshot(data: bytes) -> list[ProducerState]:
     """Decode the producer states in a snapshot file. Raises `ValueError` if the file is corrupt."""
+    return list(_decode(data))
+
+
+def _decode(data: bytes) -> Iterator[ProducerState]:
+    """Check a snapshot file now, and return an iterator that decodes its producer states."""
     try:
         version, crc = _PREFIX.unpack_from(data)
         (count,) = _COUNT.unpack_from(data, _PREFIX.size)
@@ -72,7 +83,7 @@ def decode_snapshot(data: bytes) -> list[ProducerState]:
         raise ValueError(
             f"the snapshot has {len(data)} bytes, which is the wrong size for {count} producers"
         )
-    return [_entry(*fields) for fields in _ENTRY.iter_unpack(body[_COUNT.size :])]
+    return starmap(_entry, _ENTRY.iter_unpack(body[_COUNT.size :]))
 
 
 def _entry(
@@ -101,28 +112,74 @@ def _entry(
 class ProducerSnapshots:
     """The producer snapshot files of one log. `offsets` lists their offsets in ascending order."""
 
-    __slots__ = ("_directory", "_disk", "offsets")
+    __slots__ = ("_directory", "_disk", "_unfinished", "offsets")
 
     def __init__(self, disk: Disk, directory: str, offsets: Iterable[int] = ()) -> None:
         self._disk = disk
         self._directory = directory
         self.offsets = sorted(offsets)
+        # Maps the offset of each snapshot that `begin` could not complete to the remaining work.
+        self._unfinished: dict[int, Steps[None]] = {}
 
     def path(self, offset: int) -> str:
         return f"{self._directory}/{offset:020d}{SUFFIX}"
 
-    def write(self, offset: int, producers: ProducerStates) -> str:
-        """Write a producer state snapshot file for `offset` and return its path. The file is not
-        flushed.
+    def write(self, offset: int, producers: ProducerStates) -> Steps[None]:
+        """Write the snapshot file for `offset`, with the state that `producers` has at the first
+        step. The file is not flushed.
         """
-        path = self.path(offset)
-        self._disk.replace(path, encode_snapshot(producers.entries.values()))
+        with producers.frozen() as entries:
+            data = yield from _encode(entries)
+        self._disk.replace(self.path(offset), data)
         if offset not in self.offsets:
             self.offsets.append(offset)
             self.offsets.sort()
-        return path
 
-    def load(self, producers: ProducerStates, limit: int, wall_ms: int) -> int | None:
+    def begin(self, offset: int, producers: ProducerStates) -> str:
+        """Start writing a snapshot of the current state, and return its path.
+
+        A snapshot of fewer than `PRODUCERS_PER_STEP` producers is written immediately. A larger one
+        is completed by `finish`.
+        """
+        if offset not in self._unfinished:
+            if len(self._unfinished) > 1:
+                # Segments roll faster than their snapshots are written. Skipping a snapshot bounds
+                # the memory, and only makes a replay start at the previous one.
+                self._unfinished.popitem()[1].close()
+            self._unfinished[offset] = self.write(offset, producers)
+            self._step(offset)
+        return self.path(offset)
+
+    @property
+    def has_unfinished(self) -> bool:
+        return bool(self._unfinished)
+
+    def finish(self) -> Steps[None]:
+        """Complete the snapshots that have been started so far."""
+        for offset in list(self._unfinished):
+            while offset in self._unfinished:
+                self._step(offset)
+                yield
+
+    def _step(self, offset: int) -> None:
+        try:
+            next(self._unfinished[offset])
+        except StopIteration:
+            del self._unfinished[offset]
+        except OSError:
+            del self._unfinished[offset]
+            raise
+
+    def cancel_above(self, offset: int) -> None:
+        """Give up the unfinished snapshots above `offset`."""
+        for found in [found for found in self._unfinished if found > offset]:
+            self._unfinished.pop(found).close()
+
+    def newest(self, limit: int) -> int:
+        """Return the offset of the newest snapshot at or below `limit`, or -1 if there is none."""
+        return max((offset for offset in self.offsets if offset <= limit), default=-1)
+
+    def restore(self, producers: ProducerStates, limit: int, wall_ms: int) -> Steps[int | None]:
         """Load the newest valid producer state snapshot at or below the offset `limit` into
         `producers`, and return its offset.
 
@@ -132,12 +189,12 @@ class ProducerSnapshots:
         for offset in [offset for offset in reversed(self.offsets) if offset <= limit]:
             path = self.path(offset)
             try:
-                entries = decode_snapshot(self._disk.read_bytes(path))
+                entries = _decode(self._disk.read_bytes(path))
             except ValueError as damage:
                 _LOG.warning("%s: removed a damaged producer snapshot: %s", path, damage)
                 self._remove(offset)
                 continue
-            producers.load(entries, wall_ms)
+            yield from producers.load(entries, wall_ms)
             return offset
         producers.clear()
         return None
@@ -146,14 +203,15 @@ class ProducerSnapshots:
         """Delete the producer state snapshots above `offset`, because they describe batches that
         were truncated.
         """
+        self.cancel_above(offset)
         for found in [found for found in self.offsets if found > offset]:
             self._remove(found)
 
-    def keep_only(self, segment_bases: Iterable[int]) -> None:
-        """Delete all producer state snapshots except the newest and those at a segment's base
-        offset.
+    def keep_only(self, segment_bases: Iterable[int], newest_count: int) -> None:
+        """Delete all producer state snapshots except the `newest_count` newest and those at a
+        segment's base offset.
         """
-        wanted = {*segment_bases, *self.offsets[-1:]}
+        wanted = {*segment_bases, *self.offsets[-newest_count:]}
         for found in [found for found in self.offsets if found not in wanted]:
             self._remove(found)
 

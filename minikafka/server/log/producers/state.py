@@ -12,12 +12,14 @@ restart rebuilds it from a snapshot and the later batch headers. A snapshot has 
 of each producer, so earlier batches are looked up in the log when a batch appears to be a retry.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from typing import NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import CONTROL_BIT, TRANSACTIONAL_BIT, BatchHeader, next_sequence
 from minikafka.records.control import EndTransactionMarker
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.producers.entry import NO_OFFSET, CachedBatch, ProducerState
 from minikafka.server.log.producers.unstable_transactions import (
     CompletedTransaction,
@@ -33,6 +35,8 @@ partition.
 """
 
 _MAX_SEQUENCE = 2**31 - 1
+
+PRODUCERS_PER_STEP = 1000
 
 
 class DuplicateBatch(NamedTuple):
@@ -50,7 +54,14 @@ class ProducerStates:
     batch, oldest first.
     """
 
-    __slots__ = ("_verifications", "earlier_batches", "entries", "expiration_ms", "transactions")
+    __slots__ = (
+        "_frozen",
+        "_verifications",
+        "earlier_batches",
+        "entries",
+        "expiration_ms",
+        "transactions",
+    )
 
     def __init__(self, expiration_ms: int) -> None:
         self.entries: dict[int, ProducerState] = {}
@@ -58,6 +69,8 @@ class ProducerStates:
         self.transactions = UnstableTransactions()
         self.expiration_ms = expiration_ms
         self._verifications: dict[int, VerificationState] = {}
+        # These copies of `entries` are being written to snapshots (see `frozen`).
+        self._frozen: tuple[dict[int, ProducerState], ...] = ()
 
     def __len__(self) -> int:
         return len(self.entries)
@@ -240,6 +253,8 @@ class ProducerStates:
         producer_id = header.producer_id
         if producer_id < 0:
             return None
+        if self._frozen:
+            self._copy_before_update(producer_id)
         attributes = header.attributes
         if self._verifications and attributes & TRANSACTIONAL_BIT:
             self._end_verification(header)
@@ -266,6 +281,11 @@ class ProducerStates:
             entry.transaction_first_offset = base_offset
             self.transactions.begin(base_offset, producer_id)
         return None
+
+    def _copy_before_update(self, producer_id: int) -> None:
+        entry = self.entries.get(producer_id)
+        if entry is not None and any(each.get(producer_id) is entry for each in self._frozen):
+            self.entries[producer_id] = entry.copy()
 
     def _end_verification(self, header: BatchHeader) -> None:
         state = self._verifications.get(header.producer_id)
@@ -295,7 +315,7 @@ class ProducerStates:
         self.transactions.end(completed)
         return completed
 
-    # -- expiry and loading -----------------------------------------------------------------------
+    # -- expiry and snapshots ---------------------------------------------------------------------
 
     def is_expired(self, entry: ProducerState, wall_ms: int) -> bool:
         """Return whether a producer has been idle too long and has no open transaction."""
@@ -304,33 +324,53 @@ class ProducerStates:
             and wall_ms - entry.last_timestamp >= self.expiration_ms
         )
 
-    def expire(self, wall_ms: int) -> int:
+    def expire(self, wall_ms: int) -> Steps[None]:
         """Remove the state of the producers that have been idle for `expiration_ms` and have no
-        open transaction, and return their number.
+        open transaction.
         """
-        gone = [
-            producer_id
-            for producer_id, entry in self.entries.items()
-            if self.is_expired(entry, wall_ms)
-        ]
-        for producer_id in gone:
-            del self.entries[producer_id]
-        for producer_id, state in list(self._verifications.items()):
-            if wall_ms - state.wall_ms >= self.expiration_ms:
+        for count, producer_id in enumerate([*self.entries, *self._verifications], 1):
+            entry = self.entries.get(producer_id)
+            if entry is not None and self.is_expired(entry, wall_ms):
+                del self.entries[producer_id]
+            state = self._verifications.get(producer_id)
+            if state is not None and wall_ms - state.wall_ms >= self.expiration_ms:
                 del self._verifications[producer_id]
-        return len(gone)
+            if not count % PRODUCERS_PER_STEP:
+                yield
 
-    def load(self, entries: Iterable[ProducerState], wall_ms: int) -> None:
+    @contextmanager
+    def frozen(self) -> Iterator[Iterable[ProducerState]]:
+        """Provide the current states, which appends during the `with` block do not change.
+
+        Such an append works on a copy of its producer's state.
+        """
+        entries = self.entries.copy()
+        self._frozen += (entries,)
+        try:
+            yield entries.values()
+        finally:
+            self._frozen = tuple(each for each in self._frozen if each is not entries)
+
+    def load(self, entries: Iterable[ProducerState], wall_ms: int) -> Steps[None]:
         """Replace the partition's producer state with the entries of a snapshot, skipping expired
         producers.
         """
         self.clear()
-        for entry in entries:
+        started = []
+        for count, entry in enumerate(entries, 1):
             if not self.is_expired(entry, wall_ms):
                 self.entries[entry.producer_id] = entry
-        started = [e for e in self.entries.values() if e.transaction_first_offset >= 0]
-        for entry in sorted(started, key=lambda e: e.transaction_first_offset):
-            self.transactions.begin(entry.transaction_first_offset, entry.producer_id)
+            if entry.transaction_first_offset >= 0:
+                started.append((entry.transaction_first_offset, entry.producer_id))
+            if not count % PRODUCERS_PER_STEP:
+                yield
+        for first_offset, producer_id in sorted(started):
+            self.transactions.begin(first_offset, producer_id)
+
+    def replace_with(self, other: "ProducerStates") -> None:
+        """Take over the producers and transactions of `other`, and drop pending verifications."""
+        self.entries, self.transactions = other.entries, other.transactions
+        self._verifications.clear()
 
     def clear(self) -> None:
         self.entries.clear()

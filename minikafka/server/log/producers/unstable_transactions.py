@@ -4,9 +4,12 @@ A transaction is unstable while it is open or its marker is not yet below the hi
 first offset of the oldest unstable transaction is the last stable offset (KIP-98).
 """
 
+from bisect import bisect_left
 from typing import NamedTuple
 
 from minikafka.server.log.transaction_index import AbortedTransaction
+
+_RECENT_COUNT = 100
 
 
 class CompletedTransaction(NamedTuple):
@@ -30,8 +33,9 @@ class UnstableTransactions:
     def __init__(self) -> None:
         # Maps the first offset of each open transaction to its producer id.
         self.open: dict[int, int] = {}
-        # Maps first offsets to marker offsets, until the high watermark passes the marker.
-        self.ended: dict[int, int] = {}
+        # These are (marker offset, first offset) pairs, which stay until the high watermark passes
+        # the marker. Both offsets are in ascending order.
+        self.ended: list[tuple[int, int]] = []
 
     def begin(self, first_offset: int, producer_id: int) -> None:
         self.open[first_offset] = producer_id
@@ -39,7 +43,11 @@ class UnstableTransactions:
     def end(self, transaction: CompletedTransaction) -> None:
         """Record that a transaction's commit or abort marker has been appended to the log."""
         self.open.pop(transaction.first_offset, None)
-        self.ended[transaction.first_offset] = transaction.last_offset
+        ended = self.ended
+        # A transaction that began later and ended earlier can never be the oldest unstable one.
+        while ended and ended[-1][1] > transaction.first_offset:
+            ended.pop()
+        ended.append((transaction.last_offset, transaction.first_offset))
 
     def first_offset(self, high_watermark: int) -> int | None:
         """Return the first offset of the oldest transaction that is open or whose marker is not yet
@@ -47,12 +55,11 @@ class UnstableTransactions:
 
         Return None if there is no such transaction.
         """
-        if self.ended:
-            self.ended = {
-                first: last for first, last in self.ended.items() if last >= high_watermark
-            }
+        self.forget_ended_below(high_watermark)
         firsts = [next(iter(self.open))] if self.open else []
-        return min(firsts + list(self.ended), default=None)
+        if self.ended:
+            firsts.append(self.ended[0][1])
+        return min(firsts, default=None)
 
     def aborted_entry(self, transaction: CompletedTransaction) -> AbortedTransaction:
         """Build the transaction index entry for a transaction that was just aborted.
@@ -65,9 +72,17 @@ class UnstableTransactions:
             transaction.producer_id, transaction.first_offset, transaction.last_offset, stable
         )
 
-    def forget_ended_below(self, log_start_offset: int) -> None:
-        """Drop the completed transactions whose markers are below the new log start offset."""
-        self.ended = {first: last for first, last in self.ended.items() if last >= log_start_offset}
+    def forget_ended_below(self, offset: int) -> None:
+        """Drop the completed transactions whose markers are below `offset`."""
+        del self.ended[: bisect_left(self.ended, (offset,))]
+
+    def forget_all_but_recent(self) -> None:
+        """Drop all but the newest completed transactions, to bound the memory of a long replay.
+
+        A replay does not know the high watermark. Dropping a transaction is as safe as loading a
+        producer snapshot, which has no completed transactions at all.
+        """
+        del self.ended[:-_RECENT_COUNT]
 
     def clear(self) -> None:
         self.open.clear()

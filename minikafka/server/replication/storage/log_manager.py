@@ -9,6 +9,8 @@ from minikafka.runtime.entropy import random_uuid
 from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.metadata.directory_ids import LOST, is_real_directory
 from minikafka.server.replication.storage.absent_logs import AbsentLogs
+from minikafka.server.replication.storage.loading_progress import LoadingProgress
+from minikafka.server.replication.storage.topic_configs import TopicConfigs
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -16,6 +18,7 @@ if TYPE_CHECKING:
     from uuid import UUID
 
     from minikafka.runtime.clock import WallClock
+    from minikafka.runtime.slices import Steps
     from minikafka.server.log.directory import LogDirectory
     from minikafka.server.log.partition_log import PartitionLog
     from minikafka.server.metadata.image import MetadataImage, PartitionImage, TopicImage
@@ -52,10 +55,38 @@ class LogManager:
         self.interrupted_moves: dict[tuple[str, int], LogDirectory] = {}
         # These are the requested directories for replicas that are not on this broker yet.
         self._wanted: dict[tuple[str, int], LogDirectory] = {}
+        # These are the topic ids of the logs that `load` has found.
+        self._found: dict[tuple[str, int], UUID | None] = {}
+        # `open_log` raises these errors, which `load` got when it tried to open the logs.
+        self._load_errors: dict[tuple[str, int], OSError] = {}
         self._cordoned: frozenset[str] = frozenset()
         self.absent = AbsentLogs(settings.node_id, self._online, len(settings.log_dirs))
 
-    def scan(self, image: MetadataImage) -> None:
+    def load(self, image: MetadataImage, configs: TopicConfigs) -> Steps[None]:
+        """Find and open the existing logs at startup, and recover them if necessary.
+
+        The metadata may change between the steps, so call `finish_loading` afterwards. Raises
+        `LogDirectoryError`, `CorruptLogError`, or `OSError` if a directory cannot be scanned.
+        """
+        self._scan(image)
+        settings = {topic: configs.of(topic) for topic, _ in self._directories}
+        unclean_count = sum(not directory.was_clean for directory in self._directories.values())
+        progress = LoadingProgress(self._wall_clock, len(self._directories), unclean_count)
+        for key, directory in self._directories.items():
+            opening = directory.open_log_in_steps(
+                *key,
+                settings=settings[key[0]],
+                wall_ms=self._wall_clock.now_ms(),
+                producer_expiration_ms=self.producer_expiration_ms,
+                random=self._random,
+            )
+            try:
+                yield from progress.follow(directory.log_path(*key), opening)
+            except OSError as error:
+                self._load_errors[key] = error
+        progress.finish()
+
+    def _scan(self, image: MetadataImage) -> None:
         """Find the partition logs in all online log directories at startup, and mark those that do
         not belong on this broker as stray.
 
@@ -73,12 +104,22 @@ class LogManager:
                     stray = self._superseded(image, key, directory)
                 if stray is not directory:
                     self._directories[key] = directory
+                    self._found[key] = found.topic_id
                 if stray is not None:
                     stray.set_aside(*key, random_uuid(self._random))
                     if found.topic_id is not None:
                         stray.checkpoints.forget(*key)
+
+    def finish_loading(self, image: MetadataImage, configs: TopicConfigs) -> None:
+        """Delete the logs whose replicas were removed during `load`, and find the missing logs and
+        the interrupted moves. Raises `OSError` if the disk fails.
+        """
+        found, self._found = self._found, {}
+        removed = [key for key in found if not self._is_assigned(image, *key, found[key])]
+        for key in removed:
+            self.delete_log(*key, configs.of(key[0]))
         being_moved = {key for d in self.online_directories for key in d.future_paths}
-        self.absent.find(image, self._directories, being_moved)
+        self.absent.find(image, self._directories, being_moved.difference(removed))
         for directory in self.online_directories:
             for key, path in directory.future_paths.items():
                 if key not in self.absent:
@@ -195,17 +236,23 @@ class LogManager:
         self.online_directories.remove(directory)
         for key in [key for key, found in self._directories.items() if found is directory]:
             del self._directories[key]
+            self._load_errors.pop(key, None)
             self.absent.miss(key, image)
 
     def open_log(
         self, directory: LogDirectory, topic: TopicImage, index: int, settings: TopicSettings
     ) -> PartitionLog:
-        """Open a partition's log, or create the log if it does not exist.
+        """Return a partition's log. Open or create the log unless `load` has opened it.
 
         Raises `CorruptLogError` if the log is corrupt, `UnusableNameError` if the file system
         cannot hold the name of a new log, and `OSError` if the disk fails.
         """
         key = (topic.name, index)
+        if key in self._load_errors:
+            raise self._load_errors.pop(key)
+        if (loaded := directory.logs.get(key)) is not None:
+            loaded.settings = settings
+            return loaded
         create = partial(directory.create_log, topic_id=topic.topic_id)
         log = (directory.open_log if key in self._directories else create)(
             *key,
@@ -236,6 +283,7 @@ class LogManager:
         """
         self.absent.forget((topic, index))
         self._wanted.pop((topic, index), None)
+        self._load_errors.pop((topic, index), None)
         directory = self._directories.pop((topic, index), None)
         if directory is not None:
             directory.schedule_delete(

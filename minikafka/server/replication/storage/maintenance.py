@@ -1,4 +1,4 @@
-"""Periodic work on a broker's logs: retention, checkpoints, producer expiry and file removal.
+"""Periodic work on a broker's logs: retention, snapshots, checkpoints, expiry and file removal.
 
 The work is scheduled on the `AgeClock`, so a test that advances that clock by a week immediately
 sees a week of retention. An I/O error takes the log directory offline.
@@ -15,6 +15,7 @@ from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.runtime.tasks import Scope, yield_to_loop
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
 from minikafka.server.replication.replica_manager import ReplicaManager
@@ -23,10 +24,16 @@ from minikafka.wording import counted
 
 logger = logging.getLogger("minikafka.replicas")
 
-# This interval is not configurable.
+# These intervals are not configurable.
+BACKLOG_CHECK_MS = 2_000
 PURGE_CHECK_MS = 1_000
 PARTITIONS_PER_STEP = 2_000
 SEGMENTS_PER_STEP = 50
+
+MAX_BACKLOG_BATCHES = 100_000
+"""If recovery would replay more batches than this in one log directory, the directory's logs are
+snapshotted without waiting for `log.flush.offset.checkpoint.interval.ms` (ADR 64).
+"""
 
 
 class Maintenance:
@@ -77,7 +84,7 @@ class Maintenance:
         )
         self._every_async(
             settings.log_flush_offset_checkpoint_interval_ms,
-            lambda directory: directory.checkpoints.write_recovery_points(),
+            self.checkpoint_recovery_points,
             "checkpoint recovery points",
             first_ms=first_ms,
         )
@@ -87,11 +94,12 @@ class Maintenance:
             "checkpoint log start offsets",
             first_ms=first_ms,
         )
+        self._every_async(BACKLOG_CHECK_MS, self.limit_backlog, "snapshot busy logs")
         self._every_async(PURGE_CHECK_MS, self._purge, "remove deleted files")
 
     def stop(self) -> None:
-        """Interrupt any retention or producer expiry task that is in progress, because the logs are
-        about to be closed.
+        """Interrupt any retention, snapshot or producer expiry task that is in progress, because
+        the logs are about to be closed.
         """
         self._is_stopped = True
 
@@ -141,8 +149,34 @@ class Maintenance:
         """
         wall_ms = self._wall_clock.now_ms()
         for partition in list(self._replicas):
-            partition.log.producers.expire(wall_ms)
+            yield from partition.log.producers.expire(wall_ms)
             yield
+
+    async def checkpoint_recovery_points(self, directory: LogDirectory) -> None:
+        """Snapshot the directory's logs that are due, and save the recovery points of all logs."""
+        for log in await _due_for_snapshot(directory):
+            try:
+                if self._is_open(directory, log) and log.snapshotter.is_due:
+                    await log.snapshotter.take()
+            except OSError as error:
+                if self._is_open(directory, log):  # The log was not moved or deleted meanwhile.
+                    self._replicas.directory_failed(directory, error)
+            except CorruptLogError as error:
+                logger.error("cannot take a snapshot of a corrupt log: %s", error)
+        if self._is_online(directory):
+            await directory.checkpoints.write_recovery_points()
+
+    async def limit_backlog(self, directory: LogDirectory) -> None:
+        """Checkpoint the recovery points now if a crash would leave too many batches to replay."""
+        due = await _due_for_snapshot(directory)
+        if sum(log.snapshotter.batch_count for log in due) > MAX_BACKLOG_BATCHES:
+            await self.checkpoint_recovery_points(directory)
+
+    def _is_online(self, directory: LogDirectory) -> bool:
+        return not self._is_stopped and directory in self._replicas.log_manager.online_directories
+
+    def _is_open(self, directory: LogDirectory, log: PartitionLog) -> bool:
+        return self._is_online(directory) and directory.logs.get((log.topic, log.partition)) is log
 
     async def _checkpoint_high_watermarks(self, directory: LogDirectory) -> None:
         keys, step = list(directory.logs), PARTITIONS_PER_STEP
@@ -207,3 +241,12 @@ class Maintenance:
             self._scope.spawn(over_all(), name)
 
         self._age_clock.call_later(interval_ms if first_ms is None else first_ms, run)
+
+
+async def _due_for_snapshot(directory: LogDirectory) -> list[PartitionLog]:
+    logs, due = list(directory.logs.values()), []
+    for at in range(0, len(logs), PARTITIONS_PER_STEP):
+        if at:
+            await yield_to_loop()
+        due += [log for log in logs[at : at + PARTITIONS_PER_STEP] if log.snapshotter.is_due]
+    return due

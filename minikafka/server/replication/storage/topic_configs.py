@@ -41,6 +41,10 @@ class TopicConfigs:
                     _LOG.warning("this version ignores the config %s of topic %s", key, topic)
         return found
 
+    def clear(self) -> None:
+        """Drop all cached settings, because the metadata has changed without a `publish`."""
+        self._by_topic.clear()
+
     def compacted(self) -> list[tuple[str, int]]:
         """Return the partitions of all compacted topics whose settings are in the cache."""
         topics = self._image.topics
