@@ -178,8 +178,8 @@ class LogSettings(Declared):
         60000,
         kind=INT,
         at_least=0,
-        doc="How often the broker saves the offset up to which each log has been flushed. After "
-        "a crash, log recovery starts at that offset.",
+        doc="How often the broker snapshots the logs that have grown, and saves the offset up to "
+        "which each log has been flushed. After a crash, recovery starts at the last snapshot.",
     )
     log_flush_start_offset_checkpoint_interval_ms = setting(
         "log.flush.start.offset.checkpoint.interval.ms",
