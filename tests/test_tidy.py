@@ -172,6 +172,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/protocol/source.py", rules.module_state, "_structs", _COMPILED),
     ("minikafka/records/compression.py", rules.imports, "", _OPTIONAL),
     ("minikafka/records/crc.py", rules.imports, "crc32c", _OPTIONAL),
+    ("minikafka/runtime/open_files.py", rules.imports, "Writeback", "once a log has grown"),
     ("minikafka/runtime/preallocation.py", rules.imports, "ctypes", "once a log is large"),
     ("minikafka/runtime/page_cache.py", rules.imports, "inside", _NOT_AT_START),
     ("minikafka/*disk.py", rules.sizes, "Disk has", "it implements all of Disk"),

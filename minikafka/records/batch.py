@@ -201,6 +201,25 @@ def rewrite_crc(batch: bytearray | memoryview) -> None:
     UINT32.pack_into(batch, CRC_AT, crc32c(memoryview(batch)[ATTRIBUTES_AT:]))
 
 
+def in_groups(buffer: Buffer, batch_count: int) -> Iterator[Buffer]:
+    """Split consecutive batches into views of at most `batch_count` batches, without checking them.
+
+    The last view includes whatever follows the last complete batch.
+    """
+    view = memoryview(buffer)
+    while len(view) > batch_count * HEADER_BYTES:
+        end = 0
+        for _ in range(batch_count):
+            length = int.from_bytes(view[end + 8 : end + LOG_OVERHEAD_BYTES])
+            end += LOG_OVERHEAD_BYTES + length
+            if length < _MINIMUM_LENGTH or end >= len(view):
+                yield view
+                return
+        yield view[:end]
+        view = view[end:]
+    yield view
+
+
 def walk(buffer: Buffer, position: int = 0) -> Iterator[tuple[int, BatchHeader]]:
     """Yield (position, header) for each complete batch in `buffer`.
 

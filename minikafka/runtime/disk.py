@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from minikafka.protocol.types import Buffer
+from minikafka.runtime.slices import Wait
 
 
 class Pinnable(Protocol):
@@ -111,6 +112,14 @@ class DataFile(Pinnable, Protocol):
         """Append the buffers to the file and return the position of the first byte written.
 
         If the disk is full, raise `OSError` and leave the file unchanged.
+        """
+        ...
+
+    def write_delay(self, writer: object, size: int) -> Wait | None:
+        """Return what a writer that has just appended `size` bytes should wait for before it
+        appends more, or None unless it is outrunning the storage device (ADR 68).
+
+        `writer` is any object that identifies the source of the data, such as a connection.
         """
         ...
 

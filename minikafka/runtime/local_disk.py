@@ -23,7 +23,8 @@ from minikafka.runtime.descriptors import descriptor_shares, lacks_descriptors
 from minikafka.runtime.disk import FileStatus
 from minikafka.runtime.disk_calls import DiskCalls
 from minikafka.runtime.held_files import HeldFiles
-from minikafka.runtime.local_file import InThread, LocalFile, OpenFiles, sync_if_exists
+from minikafka.runtime.local_file import LocalFile, sync_if_exists
+from minikafka.runtime.open_files import InThread, OpenFiles
 from minikafka.runtime.system import (
     OPEN_FLAGS,
     change_name,
@@ -242,10 +243,12 @@ class LocalDisk:
 
     async def sync_paths(self, paths: Sequence[str]) -> None:
         await self._sync_in_thread(_sync_paths, self.calls, tuple(paths))
+        self._open_files.raise_write_error(paths)
 
     def sync_paths_now(self, paths: Sequence[str]) -> None:
         if self._durable:
             self._with_descriptor(_sync_paths, self.calls, tuple(paths))
+        self._open_files.raise_write_error(paths)
 
     async def remove(self, paths: Sequence[str]) -> None:
         """Remove files and directory trees in a worker thread.
@@ -268,6 +271,8 @@ class LocalDisk:
         self._flusher.close()
         self._remover.close()
         self._open_files.prefetcher.close()
+        for writeback in self._open_files.writebacks.values():
+            writeback.close()
 
 
 def _status(name: str, result: os.stat_result) -> FileStatus:

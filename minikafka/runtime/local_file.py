@@ -1,31 +1,21 @@
-"""The files of a `LocalDisk`, and the cache of file descriptors that they share.
-
-A file opens its descriptor on first use. When the cache is full, the least recently used files
-close their descriptors and reopen them on demand, which takes about 2.5 µs. A file is "pinned"
-while it is being flushed or a byte range of it (a `FileRegion`) is waiting to be sent. Pinned files
-are evicted last. An evicted file can be reopened for those byte ranges until it is removed
-(ADR 42).
-"""
+"""A file of a `LocalDisk`. It borrows its descriptor from the cache in `open_files`."""
 
 import errno
 import os
 from asyncio import Future
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
-from operator import attrgetter
-from typing import TypeVar
+from typing import TYPE_CHECKING
 
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.disk_calls import DiskCalls
-from minikafka.runtime.held_files import HeldFiles
-from minikafka.runtime.page_cache import Prefetcher, is_cached, read_if_cached
+from minikafka.runtime.open_files import OpenFiles
+from minikafka.runtime.page_cache import is_cached, read_if_cached
 from minikafka.runtime.preallocation import FROM_BYTES, preallocate
+from minikafka.runtime.slices import Wait
 from minikafka.runtime.system import (
-    OPEN_FLAGS,
-    native_path,
     pread,
     pwrite,
     pwritev,
@@ -33,97 +23,19 @@ from minikafka.runtime.system import (
     sync_path,
 )
 
+if TYPE_CHECKING:
+    from minikafka.runtime.writeback import Writeback
+
 _CLOSED = -1
+_REPORT_BYTES = 64 << 10
+"""The amount by which a file grows before the write backlog of its device is updated."""
 _BUFFERS_PER_WRITE = 1024
 """The value of IOV_MAX on Linux and macOS."""
-_EVICTION_SCAN_MAX = 32
-
-ResultT = TypeVar("ResultT")
-InThread = Callable[..., Awaitable[None]]
 
 
 def sync_if_exists(path: str) -> None:
     with suppress(FileNotFoundError):
         sync_path(path)
-
-
-class OpenFiles:
-    """A bounded cache of open file descriptors. It also gives access to the threads that flush and
-    prefetch the files.
-
-    `lender` is another cache, if any. When the process runs out of descriptors, this cache first
-    tries to close a descriptor of `lender`, and then one of its own.
-    """
-
-    __slots__ = ("_files", "_limit", "calls", "held", "in_thread", "lender", "prefetcher")
-
-    def __init__(
-        self, limit: int, in_thread: InThread, held: "HeldFiles[LocalFile]", calls: DiskCalls
-    ) -> None:
-        self.calls = calls
-        self.prefetcher = Prefetcher("minikafka-read", calls)
-        self.held = held
-        self._files = held.open
-        self._limit = limit
-        self.in_thread = in_thread
-        self.lender = self
-
-    def open(self, path: str, flags: int = 0) -> int:
-        """Open the file at `path` for reading and writing, and return its descriptor.
-
-        If the cache of open descriptors is full, try to close the descriptor of another file first.
-        """
-        if len(self._files) >= self._limit:
-            self.evict_one()
-        flags |= os.O_RDWR | OPEN_FLAGS
-        return self.with_descriptor(os.open, native_path(path), flags, 0o644)
-
-    def with_descriptor(self, work: Callable[..., ResultT], *arguments: object) -> ResultT:
-        """Call `work` and return its result. If it fails because the process is out of file
-        descriptors, close a cached descriptor and retry, until no more can be closed.
-        """
-        while True:
-            try:
-                return work(*arguments)
-            except OSError as error:
-                if not (lacks_descriptors(error) and self.free_descriptor()):
-                    raise
-
-    def free_descriptor(self) -> bool:
-        """Close one cached descriptor, because the process has run out of file descriptors.
-
-        Return False if no descriptor can be closed.
-        """
-        return self.lender.evict_one() or self.evict_one()
-
-    def evict_one(self) -> bool:
-        """Close the descriptor of a file that was not used recently. Return whether one was closed.
-
-        This is the clock (second chance) algorithm, implemented with an ordered dict. A file that
-        is being flushed is never chosen. A file with data waiting to be sent is chosen only as a
-        last resort, which can be necessary because a single fetch may use more files than the cache
-        holds.
-        """
-        files, passed = self._files, []
-        for _ in range(min(len(files), _EVICTION_SCAN_MAX)):
-            file = next(iter(files))
-            if not file.is_pinned and not file.touched:
-                file.close_descriptor()
-                return True
-            file.touched = False
-            del files[file]
-            files[file] = None
-            if not file.flush_count:
-                passed.append(file)
-        if passed:
-            min(passed, key=attrgetter("is_pinned")).close_descriptor()
-        return bool(passed)
-
-    def remember(self, file: "LocalFile") -> None:
-        self._files[file] = None
-
-    def forget(self, file: "LocalFile") -> None:
-        self._files.pop(file, None)
 
 
 class LocalFile:
@@ -137,8 +49,10 @@ class LocalFile:
         "_fd",
         "_open_files",
         "_pins",
+        "_reported",
         "_reserve_at",
         "_reserved",
+        "_writeback",
         "flush_count",
         "is_removed",
         "path",
@@ -146,7 +60,7 @@ class LocalFile:
         "touched",
     )
 
-    def __init__(self, open_files: "OpenFiles", path: str, size: int) -> None:
+    def __init__(self, open_files: OpenFiles, path: str, size: int) -> None:
         self.path = path
         self.size = size
         self.touched = self.is_removed = False
@@ -161,6 +75,9 @@ class LocalFile:
         # preallocated when the file size reaches `_reserve_at`.
         self._reserved = False
         self._reserve_at = FROM_BYTES
+        # This is the size up to which the write backlog knows the file.
+        self._reported = size
+        self._writeback: Writeback | None = None
 
     @property
     def is_pinned(self) -> bool:
@@ -177,6 +94,8 @@ class LocalFile:
         if fd < 0:
             fd = self._open()
         self.touched = True
+        if self._open_files.write_errors:
+            self._open_files.raise_write_error((self.path,))
         position = self.size
         if len(buffers) == 1:
             size = len(buffers[0])
@@ -191,9 +110,20 @@ class LocalFile:
         if written != size:
             self._finish_short_write(fd, b"".join(buffers), position, written)
         self.size = position + size
+        if self.size - self._reported >= _REPORT_BYTES:
+            self._report_growth(fd)
         if self.size >= self._reserve_at:
             self._reserve_more(fd)
         return position
+
+    def _report_growth(self, fd: int) -> None:
+        self._writeback = self._writeback or self._open_files.writeback_of(fd)
+        if self._writeback is not None:
+            self._writeback.appended(self.path, self.size, self.size - self._reported)
+        self._reported = self.size
+
+    def write_delay(self, writer: object, size: int) -> Wait | None:
+        return None if self._writeback is None else self._writeback.delay(writer, size)
 
     def pread(self, size: int, position: int) -> bytes:
         fd = self._fd
@@ -218,7 +148,7 @@ class LocalFile:
         if size >= self.size:
             return
         os.ftruncate(self.fileno(), size)
-        self.size = size
+        self.size = self._reported = size
         self._reserve_at = max(size, FROM_BYTES)
         if self._pins:
             self._cuts.append(size)
@@ -255,14 +185,15 @@ class LocalFile:
                 raise
             # The worker thread waits until a descriptor is available.
             await self._open_files.in_thread(flush, sync_if_exists, self.path)
-            return
-        self._pins += 1
-        self.flush_count += 1
-        try:
-            await self._open_files.in_thread(flush, sync_data, fd)
-        finally:
-            self.flush_count -= 1
-            self.unpin()
+        else:
+            self._pins += 1
+            self.flush_count += 1
+            try:
+                await self._open_files.in_thread(flush, sync_data, fd)
+            finally:
+                self.flush_count -= 1
+                self.unpin()
+        self._open_files.raise_write_error((self.path,))
 
     def fileno(self) -> int:
         """Return the file's descriptor, opening it if needed. Use it immediately, because opening

@@ -1,19 +1,22 @@
 """Splits long-running work into time slices, so that it does not block other requests (ADR 41).
 
 Work that grows with the size of the cluster is written as a generator with a bare `yield` after
-each item. It runs for a few milliseconds in each event loop iteration. Any state may change during
+each item. It runs for one time slice in each event loop iteration. Any state may change during
 a `yield`, so the generator must iterate over a copy and check that each item still exists.
 
 A generator that is about to read data outside the page cache yields a `Wait` instead, and continues
-when a thread has loaded the data (ADR 66).
+when a thread has loaded the data (ADR 66). A writer that outruns the disk waits in the same way.
+
+Clients have the same budget: a connection that has used up its slice waits in `Turns`.
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from math import inf
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias, TypeVar
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.tasks import let_loop_poll
@@ -30,11 +33,88 @@ Steps: TypeAlias = Generator[Any, None, ResultT]
 It yields None or a `Wait`. The type says `Any`, because mypy would otherwise reject a bare `yield`.
 """
 
-_SLICE_NS: ContextVar[float] = ContextVar("slice_ns", default=2_000_000)
+_SLICE_NS: ContextVar[float] = ContextVar("slice_ns", default=1_000_000)
+_LATE_S: Final = 0.1
+_GRACE_MAX_S: Final = 3.0
+_CATCH_UP_ITERATIONS: Final = 4
+
+
+def slice_clock_ns() -> int:
+    """Return the time on the clock that measures time slices."""
+    return WALL_TIME_NS.get()()
+
+
+def is_slice_over(began_ns: int) -> bool:
+    """Return whether work that began at `began_ns` must now yield to the event loop."""
+    return abs(WALL_TIME_NS.get()() - began_ns) >= _SLICE_NS.get()
+
+
+class Turns:
+    """A queue in which clients that have used up a time slice wait for their next one.
+
+    An event loop iteration runs just one of these slices, so a light client waits no longer behind
+    a hundred heavy clients than behind one. If other work keeps the loop busy, the queue gets as
+    much time as that work, so that it does not starve.
+    """
+
+    __slots__ = ("_loop", "_paused_ns", "_waiting")
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._waiting: deque[Callable[[], None]] = deque()
+        self._paused_ns = 0
+
+    def add(self, work: Callable[[], None]) -> None:
+        """Call `work`, which runs for at most one slice, after the others that are waiting."""
+        if not self._waiting:
+            self._pause()
+        self._waiting.append(work)
+
+    def _pause(self) -> None:
+        self._paused_ns = slice_clock_ns()
+        self._loop.call_soon(self._run)
+
+    def _run(self) -> None:
+        waiting, began_ns = self._waiting, slice_clock_ns()
+        others_ns = began_ns - self._paused_ns
+        try:
+            for _ in range(len(waiting)):
+                try:
+                    waiting[0]()  # It stays in the queue, so that `add` starts no second run.
+                finally:
+                    waiting.popleft()
+                if is_slice_over(began_ns) and slice_clock_ns() - began_ns >= others_ns:
+                    break
+        finally:
+            if waiting:
+                self._pause()
+
+
+def after_catching_up(due_s: float, callback: Callable[[], object]) -> None:
+    """Call `callback` once the event loop has read the requests that have arrived so far.
+
+    Call this before expiring sessions on a timer that was due at the loop's time `due_s`. After a
+    long iteration, timers fire before sockets are read, so a heartbeat may still be unread. If the
+    timer is late, peers may also have been waiting for a response. They then get as much time as
+    the node has lost, up to 3 s.
+    """
+    loop = asyncio.get_running_loop()
+
+    def poll(remaining: int) -> None:
+        if remaining:
+            loop.call_soon(poll, remaining - 1)
+        else:
+            callback()
+
+    late_s = loop.time() - due_s
+    if late_s > _LATE_S:
+        loop.call_later(min(late_s, _GRACE_MAX_S), poll, _CATCH_UP_ITERATIONS)
+    else:
+        poll(_CATCH_UP_ITERATIONS)
 
 
 def run_in_slices(steps: Steps[None]) -> None:
-    """Run the generator `steps` for about 2 ms now, and continue it in later event loop iterations
+    """Run the generator `steps` for one slice now, and continue it in later event loop iterations
     until it ends.
 
     Most work finishes in the first run. The generator must handle its own errors, and must stop
@@ -52,7 +132,7 @@ def run_in_slices(steps: Steps[None]) -> None:
 
 
 async def result_in_slices(steps: Steps[ResultT]) -> ResultT:
-    """Run the generator `steps`, yielding to the event loop about every 2 ms, and return the
+    """Run the generator `steps`, yielding to the event loop after each slice, and return the
     generator's result.
     """
     results: list[ResultT] = []
@@ -65,7 +145,7 @@ async def result_in_slices(steps: Steps[ResultT]) -> ResultT:
 
 
 async def in_slices(steps: Iterator[Wait | None]) -> None:
-    """Run the generator `steps` in the calling task, yielding to the event loop about every 2 ms.
+    """Run the generator `steps` in the calling task, yielding to the event loop after each slice.
 
     Exceptions from the generator propagate to the caller, and cancelling the task stops the work.
     This function also yields at the end, so that consecutive calls do not block the event loop for

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.held_files import HeldFiles
+from minikafka.runtime.slices import Wait
 from minikafka.sim.device import SimDevice
 from minikafka.sim.disk_thread import DiskThread
 from minikafka.sim.inode import FileNode, Flush
@@ -70,6 +71,9 @@ class SimFile:
         disk.stall(disk.write_s + len(data) / disk.bytes_per_s)
         disk.end()
         return position
+
+    def write_delay(self, writer: object, size: int) -> Wait | None:
+        return self._disk.cache.write_delay()
 
     def pread(self, size: int, position: int) -> bytes:
         """Read up to `size` bytes, starting at `position`."""

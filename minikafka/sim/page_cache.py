@@ -3,6 +3,7 @@
 import asyncio
 from random import Random
 
+from minikafka.runtime.slices import Wait
 from minikafka.sim.inode import PAGE, FileNode
 
 
@@ -40,6 +41,12 @@ class SimPageCache:
             return 0.0
         self.blocking_reads += 1
         return self.load_s
+
+    def write_delay(self) -> Wait | None:
+        """Make a writer wait for the disk, as often and for as long as a reader has to."""
+        if self.eviction_share and self._random.random() < self.eviction_share:
+            return lambda: self.prefetch(None, 0, 0)
+        return None
 
     def prefetch(self, node: FileNode | None, position: int, size: int) -> asyncio.Future[None]:
         """Load a byte range in the background. `node` is None if the file does not exist."""

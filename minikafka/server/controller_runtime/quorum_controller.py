@@ -15,6 +15,7 @@ import logging
 from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.slices import after_catching_up
 from minikafka.runtime.tasks import fail_with
 from minikafka.server.controller_core.activation import (
     bootstrap_feature_records,
@@ -156,11 +157,17 @@ class QuorumController:
             self._raise_provisional_levels()
             has_other_nodes = self._has_other_nodes()
             due_ms = controller.next_due_ms(has_other_nodes=has_other_nodes) - self._now_ms()
-            await asyncio.sleep(min(max(due_ms / 1000, _MIN_WAIT_S), MAX_WAIT_S))
+            wait_s = min(max(due_ms / 1000, _MIN_WAIT_S), MAX_WAIT_S)
+            due_s = self._now_ms() / 1000 + wait_s
+            await asyncio.sleep(wait_s)
+            # Sessions are judged as of now, but only after the heartbeats so far have been read.
+            now_ms, caught_up = self._now_ms(), asyncio.Event()
+            after_catching_up(due_s, caught_up.set)
+            await caught_up.wait()
             is_more = True
             while is_more:
                 decision = controller.run_periodic_tasks(
-                    self._now_ms(),
+                    now_ms,
                     has_other_nodes=has_other_nodes,
                     wall_ms=self._quorum.wall_clock.now_ms(),
                 )

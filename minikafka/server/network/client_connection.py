@@ -50,6 +50,15 @@ class ClientConnection(Protocol):
         """Register a callback to run when the connection has been closed by either side."""
         ...
 
+    def keep_request(self) -> Callable[[], None] | None:
+        """Keep the bytes of the current request valid after its handler has returned.
+
+        Return the function that releases them. Until then they count as request memory, and the
+        connection reads no further request. Return None if the request is in a shared buffer, in
+        which case the handler must copy what it needs.
+        """
+        ...
+
     def mute(self, reason: int = MUTED) -> None:
         """Stop processing this connection's requests until `unmute` is called with the same reason.
 

@@ -207,6 +207,10 @@ class Connection(asyncio.BufferedProtocol):
             return False
         return bool(self.responses) or reasons & (MUTED | OUT_OF_MEMORY) != 0
 
+    def keep_request(self) -> Callable[[], None] | None:
+        """Implement `ClientConnection.keep_request`."""
+        return None if self.closed else self.receiver.keep_request()
+
     def mute(self, reason: int = MUTED) -> None:
         """Stop processing this connection's requests until `unmute` is called with the same reason.
 

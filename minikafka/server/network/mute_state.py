@@ -15,8 +15,9 @@ OUT_OF_MEMORY: Final = 16  # No memory is available for the incoming request.
 DRAINING: Final = 32  # The server is shutting down.
 NOT_ADMITTED: Final = 64  # A connection count or rate limit has been reached.
 THROTTLED: Final = 128  # The client has exceeded a quota.
+BUFFER_KEPT: Final = 256  # A handler still uses the buffer of the last request.
 
-_STOPS_READING: Final = MUTED | THROTTLED | OUT_OF_MEMORY | DRAINING
+_STOPS_READING: Final = MUTED | BUFFER_KEPT | THROTTLED | OUT_OF_MEMORY | DRAINING
 """The reasons for muting a connection that stop reading from its socket immediately.
 
 With any other reason, reading stops only when a complete request is waiting to be processed.

@@ -4,14 +4,16 @@ The event loop reads into the server's scratch buffer, or into the request's own
 request did not arrive in one read (see `memory_pool`). A request is dispatched if no earlier
 request is pending. A Produce request is also dispatched if all pending requests are Produce
 requests that have called `let_produce_pass`. Otherwise, or while the connection is muted, the
-received bytes are kept and reading pauses.
+received bytes are kept and reading pauses. The same happens when the connection has used up its
+time slice, until its next turn.
 """
 
 import asyncio
+from collections.abc import Callable
 from typing import Final, Protocol
 
 from minikafka.protocol.errors import ProtocolError
-from minikafka.runtime.clock import WALL_TIME_NS
+from minikafka.runtime.slices import Turns, is_slice_over, slice_clock_ns
 from minikafka.server.network.exchange import (
     WAITING,
     Exchange,
@@ -27,12 +29,10 @@ from minikafka.server.network.memory_pool import (
     RequestBuffer,
     unpack_size,
 )
-from minikafka.server.network.mute_state import CLOSED, OUT_OF_MEMORY
+from minikafka.server.network.mute_state import BUFFER_KEPT, CLOSED, OUT_OF_MEMORY
 
 _TLS_HANDSHAKE: Final = 0x1603
 """The first two bytes of a TLS ClientHello: the record type and the major version."""
-_MAX_SERVING_NS: Final = 5_000_000
-"""The time after which a connection's pipelined requests let other connections be served."""
 
 
 class RequestServer(Protocol):
@@ -41,6 +41,7 @@ class RequestServer(Protocol):
     loop: asyncio.AbstractEventLoop
     limits: NetworkLimits
     memory: MemoryPool
+    turns: Turns
     serve: Serve
     refuse: Refuse | None
 
@@ -80,6 +81,8 @@ class RequestReceiver:
         "_queue",
         "_resuming",
         "_server",
+        "_serving",
+        "_used_ns",
         "_waiting",
         "active",
         "gate",
@@ -92,6 +95,8 @@ class RequestReceiver:
         self._prefix = b""
         self._buffer: RequestBuffer | None = None
         self._waiting: memoryview | None = None
+        self._serving: RequestBuffer | None = None
+        self._used_ns = 0
         self._resuming = False
         self.active = True
         self.gate: Gate | None = None
@@ -152,14 +157,12 @@ class RequestReceiver:
             frame = data[position + PREFIX_BYTES : stop]
             if (queue or queue.mute_state.reasons) and not self._may_serve(frame):
                 break
-            if position:
-                # One read can hold thousands of pipelined requests. A single request saves the
-                # cost of the clock.
-                now_ns = WALL_TIME_NS.get()()
-                began_ns = began_ns or now_ns
-                if abs(now_ns - began_ns) > _MAX_SERVING_NS:
-                    self.serve_waiting_soon()
-                    break
+            # One read can hold thousands of pipelined requests.
+            if position and is_slice_over(began_ns):
+                self._wait_for_turn()
+                break
+            if not position and stop < end:  # A single request saves the cost of the clock.
+                began_ns = slice_clock_ns()
             position = stop
             queue.serve((gate or server).serve, frame)
         queue.sender.uncork()
@@ -175,10 +178,35 @@ class RequestReceiver:
         if (queue or queue.mute_state.reasons) and not self._may_serve(buffer.view):
             self._let_frame_wait()
             return
-        self._buffer = None
+        # While reads fill their buffers, uvloop reads up to 32 times from the same socket. The
+        # time of consecutive large requests therefore adds up.
+        began_ns = slice_clock_ns() - self._used_ns
+        if self._used_ns and is_slice_over(began_ns):
+            self._let_frame_wait()
+            self._wait_for_turn()
+            return
+        self._buffer, self._serving = None, buffer
         self._queue.mute_state.frame_waits = False
         queue.serve((self.gate or self._server).serve, buffer.view)
-        self._memory.free(self, buffer)
+        self._used_ns = slice_clock_ns() - began_ns
+        if self._serving is buffer:
+            self._serving = None
+            self._memory.free(self, buffer)
+
+    def keep_request(self) -> Callable[[], None] | None:
+        """Implement `ClientConnection.keep_request`."""
+        buffer, self._serving = self._serving, None
+        if buffer is None:
+            return None
+        connection = self._queue.connection
+        connection.mute(BUFFER_KEPT)  # The memory pool allows one buffer per connection.
+
+        def release() -> None:
+            self._used_ns = 0
+            self._memory.free(self, buffer)
+            connection.unmute(BUFFER_KEPT)
+
+        return release
 
     def _may_serve(self, frame: memoryview) -> bool:
         if self._queue.mute_state.reasons:
@@ -260,6 +288,12 @@ class RequestReceiver:
         if not self._resuming:
             self._resuming = True
             self._server.loop.call_soon(self._serve_waiting)
+
+    def _wait_for_turn(self) -> None:
+        self._used_ns = 0
+        if not self._resuming:
+            self._resuming = True
+            self._server.turns.add(self._serve_waiting)
 
     def _let_frame_wait(self) -> None:
         self._queue.mute_state.frame_waits = True

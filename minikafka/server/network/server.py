@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final
 
 from minikafka.runtime.disconnecting import disconnect
+from minikafka.runtime.slices import Turns
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.network.acceptor import WAITING_MAX, Acceptor
 from minikafka.server.network.connection import Connection
@@ -60,6 +61,7 @@ class Server:
         self.refuse: Refuse | None = None
         self.loop = asyncio.get_running_loop()
         self.memory = MemoryPool(limits.queued_max_bytes, limits.request_max_bytes)
+        self.turns = Turns(self.loop)
         self.pending_authentications = PendingAuthentications(self.loop)
         self._handshakes = Handshakes(self.loop)
         self.connections: dict[Connection, None] = {}
@@ -362,7 +364,7 @@ class Server:
         owner = self.memory.overdraft_owner
         if self._overdraft is None or self._overdraft[0] is not owner:
             self._overdraft = (owner, now)
-        elif isinstance(owner, RequestReceiver):
+        elif isinstance(owner, RequestReceiver) and owner.buffer_bytes:
             allowed_ms = _SHORTAGE_IDLE_MS + owner.buffer_bytes / _OVERDRAFT_BYTES_PER_MS
             if now - self._overdraft[1] >= allowed_ms / 1000:
                 owner.abort_slow_request()

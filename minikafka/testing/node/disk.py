@@ -11,7 +11,8 @@ from typing import Any
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.runtime.local_file import LocalFile, OpenFiles
+from minikafka.runtime.local_file import LocalFile
+from minikafka.runtime.open_files import OpenFiles
 from minikafka.runtime.unpatched import block
 from minikafka.server.log.segment_files import LOG_SUFFIX
 from minikafka.testing.ipc.specs import DiskFault

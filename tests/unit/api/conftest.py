@@ -80,6 +80,9 @@ class ClientConnection:
         self.peer = ("192.0.2.7", 50000)
         self.principal = ANONYMOUS
 
+    def keep_request(self) -> None:
+        return None
+
     def when_lost(self, callback: Any) -> None:
         """Do nothing, because this connection is never closed."""
 

@@ -33,6 +33,7 @@ class CapturedExchange:
         local = ("127.0.0.1", 9092)
         peer = ("192.0.2.7", 50000)
         principal = ANONYMOUS
+        keep_request = staticmethod(lambda: None)
 
     def __init__(self, request: Message, version: int) -> None:
         self.kind = type(request).api_key, version

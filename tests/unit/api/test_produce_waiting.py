@@ -34,6 +34,7 @@ class Exchange:
     class connection:
         listener = "PLAINTEXT"
         local = ("127.0.0.1", 9092)
+        keep_request = staticmethod(lambda: None)
 
     def __init__(self) -> None:
         self.answered: asyncio.Future[Any] = asyncio.get_running_loop().create_future()

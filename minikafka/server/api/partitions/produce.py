@@ -11,8 +11,8 @@ own partition instead of the whole request.
 A request with acks=0 gets no response. If it fails, the broker closes the connection so that the
 client notices.
 
-If validating a request's batches takes long, the broker appends the remaining batches in time
-slices and serves other clients in between (ADR 41).
+A request that uses up its time slice continues after other clients have been served (ADR 41). A
+producer that outruns the disk waits after each batch (ADR 68).
 """
 
 from __future__ import annotations
@@ -32,8 +32,7 @@ from minikafka.protocol.messages.produce import (
     TopicProduceResponse,
 )
 from minikafka.records.validation import InvalidRecordsError
-from minikafka.runtime.clock import WALL_TIME_NS
-from minikafka.runtime.slices import Steps, in_slices
+from minikafka.runtime.slices import Steps, Wait, in_slices, is_slice_over, slice_clock_ns
 from minikafka.server.api.partitions.leader_hints import add_leader_hints
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import Result, handles
@@ -48,10 +47,6 @@ Batches = dict[RequestedPartition, "memoryview | None"]
 ProduceResults = list[tuple[RequestedPartition, Appended | KafkaError]]
 
 _VERSION_OF_LEADER_HINTS = 10
-_MAX_APPENDING_NS = 50_000_000
-"""The time after which a request lets other clients be served. It is much longer than a time slice,
-because the remaining batches must then be copied.
-"""
 _WITHOUT_LOG_START = (
     ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.KAFKA_STORAGE_ERROR,
@@ -154,36 +149,46 @@ def _append(
     context: RequestContext, request: ProduceRequest, batches: Batches, verified: Verified
 ) -> ProduceResponse | Awaitable[ProduceResponse | None] | None:
     results: ProduceResults = []
-    began_ns = WALL_TIME_NS.get()() if len(batches) > 1 else 0
+    began_ns = slice_clock_ns() if len(batches) > 1 else 0
+    wait = None
     for requested, records in batches.items():
-        if results and abs(WALL_TIME_NS.get()() - began_ns) > _MAX_APPENDING_NS:
-            rest = _copied(dict(islice(batches.items(), len(results), None)))
-            epochs = [_leader_epoch(each) for each, _ in results]
-            return _append_rest(context, request, rest, verified, results, epochs)
-        results.append((requested, _append_one(context, request, requested, records, verified)))
-    return _acknowledge(context, request, results)
+        if wait is not None or (results and is_slice_over(began_ns)):
+            break
+        wait = _append_one(context, request, requested, records, verified, results)
+    if wait is None and len(results) == len(batches):
+        return _acknowledge(context, request, results)
+    rest = dict(islice(batches.items(), len(results), None))
+    release = context.exchange.connection.keep_request() if rest else None
+    if release is None:
+        rest = _copied(rest)
+    epochs = [_leader_epoch(each) for each, _ in results]
+
+    def append_rest(wait: Wait | None) -> Steps[None]:
+        try:
+            for requested, records in rest.items():
+                yield wait
+                wait = _append_one(context, request, requested, records, verified, results)
+                epochs.append(_leader_epoch(requested))
+        finally:
+            if release is not None:
+                release()
+        yield wait
+
+    return _acknowledge_after(append_rest(wait), context, request, results, epochs)
 
 
-async def _append_rest(
+async def _acknowledge_after(
+    appending: Steps[None],
     context: RequestContext,
     request: ProduceRequest,
-    rest: Batches,
-    verified: Verified,
     results: ProduceResults,
     epochs: list[int | None],
 ) -> ProduceResponse | None:
-    """Append the remaining batches of a request in time slices.
+    """Run `appending` in time slices, and then complete the request.
 
-    `results` and `epochs` hold the result and the leader epoch of each earlier append.
+    By then, `results` and `epochs` hold the result and the leader epoch of each append.
     """
-
-    def steps() -> Steps[None]:
-        for requested, records in rest.items():
-            results.append((requested, _append_one(context, request, requested, records, verified)))
-            epochs.append(_leader_epoch(requested))
-            yield
-
-    await in_slices(steps())
+    await in_slices(appending)
     for position, (requested, result) in enumerate(results):
         # If another broker has been the leader meanwhile, the batch may have been truncated.
         if isinstance(result, Appended) and _leader_epoch(requested) != epochs[position]:
@@ -203,18 +208,28 @@ def _append_one(
     requested: RequestedPartition,
     records: memoryview | None,
     verified: Verified,
-) -> Appended | KafkaError:
+    results: ProduceResults,
+) -> Wait | None:
+    """Append one batch and add its result to `results`. Return what the producer must wait for if
+    it is outrunning the disk.
+    """
     state = verified.get(requested)
     try:
         if isinstance(state, KafkaError):
             raise state
-        return context.services.appender.append(
+        appended = context.services.appender.append(
             requested, records, request.acks, context.version, context.client_id, state
         )
     except KafkaError as error:
         if requested.partition is not None and requested.partition.traffic is not None:
             requested.partition.traffic.produce_refused(error.code)
-        return error.with_traceback(None)  # The traceback would keep the request in a cycle.
+        # The traceback would keep the request in a cycle.
+        results.append((requested, error.with_traceback(None)))
+        return None
+    results.append((requested, appended))
+    assert requested.partition is not None, "the partition is known after an append"
+    file = requested.partition.log.segments.active.file
+    return file.write_delay(context.exchange.connection, len(records or b""))
 
 
 def _acknowledge(

@@ -19,8 +19,10 @@ from typing import TYPE_CHECKING, cast
 from minikafka.channel.backoff import Backoff
 from minikafka.channel.errors import ChannelError
 from minikafka.protocol.errors import ErrorCode, error_code
-from minikafka.records.batch import HEADER_BYTES, read_header
+from minikafka.records.batch import HEADER_BYTES, in_groups, read_header
 from minikafka.records.errors import CorruptRecordError
+from minikafka.runtime.slices import is_slice_over, slice_clock_ns
+from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError
 from minikafka.server.replication.follower.leader_endpoint import LeaderEndpoint
 from minikafka.server.replication.follower.partition_fetch_state import (
@@ -45,6 +47,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.replicas")
 
 _OUT_OF_RANGE = int(ErrorCode.OFFSET_OUT_OF_RANGE)
+_BATCHES_PER_STEP = 128
 _RETRY_MS = 20
 """The time that a follower initially waits before it retries after an error.
 
@@ -74,6 +77,7 @@ class ReplicaFetcher:
         self._paused: dict[PartitionKey, PartitionFetchState] = {}
         self._wake = asyncio.Event()
         self._is_running = False
+        self._slice_began_ns = 0
 
     def add_partition(self, partition: Partition) -> None:
         """Start fetching a partition in its current leader epoch."""
@@ -152,6 +156,7 @@ class ReplicaFetcher:
             await self._sleep(self._backoff.next_delay_s())
             return
         self._backoff.reset()
+        self._slice_began_ns = slice_clock_ns()
         for topic in response.responses:
             for data in topic.partitions:
                 key = topic.topic_id.int, data.partition_index
@@ -201,14 +206,20 @@ class ReplicaFetcher:
                 continue
             if not fetch_state.is_removed:
                 del self._unprepared[key]
-                self._session.add(fetch_state)
+                if key not in self._paused:
+                    self._session.add(fetch_state)
 
     def _resume(self) -> None:
-        """Add partitions back to the fetch session once their error backoff or throttle delay has
-        ended.
+        """Add partitions back to the fetch session once their error backoff, throttle delay or
+        wait for the disk has ended.
         """
         now_ms = loop_time_ms()
         for key, fetch_state in list(self._paused.items()):
+            if fetch_state.disk_turn is not None:
+                if not fetch_state.disk_turn.done():
+                    fetch_state.resume_ms = now_ms + _RETRY_MS
+                    continue
+                fetch_state.disk_turn, fetch_state.resume_ms = None, now_ms
             if fetch_state.resume_ms <= now_ms:
                 del self._paused[key]
                 self._session.add(fetch_state)
@@ -265,57 +276,74 @@ class ReplicaFetcher:
             self._pause(fetch_state)
 
     async def _append(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
-        """Append the records that were fetched from the leader to the follower's log.
+        """Append the records that were fetched from the leader to the follower's log, in time
+        slices, and adopt the leader's offsets.
 
-        If the records skip offsets because the leader's log is compacted, first record durably that
-        the log may have gaps. If the log is empty and the first batch begins before the log start
-        offset, first restart the log at that batch. Raises `OSError` if the disk fails.
+        If the records are corrupt, log an error and pause the partition. Raises `OSError` if the
+        disk fails.
+        """
+        partition, records = fetch_state.partition, cast("Buffer", data.records)
+        try:
+            for batches in in_groups(records, _BATCHES_PER_STEP) if records else ():
+                if is_slice_over(self._slice_began_ns):
+                    await let_loop_poll()
+                    self._slice_began_ns = slice_clock_ns()
+                await self._append_batches(fetch_state, batches)
+        except CorruptRecordError as error:
+            logger.error(
+                "%r: leader %d sent invalid records: %s; if the leader's log is corrupt, run "
+                "`minikafka storage repair` on that broker",
+                partition,
+                self._leader_id,
+                error,
+            )
+            self._pause(fetch_state)
+            return
+        if fetch_state.is_current:
+            self._follow_offsets(fetch_state, data)
+            if records:
+                self._pace(fetch_state, records)
+
+    async def _append_batches(self, fetch_state: PartitionFetchState, batches: Buffer) -> None:
+        """Append batches to the follower's log, unless the leader has changed.
+
+        If they skip offsets because the leader's log is compacted, first record durably that the
+        log may have gaps. If the log is empty and the first batch begins before the log start
+        offset, first restart the log at that batch.
         """
         while fetch_state.is_current:
+            log, wall_ms = fetch_state.partition.log, self._context.wall_clock.now_ms()
             try:
-                self._append_now(fetch_state, data)
-                return
+                log.append_replicated(batches, wall_ms, may_have_gaps=log.may_have_gaps)
             except OffsetGapError:
                 await allow_gaps(self._context, fetch_state.partition)
             except BatchAroundStartError as found:
                 await truncate_fully_and_start_at(self._context, fetch_state, found.base_offset)
+            else:
+                self._fetch_next(fetch_state)
+                return
 
-    def _append_now(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
-        """Append fetched records to the follower's log, and adopt the leader's high watermark and
-        log start offset.
+    def _pace(self, fetch_state: PartitionFetchState, records: Buffer) -> None:
+        """Adapt the next fetch of a partition to the records that have just been appended.
 
-        If the records are corrupt, log an error and pause the partition instead. Raises `OSError`
-        if the disk fails. Two other exceptions are raised before anything is written:
-        `OffsetGapError` if offsets are skipped and the log does not allow gaps yet, and
-        `BatchAroundStartError` if the log is empty and the first batch begins before the log start
-        offset.
+        A partition that outruns the disk leaves the fetch session for a while, so that it does not
+        delay the other partitions of this leader.
         """
+        partition, fetch_state.failures = fetch_state.partition, 0
+        if len(records) >= HEADER_BYTES and self._may_raise_limit:
+            fetch_state.expect_batches_of(read_header(records).size_bytes)
+        if partition.throttled_as_follower:
+            self._context.quota.record(len(records), loop_time_ms())
+        wait = partition.log.segments.active.file.write_delay(fetch_state, len(records))
+        if wait is not None:
+            fetch_state.disk_turn = wait()
+            self._session.remove(fetch_state.key)
+            self._paused[fetch_state.key] = fetch_state
+
+    def _follow_offsets(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
+        """Adopt the leader's high watermark and log start offset."""
         context, partition = self._context, fetch_state.partition
         log = partition.log
-        records = cast("Buffer", data.records)
-        if records:
-            try:
-                wall_ms = context.wall_clock.now_ms()
-                log.append_replicated(records, wall_ms, may_have_gaps=log.may_have_gaps)
-            except CorruptRecordError as error:
-                hint = (
-                    "if the leader's log is corrupt, run `minikafka storage repair` on that broker"
-                )
-                logger.error(
-                    "%r: leader %d sent invalid records: %s; %s",
-                    partition,
-                    self._leader_id,
-                    error,
-                    hint,
-                )
-                self._pause(fetch_state)
-                return
-            fetch_state.failures = 0
-            if len(records) >= HEADER_BYTES and self._may_raise_limit:
-                fetch_state.expect_batches_of(read_header(records).size_bytes)
-            if partition.throttled_as_follower:
-                context.quota.record(len(records), loop_time_ms())
-            self._fetch_next(fetch_state)
         fetch_state.is_in_sync = log.log_end_offset >= data.high_watermark
         if partition.follow_high_watermark(data.high_watermark):
             context.purgatory.committed(partition)

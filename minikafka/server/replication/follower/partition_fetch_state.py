@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from asyncio import Future
+
     from minikafka.server.replication.partition import Partition
 
 PartitionKey = tuple[int, int]
@@ -21,6 +23,7 @@ class PartitionFetchState:
     """
 
     __slots__ = (
+        "disk_turn",
         "failures",
         "has_new_start",
         "has_truncated_unknown",
@@ -49,6 +52,8 @@ class PartitionFetchState:
         self.is_removed = False
         self.failures = 0
         self.resume_ms = 0
+        # If the partition has outrun the disk, this completes when it may be fetched again.
+        self.disk_turn: Future[None] | None = None
         # This raises the size limit of the next fetch if the partition has large batches.
         self.wanted_bytes = 0
 

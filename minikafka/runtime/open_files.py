@@ -1,0 +1,153 @@
+"""What the files of a `LocalDisk` share: a cache of file descriptors, and the worker threads.
+
+A file opens its descriptor on first use. When the cache is full, the least recently used files
+close their descriptors and reopen them on demand, which takes about 2.5 µs. A file is "pinned"
+while it is being flushed or a byte range of it (a `FileRegion`) is waiting to be sent. Pinned files
+are evicted last. An evicted file can be reopened for those byte ranges until it is removed
+(ADR 42).
+"""
+
+import os
+import sys
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+
+from minikafka.runtime.descriptors import lacks_descriptors
+from minikafka.runtime.disk_calls import DiskCalls
+from minikafka.runtime.held_files import HeldFiles
+from minikafka.runtime.page_cache import Prefetcher
+from minikafka.runtime.system import (
+    OPEN_FLAGS,
+    native_path,
+)
+
+if TYPE_CHECKING:
+    from minikafka.runtime.writeback import Writeback
+
+_EVICTION_SCAN_MAX = 32
+
+ResultT = TypeVar("ResultT")
+InThread = Callable[..., Awaitable[None]]
+
+
+class CachedFile(Protocol):
+    """What the cache needs to know about a file in order to choose and close its descriptor."""
+
+    touched: bool
+    flush_count: int
+
+    @property
+    def is_pinned(self) -> bool: ...
+
+    def close_descriptor(self) -> None: ...
+
+
+class OpenFiles:
+    """A bounded cache of open file descriptors. It also gives access to the threads that flush and
+    prefetch the files.
+
+    `lender` is another cache, if any. When the process runs out of descriptors, this cache first
+    tries to close a descriptor of `lender`, and then one of its own.
+    """
+
+    __slots__ = (
+        "_files",
+        "_limit",
+        "calls",
+        "held",
+        "in_thread",
+        "lender",
+        "prefetcher",
+        "write_errors",
+        "writebacks",
+    )
+
+    def __init__(
+        self, limit: int, in_thread: InThread, held: HeldFiles[Any], calls: DiskCalls
+    ) -> None:
+        self.calls = calls
+        self.prefetcher = Prefetcher("minikafka-read", calls)
+        self.held = held
+        self._files: dict[CachedFile, None] = held.open
+        self._limit = limit
+        self.in_thread = in_thread
+        self.lender = self
+        self.writebacks: dict[int, Writeback] = {}
+        self.write_errors: dict[str, OSError] = {}
+
+    def writeback_of(self, fd: int) -> "Writeback | None":
+        """Return what limits the unwritten data on the device of an open file, if anything can."""
+        if sys.platform == "linux":
+            with suppress(ImportError, OSError):  # Without free descriptors, a later call retries.
+                from minikafka.runtime.writeback import Writeback, dirty_limit_bytes
+
+                if (device := os.fstat(fd).st_dev) not in self.writebacks:
+                    limit_bytes = dirty_limit_bytes(device)
+                    self.writebacks[device] = Writeback(limit_bytes, self.calls, self.write_errors)
+                return self.writebacks[device]
+        return None
+
+    def raise_write_error(self, paths: Sequence[str]) -> None:
+        """Raise the error with which a background write to one of the files has failed, if any."""
+        for path in paths:
+            if path in self.write_errors:
+                raise self.write_errors[path].with_traceback(None)
+
+    def open(self, path: str, flags: int = 0) -> int:
+        """Open the file at `path` for reading and writing, and return its descriptor.
+
+        If the cache of open descriptors is full, try to close the descriptor of another file first.
+        """
+        if len(self._files) >= self._limit:
+            self.evict_one()
+        flags |= os.O_RDWR | OPEN_FLAGS
+        return self.with_descriptor(os.open, native_path(path), flags, 0o644)
+
+    def with_descriptor(self, work: Callable[..., ResultT], *arguments: object) -> ResultT:
+        """Call `work` and return its result. If it fails because the process is out of file
+        descriptors, close a cached descriptor and retry, until no more can be closed.
+        """
+        while True:
+            try:
+                return work(*arguments)
+            except OSError as error:
+                if not (lacks_descriptors(error) and self.free_descriptor()):
+                    raise
+
+    def free_descriptor(self) -> bool:
+        """Close one cached descriptor, because the process has run out of file descriptors.
+
+        Return False if no descriptor can be closed.
+        """
+        return self.lender.evict_one() or self.evict_one()
+
+    def evict_one(self) -> bool:
+        """Close the descriptor of a file that was not used recently. Return whether one was closed.
+
+        This is the clock (second chance) algorithm, implemented with an ordered dict. A file that
+        is being flushed is never chosen. A file with data waiting to be sent is chosen only as a
+        last resort, which can be necessary because a single fetch may use more files than the cache
+        holds.
+        """
+        files, passed = self._files, []
+        for _ in range(min(len(files), _EVICTION_SCAN_MAX)):
+            file = next(iter(files))
+            if not file.is_pinned and not file.touched:
+                file.close_descriptor()
+                return True
+            file.touched = False
+            del files[file]
+            files[file] = None
+            if not file.flush_count:
+                passed.append(file)
+        if passed:
+            min(passed, key=attrgetter("is_pinned")).close_descriptor()
+        return bool(passed)
+
+    def remember(self, file: CachedFile) -> None:
+        self._files[file] = None
+
+    def forget(self, file: CachedFile) -> None:
+        self._files.pop(file, None)

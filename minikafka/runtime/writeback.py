@@ -1,0 +1,165 @@
+"""Writes a device's overdue data in a thread, and lets heavy writers wait for that (ADR 68).
+
+`write_backlog` makes the decisions. This module needs Linux. On other systems, only the kernel
+slows writers down.
+"""
+
+import asyncio
+import ctypes
+import errno
+import os
+import sys
+from collections import deque
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from minikafka.runtime.disk_calls import DiskCalls
+from minikafka.runtime.slices import Wait
+from minikafka.runtime.system import OPEN_FLAGS, sync_data
+from minikafka.runtime.write_backlog import BUSY_BYTES, Chunk, WriteBacklog
+
+# These are the flags of sync_file_range(2).
+_START: Final = 2
+_START_AND_WAIT: Final = 7
+_NOT_SUPPORTED: Final = (errno.ENOSYS, errno.EINVAL, errno.EOPNOTSUPP, errno.EPERM)
+_LIBC: Final = ctypes.CDLL(None, use_errno=True)
+_RELEASE_INTERVAL_S: Final = 0.01
+_DIRTY_SHARE: Final = 0.2
+"""The share of a control group's memory that may be unwritten by default (`vm.dirty_ratio`)."""
+
+
+class Writeback:
+    """Keeps the unwritten data of one device within the limits of its `backlog`.
+
+    The kernel may report a write error only once. If that is to this object, it stores the error
+    in `errors` by path, so that the file's next append or flush can raise it.
+    """
+
+    def __init__(self, limit_bytes: int, calls: DiskCalls, errors: dict[str, OSError]) -> None:
+        self.backlog = WriteBacklog(limit_bytes)
+        self._calls = calls
+        self._errors = errors
+        self._thread: ThreadPoolExecutor | None = None
+        self._writing: asyncio.Future[None] | None = None
+        self._waiting: deque[tuple[asyncio.Future[None], int]] = deque()
+        self._release_timer: asyncio.TimerHandle | None = None
+
+    def appended(self, path: str, end: int, size: int) -> None:
+        """Record that `size` bytes were appended to a file, which now ends at `end`."""
+        self.backlog.add(path, end, size)
+        # Offline tools append without an event loop, and have no clients to protect.
+        if self.backlog.overdue_bytes > 0 and asyncio._get_running_loop() is not None:
+            self._write_next()
+
+    def delay(self, writer: object, size: int) -> Wait | None:
+        """Return what `writer` must wait for after it has appended `size` bytes, if anything."""
+        return partial(self._wait, size) if self.backlog.must_wait(id(writer), size) else None
+
+    def close(self) -> None:
+        """Wait for the chunk that is being written, and stop the thread."""
+        thread, self._thread, self._writing = self._thread, None, None
+        if thread is not None:
+            thread.shutdown()
+
+    def _wait(self, size: int) -> asyncio.Future[None]:
+        turn = asyncio.get_running_loop().create_future()
+        self._waiting.append((turn, size))
+        self._write_next()
+        self._release()
+        return turn
+
+    def _release(self) -> None:
+        """Wake as many writers, in their order of arrival, as there is room for."""
+        room = BUSY_BYTES - self.backlog.overdue_bytes
+        has_room = room > 0
+        while self._waiting and room > 0:
+            turn, size = self._waiting.popleft()
+            if not turn.cancelled():
+                turn.set_result(None)
+                room -= size
+        if self._release_timer is not None:
+            self._release_timer.cancel()
+        if self._waiting and has_room:  # The woken writers may have nothing more to write.
+            loop = asyncio.get_running_loop()
+            self._release_timer = loop.call_later(_RELEASE_INTERVAL_S, self._release)
+
+    def _write_next(self) -> None:
+        if self._writing is None and (chunks := self.backlog.next_chunks()):
+            if self._thread is None:
+                self._thread = ThreadPoolExecutor(1, thread_name_prefix="minikafka-writeback")
+            loop = asyncio.get_running_loop()
+            self._writing = loop.run_in_executor(self._thread, self._write, chunks)
+            self._writing.add_done_callback(self._written)
+
+    def _written(self, writing: asyncio.Future[None]) -> None:
+        if writing is self._writing:
+            self._writing = None
+            self.backlog.chunk_written()
+            self._write_next()
+            self._release()
+
+    def _write(self, chunks: Sequence[Chunk]) -> None:
+        """Start writing all `chunks`, and wait for the first. This runs in the thread."""
+        for chunk, flags in (*((each, _START) for each in chunks), (chunks[0], _START_AND_WAIT)):
+            for path, end in chunk.ends.items():
+                try:
+                    self._calls.run("write", path, write_out, path, end, flags)
+                except OSError as error:
+                    self._errors[path] = error
+
+
+def write_out(path: str, end: int, flags: int) -> None:
+    """Pass the first `end` bytes of a file to its device. That does not make them durable."""
+    try:
+        fd = os.open(path, os.O_RDONLY | OPEN_FLAGS)
+    except OSError:
+        return  # The file is gone, or no descriptor is free. The kernel writes what remains.
+    try:
+        if _LIBC.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(end), flags):
+            if (code := ctypes.get_errno()) not in _NOT_SUPPORTED:
+                raise OSError(code, os.strerror(code), path)
+            if flags == _START_AND_WAIT:
+                sync_data(fd)
+    finally:
+        os.close(fd)
+
+
+def dirty_limit_bytes(device: int, root: Path = Path("/")) -> int:
+    """Return how much unwritten data Linux accepts for a device before it blocks writers.
+
+    This is the lowest of the limits of the machine, the device and the process's control groups.
+    It is 0 if none is known.
+    """
+    return min(_dirty_limits(device, root), default=0)
+
+
+def _dirty_limits(device: int, root: Path) -> Iterator[int]:
+    if sys.platform == "linux":
+        for line in _lines(root / "proc/vmstat"):
+            if line.startswith("nr_dirty_threshold "):
+                yield int(line.split()[1]) * os.sysconf("SC_PAGE_SIZE")
+        name = f"{os.major(device)}:{os.minor(device)}"
+        # A partition has the limit of its whole disk.
+        for folder in (f"sys/class/bdi/{name}", f"sys/dev/block/{name}/../bdi"):
+            yield from _numbers(root / folder / "max_bytes")
+    for line in _lines(root / "proc/self/cgroup"):
+        if line.startswith("0::/"):
+            group = Path(line.removeprefix("0::/"))
+            for each in (group, *group.parents):
+                for limit in ("memory.max", "memory.high"):
+                    sizes = _numbers(root / "sys/fs/cgroup" / each / limit)
+                    yield from (int(size * _DIRTY_SHARE) for size in sizes)
+
+
+def _numbers(path: Path) -> list[int]:
+    return [int(line) for line in _lines(path) if line.isdecimal()]
+
+
+def _lines(path: Path) -> list[str]:
+    with suppress(OSError):  # Kernels and containers differ in the files that they offer.
+        return path.read_text("utf-8").splitlines()
+    return []
