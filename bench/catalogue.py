@@ -67,6 +67,9 @@ SUITES = (
         ("only", "directory"),
     ),
     Suite(
+        "aged", "bench.aged", "reads, restarts and failovers on old logs", "10 min", _ALL_OPTIONS
+    ),
+    Suite(
         "neighbours",
         "bench.neighbours",
         "latency beside a heavy client or on a slow disk",

@@ -96,6 +96,7 @@ class Run:
 
     def __init__(self, competing: dict[str, Software], options: Namespace, scratch: Path) -> None:
         self.names = list(competing)
+        self.scratch = scratch
         self.finished: list[ReportedScenario] = []
         self.results: Results = {}
         self.failures: list[str] = []

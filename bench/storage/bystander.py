@@ -10,14 +10,17 @@ PAUSE_S = 0.001
 
 
 @contextmanager
-def bystander(ask: Callable[[], object]) -> Iterator[list[float]]:
+def bystander(
+    ask: Callable[[], object], clock: Callable[[], float] = time.perf_counter
+) -> Iterator[list[float]]:
     """Call `ask` every millisecond in a child process during the block.
 
-    After the block, the yielded list contains the duration of each call in milliseconds.
+    After the block, the yielded list contains the duration of each call in milliseconds, as
+    measured by `clock`, which counts seconds.
     """
     context = get_context("fork")
     ours, theirs = context.Pipe()
-    process = context.Process(target=_probe_until_stopped, args=(ask, theirs))
+    process = context.Process(target=_probe_until_stopped, args=(ask, clock, theirs))
     process.start()
     theirs.close()
     waits: list[float] = []
@@ -32,12 +35,14 @@ def bystander(ask: Callable[[], object]) -> Iterator[list[float]]:
         process.join()
 
 
-def _probe_until_stopped(ask: Callable[[], object], parent: Connection) -> None:
+def _probe_until_stopped(
+    ask: Callable[[], object], clock: Callable[[], float], parent: Connection
+) -> None:
     ask()
     parent.send("ready")
     waits = []
     while not parent.poll(PAUSE_S):
-        sent_at = time.perf_counter()
+        sent_at = clock()
         ask()
-        waits.append((time.perf_counter() - sent_at) * 1000)
+        waits.append((clock() - sent_at) * 1000)
     parent.send(waits)

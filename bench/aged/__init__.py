@@ -1,0 +1,1 @@
+"""Measures ordinary events on nodes whose logs hold millions of one-record batches."""
