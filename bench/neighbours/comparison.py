@@ -16,12 +16,6 @@ class SlowDiskCluster(RunningCluster):
 
     disk: SlowDisk
 
-    def store_on(self, disk: SlowDisk) -> None:
-        self.disk = disk
-        for node in self.nodes:
-            node.log_dir = disk.path / node.directory.name
-            node.configure(self.node_settings)
-
 
 class SlowDiskComparison(ClusterComparison):
     """Runs benchmark scenarios on clusters whose data is on slow disks."""
@@ -42,5 +36,8 @@ class SlowDiskComparison(ClusterComparison):
     ) -> RunningCluster:
         software = self.contestants[name]
         cluster = SlowDiskCluster(directory, node_count, settings, software, first_id=1)
-        cluster.store_on(self._newest_disk)
+        cluster.disk = self._newest_disk
+        for node in cluster.nodes:
+            node.log_dir = cluster.disk.path / node.directory.name
+            node.configure(cluster.node_settings)
         return cluster
