@@ -20,7 +20,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, Unen
 from minikafka.records.batch import read_header
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.descriptors import lacks_descriptors
-from minikafka.runtime.slices import Steps
+from minikafka.runtime.slices import Steps, after_catching_up
 from minikafka.server.coordinators.decision import MAX_TOMBSTONES_PER_STEP, CurrentTime, Decision
 from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
 from minikafka.server.coordinators.runtime.interfaces import CoordinatorShard
@@ -379,15 +379,21 @@ class CoordinatorContext(Generic[ShardT]):
         self._timer_ms = due_ms
         loop = self._broker.loop
         delay_s = max(1, due_ms - int(loop.time() * 1000)) / 1000
-        self._timer = loop.call_later(delay_s, self._expire_timers)
 
-    def _expire_timers(self) -> None:
+        def fired(due_s: float) -> None:
+            until_ms = self.now().monotonic_ms
+            after_catching_up(due_s, lambda: self._expire_timers(until_ms))
+
+        self._timer = loop.call_later(delay_s, fired, loop.time() + delay_s)
+
+    def _expire_timers(self, until_ms: int) -> None:
+        """Expire the deadlines up to `until_ms`, the time until which all heartbeats were read."""
         self._timer = None
         now = self.now()
         # The sessions of all members that were loaded together also expire together.
         for _ in range(_TIMERS_PER_STEP):
             due_ms = self._shard.next_deadline_ms()
-            if not self.is_active or due_ms is None or due_ms > now.monotonic_ms:
+            if not self.is_active or due_ms is None or due_ms > until_ms:
                 break
             decision = Decision()
             self._shard.expire_timers(decision, now)

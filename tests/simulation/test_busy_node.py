@@ -1,0 +1,57 @@
+"""A node does not blame its peers for heartbeats that it was too busy to read."""
+
+import asyncio
+import logging
+
+import pytest
+from harness.waiting import eventually
+
+from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
+from minikafka.sim.loop import simulation
+from minikafka_client import Admin, Consumer, NewTopic
+
+SETTINGS = {
+    "offsets.topic.num.partitions": "1",
+    "offsets.topic.replication.factor": "1",
+    "group.initial.rebalance.delay.ms": "0",
+}
+
+
+@pytest.mark.parametrize("busy_s", [6.0, 9.0, 20.0])
+@pytest.mark.parametrize("topology", ["1", "1+3"])
+def test_only_the_dead_member_loses_its_session(topology, busy_s, caplog):
+    caplog.set_level(logging.INFO, "minikafka")
+    with simulation(busy_s, limit_s=200) as loop:
+        nodes = make_nodes(loop, TOPOLOGIES[topology], SETTINGS, dynamic_voters=False)
+        address = nodes[-1].address
+
+        async def consume(group):
+            async with Consumer(address, "t", group=group, session_timeout_ms=6000) as consumer:
+                await anext(aiter(consumer))
+
+        async def members(admin):
+            groups = [await admin.describe_group(name) for name in ("alive", "dead")]
+            return [[member.member_id for member in group.members] for group in groups]
+
+        async def scenario():
+            for node in nodes:
+                node.start()
+            await eventually(lambda: all(node.is_serving for node in nodes))
+            async with Admin(address) as admin:
+                await admin.create_topic(NewTopic("t"))
+                loop.machine("alive").start(lambda: consume("alive"))
+                loop.machine("dead").start(lambda: consume("dead"))
+                await asyncio.sleep(3)
+                (alive,), (_,) = await members(admin)
+                loop.machine("dead").crash(power=True)
+                caplog.clear()
+                for node in nodes:
+                    node.machine.pause()
+                await asyncio.sleep(busy_s)
+                for node in nodes:
+                    node.machine.resume()
+                await asyncio.sleep(5)
+                assert await members(admin) == [[alive], []]
+                assert "fenced" not in caplog.text
+
+        loop.run_until_complete(loop.machine("operator").start(scenario))
