@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from typing import Any
 from unittest.mock import patch
 
+import minikafka.server.log.aborted_transactions
 import minikafka.server.log.batches
 import minikafka.server.log.producers.snapshots
 import minikafka.server.log.reading
@@ -81,9 +82,14 @@ class _AlwaysEqual(int):
 
 
 def _find_without_index_check(
-    file: Any, offset: int, position: int, end: int, expected_last_offset: int = -1
+    file: Any, offset: int, position: int, end: int, expected_last_offset: int, stop: int
 ) -> tuple[int, int, int, int]:
-    return find_batch(file, offset, position, end)
+    return find_batch(file, offset, position, end, -1, stop)
+
+
+def _verify_nothing(segment: Segment, start: int, end: int, *_: Any) -> Any:
+    yield
+    return end
 
 
 CRASHES: dict[str, Mutant] = {
@@ -147,12 +153,10 @@ FLIPS: dict[str, Mutant] = {
         minikafka.server.log.segment, "find_batch", _find_without_index_check
     ),
     "preexisting batches believed": _replace_with(
-        minikafka.server.log.reading, "verify_preexisting", _nothing
+        minikafka.server.log.reading, "verify_preexisting", _verify_nothing
     ),
     "transaction index believed": _replace_with(
-        minikafka.server.log.reading,
-        "verified_aborted_transactions",
-        lambda segments, segment, snapshots: segment.transaction_index.entries(),
+        minikafka.server.log.aborted_transactions, "_is_unverified", lambda segment: False
     ),
 }
 """The mutants that the bit flip tests must detect."""

@@ -43,20 +43,20 @@ class NoBatchError(Exception):
 
 
 def find_batch(
-    file: DataFile, offset: int, position: int, end: int, expected_last_offset: int = -1
+    file: DataFile, offset: int, position: int, end: int, expected_last_offset: int, stop: int
 ) -> tuple[int, int, int, int]:
     """Scan forward from `position` to the first batch whose last offset is at least `offset`.
 
-    Return the batch's (position, size in bytes, base offset, last offset), or (end, 0, offset,
-    offset) if there is no such batch before `end`. `expected_last_offset` is the last offset that
-    the index records for the batch at `position`. Raises `NoBatchError` if the data is not a valid
-    batch or does not match the index.
+    Return the batch's (position, size in bytes, base offset, last offset), or (position reached, 0,
+    offset, offset) if no such batch begins before `stop`. `end` is the size of the segment.
+    `expected_last_offset` is the last offset that the index records for the batch at `position`, or
+    -1. Raises `NoBatchError` if the data is not a valid batch or does not match the index.
     """
     if expected_last_offset >= 0 and position >= end:
         raise NoBatchError(position, f"the index points past the end of the file ({end} bytes)")
     chunk = b""
     at = 0
-    while position < end:
+    while position < stop:
         if at + _SHORT_HEADER_BYTES > len(chunk):
             chunk = file.pread(_SEARCH_BYTES, position)
             at = 0
@@ -83,7 +83,7 @@ def find_batch(
             return position, size, base_offset, last_offset
         position += size
         at += size
-    return end, 0, offset, offset
+    return position, 0, offset, offset
 
 
 def batch_holding(

@@ -108,7 +108,7 @@ class OffsetIndex:
     @classmethod
     def decode(cls, data: bytes) -> "OffsetIndex":
         """Parse an `.index` file, ignoring a partial last entry and preallocated zeros."""
-        cells = _from_big_endian(data[: len(data) - len(data) % OFFSET_ENTRY_BYTES])
+        cells = _from_big_endian(_used_part(data, OFFSET_ENTRY_BYTES))
         index = cls()
         index.offsets = cells[0::2]
         index.positions = cells[1::2]
@@ -170,7 +170,7 @@ class TimeIndex:
     @classmethod
     def decode(cls, data: bytes) -> "TimeIndex":
         """Parse a `.timeindex` file, ignoring a partial last entry and preallocated zeros."""
-        cells = _from_big_endian(data[: len(data) - len(data) % TIME_ENTRY_BYTES])
+        cells = _from_big_endian(_used_part(data, TIME_ENTRY_BYTES))
         halves = array("i", bytes(8 * (len(cells) // 3)))
         halves[0::2] = cells[0::3]
         halves[1::2] = cells[1::3]
@@ -183,6 +183,12 @@ class TimeIndex:
             del index.timestamps[-1]
             del index.offsets[-1]
         return index
+
+
+def _used_part(data: bytes, entry_bytes: int) -> bytes:
+    """Return the whole entries of an index file, without most of the zeros that Kafka adds."""
+    size = min(len(data), len(data.rstrip(b"\0")) + entry_bytes)
+    return data[: size - size % entry_bytes]
 
 
 def _big_endian(cells: "array[int]") -> bytes:

@@ -7,97 +7,104 @@ On a mismatch, the broker logs an error and either rebuilds the index or fails t
 `CORRUPT_MESSAGE`. Data that this process wrote itself is trusted.
 """
 
-import logging
-from collections.abc import Sequence
-from struct import Struct
+from bisect import bisect_left, bisect_right
 
-from minikafka.records.batch import CONTROL_BIT, HEADER_BYTES, LOG_OVERHEAD_BYTES, has_valid_crc
-from minikafka.runtime.slices import run_to_completion
-from minikafka.server.log.batches import NoBatchError, walk_headers
+from minikafka.records.batch import has_valid_crc
+from minikafka.runtime.slices import Steps
+from minikafka.server.log.batches import NoBatchError
+from minikafka.server.log.blocks import Block
 from minikafka.server.log.leader_epochs import LeaderEpochs
-from minikafka.server.log.markers import read_marker
-from minikafka.server.log.producers.snapshots import ProducerSnapshots
-from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.segment import Segment
-from minikafka.server.log.segments import index_of_segment
-from minikafka.server.log.transaction_index import AbortedTransaction
+from minikafka.server.log.segment import Segment, header_at
 
-_LOG = logging.getLogger("minikafka.log")
-
-_NEVER_EXPIRES_MS = 2**62
 _WRONG_CRC = "the batch does not match its CRC"
-_unpack_length = Struct(">8xi").unpack_from
+_VERIFIED_RANGES_MAX = 64
 
 
 def verify_preexisting(
-    segment: Segment, position: int, end: int, end_offset: int, epochs: LeaderEpochs
-) -> None:
-    """Verify the batch headers between the byte positions `position` and `end` of a segment.
+    segment: Segment, start: int, end: int, end_offset: int, epochs: LeaderEpochs
+) -> Steps[int]:
+    """Verify the batches that begin between the byte positions `start` and `end` of a segment.
 
-    Only data that existed when the log was opened is checked, and a range that was just verified is
-    skipped. The batches must be in offset order, match the leader epoch cache, and end below
-    `end_offset`. Raises `CorruptLogError` otherwise.
+    Return `end`, or the position of the first batch with a wrong CRC. Raises `CorruptLogError` if
+    that is the batch at `start`, or if `verify_headers` would. Each batch is verified only once.
     """
-    end = min(end, segment.preexisting_bytes)
-    if segment.verified_from <= position and end <= segment.verified_to:
-        return
-    resumes = segment.verified_from <= position <= segment.verified_to
-    start = segment.verified_to if resumes else position
-    next_offset = segment.verified_next_offset if resumes and start else segment.base_offset
-    stop = segment.size
-    try:
-        for at, header in walk_headers(segment.file, start, segment.size):
-            # Also check the following batch, because it can reveal a wrong offset in the last one.
-            if header.base_offset < next_offset:
-                raise NoBatchError(
-                    at, f"offset {header.base_offset} follows offset {next_offset - 1}"
-                )
-            if at >= end:
-                stop = at
-                break
-            if header.next_offset > end_offset:
-                raise NoBatchError(at, f"the batch at offset {header.base_offset} is out of order")
-            epoch = epochs.at(header.base_offset)
-            if 0 <= epoch != header.partition_leader_epoch:
-                raise NoBatchError(
-                    at,
-                    f"the batch has leader epoch {header.partition_leader_epoch}, but its offset "
-                    f"belongs to epoch {epoch}",
-                )
-            next_offset = header.next_offset
-    except NoBatchError as fault:
-        raise segment.corrupt(fault) from fault
-    if not resumes:
-        segment.verified_from = position
-    segment.verified_to, segment.verified_next_offset = stop, next_offset
+    position, stop = start, min(end, segment.preexisting_bytes)
+    while (position := _first_unverified(segment, position)) < stop:
+        block = yield from _read_verified_block(segment, position, stop, end_offset, epochs)
+        if len(block.data) < (size := block.end - position):
+            yield from segment.warm(position, size)
+            block = block._replace(data=segment.file.pread(size, position))
+        corrupt = (at for at, _, batch in block.batches() if not has_valid_crc(batch))
+        position = next(corrupt, block.end)
+        if position == start:
+            raise segment.corrupt(NoBatchError(start, _WRONG_CRC))
+        _add_verified(segment, block.start, position)
+        if position < block.end:
+            return position
+    return end
 
 
-def intact_size(segment: Segment, position: int, size: int) -> int:
-    """Check the CRCs of the batches in `size` bytes of a segment, and return the number of bytes
-    before the first corrupt batch.
+def verify_headers(
+    segment: Segment, start: int, end: int, end_offset: int, epochs: LeaderEpochs
+) -> Steps[None]:
+    """Verify the batch headers between the byte positions `start` and `end` of a segment.
 
-    The range starts at `position`, and its headers must already be verified. Only data that existed
-    when the log was opened is checked. Raises `CorruptLogError` if the first batch has a wrong CRC.
+    The batches must be in offset order, match the leader epoch cache, and end below `end_offset`.
+    Raises `CorruptLogError` otherwise.
     """
-    end, intact = min(position + size, segment.preexisting_bytes), segment.intact
-    if not intact.start <= position <= intact.stop:
-        intact = range(position, position)
-    data, at = memoryview(segment.file.pread(max(end - intact.stop, 0), intact.stop)), 0
-    while at + HEADER_BYTES <= len(data):
-        batch_end = at + LOG_OVERHEAD_BYTES + _unpack_length(data, at)[0]
-        if batch_end > len(data):
-            break  # Clients ignore a truncated batch.
-        if not has_valid_crc(data[at:batch_end]):
-            size = intact.stop + at - position
+    position, stop = start, min(end, segment.preexisting_bytes)
+    while (position := _first_unverified(segment, position)) < stop:
+        block = yield from _read_verified_block(segment, position, stop, end_offset, epochs)
+        position = block.end
+
+
+def _read_verified_block(
+    segment: Segment, start: int, stop: int, end_offset: int, epochs: LeaderEpochs
+) -> Steps[Block]:
+    yield  # Pause first, because one request can ask for thousands of unverified ranges.
+    block = yield from segment.read_block(start, stop)
+    headers = block.headers
+    if block.end < segment.size:
+        # Also check the following batch, because it can reveal a wrong offset in the last one.
+        headers = [*headers, (block.end, (yield from header_at(segment, block.end)))]
+    next_offset = segment.base_offset
+    for at, header in headers:
+        offset = header.base_offset
+        if offset < next_offset:
+            reason = f"offset {offset} follows offset {next_offset - 1}"
+        elif at == block.end:
             break
-        at = batch_end
-    segment.intact = range(intact.start, intact.stop + at)
-    if not size:
-        raise segment.corrupt(NoBatchError(position, _WRONG_CRC))
-    return size
+        elif (next_offset := offset + header.last_offset_delta + 1) > end_offset:
+            reason = f"the batch at offset {offset} is out of order"
+        elif 0 <= (epoch := epochs.at(offset)) != header.partition_leader_epoch:
+            reason = (
+                f"the batch has leader epoch {header.partition_leader_epoch}, but its offset "
+                f"belongs to epoch {epoch}"
+            )
+        else:
+            continue
+        raise segment.corrupt(NoBatchError(at, reason))
+    return block
 
 
-def verify_if_read_again(segment: Segment, position: int, size: int) -> None:
+def _first_unverified(segment: Segment, position: int) -> int:
+    at = bisect_right(segment.verified, position)
+    return segment.verified[at] if at % 2 else position
+
+
+def _add_verified(segment: Segment, start: int, end: int) -> None:
+    """Add a byte range to `segment.verified`, and merge it with the ranges that it touches."""
+    bounds = segment.verified
+    if len(bounds) >= 2 * _VERIFIED_RANGES_MAX:
+        shortest = min(range(0, len(bounds), 2), key=lambda at: bounds[at + 1] - bounds[at])
+        bounds = bounds[:shortest] + bounds[shortest + 2 :]
+    low, high = bisect_left(bounds, start), bisect_right(bounds, end)
+    # An odd index lies inside a known range, whose bound then takes the place of the new one.
+    added = (() if low % 2 else (start,)) + (() if high % 2 else (end,))
+    segment.verified = bounds[:low] + added + bounds[high:]
+
+
+def verify_if_read_again(segment: Segment, position: int, size: int) -> Steps[None]:
     """Check the CRC of the first batch of a read if the previous read started at the same position.
 
     The broker does not normally check CRCs when it serves data that it wrote itself, so clients are
@@ -107,50 +114,7 @@ def verify_if_read_again(segment: Segment, position: int, size: int) -> None:
     """
     is_repeated, segment.last_read_position = segment.last_read_position == position, position
     if is_repeated and position != segment.crc_verified_position:
+        yield from segment.warm(position, size)
         if not has_valid_crc(segment.file.pread(size, position)):
             raise segment.corrupt(NoBatchError(position, _WRONG_CRC))
         segment.crc_verified_position = position
-
-
-def verified_aborted_transactions(
-    segments: Sequence[Segment], segment: Segment, snapshots: ProducerSnapshots
-) -> Sequence[AbortedTransaction]:
-    """Return a segment's aborted transactions, rebuilding the index if it is missing entries.
-
-    Extra entries in the index file are allowed, because compaction may have removed the records of
-    those transactions.
-    """
-    index = segment.transaction_index
-    known = index.entries()
-    if segment.preexisting_bytes and index.exists and not index.is_verified:
-        index.is_verified = True
-        derived = _derive_aborted(segments, segment, snapshots)
-        missing = sorted(set(derived).difference(known))
-        if missing:
-            _LOG.error(
-                "%s: rebuilding the transaction index, which lacks these aborted transactions: %s",
-                index.path,
-                missing,
-            )
-            index.replace(derived)
-            return derived
-    return known
-
-
-def _derive_aborted(
-    segments: Sequence[Segment], segment: Segment, snapshots: ProducerSnapshots
-) -> list[AbortedTransaction]:
-    states = ProducerStates(_NEVER_EXPIRES_MS)
-    start = run_to_completion(snapshots.restore(states, segment.base_offset, wall_ms=0))
-    found: list[AbortedTransaction] = []
-    first = max(0, index_of_segment(segments, start or 0))
-    for one in segments[first : segments.index(segment) + 1]:
-        for position, header in one.headers():
-            if header.producer_id < 0 or header.last_offset < (start or 0):
-                continue
-            is_control = header.attributes & CONTROL_BIT
-            batch = one.file.pread(header.size_bytes, position) if is_control else b""
-            completed = states.update(header, header.base_offset, read_marker(header, batch))
-            if completed is not None and completed.aborted and one is segment:
-                found.append(states.transactions.aborted_entry(completed))
-    return found

@@ -76,7 +76,7 @@ def load(
         loaded.snapshots.delete_above(-1)
         loaded.leader_epochs.clear()
         return loaded
-    if clean and not _ends_with_whole_batch(segments[-1], loaded, may_have_gaps):
+    if clean and not (yield from _ends_with_whole_batch(segments[-1], loaded, may_have_gaps)):
         clean, recovery_point = False, segments[-1].base_offset
     if not clean:
         yield from recover(
@@ -210,12 +210,12 @@ def _offsets_of(names: dict[str, FileStatus], suffix: str) -> list[int]:
 # -- finding the log end offset after a clean shutdown --------------------------------------------
 
 
-def _ends_with_whole_batch(active: Segment, loaded: LoadedLog, may_have_gaps: bool) -> bool:
+def _ends_with_whole_batch(active: Segment, loaded: LoadedLog, may_have_gaps: bool) -> Steps[bool]:
     """Return whether the log ends with a complete batch. If so, set the log end offset."""
     # Suppress the repair hint, because recovery handles this damage.
     active.is_corruption_logged = True
     try:
-        loaded.log_end_offset = _end_offset(active, may_have_gaps)
+        loaded.log_end_offset = yield from _end_offset(active, may_have_gaps)
     except CorruptLogError as fault:
         _LOG.error("%s: the log is damaged despite a clean shutdown; recovering the segment", fault)
         return False
@@ -224,13 +224,15 @@ def _ends_with_whole_batch(active: Segment, loaded: LoadedLog, may_have_gaps: bo
     return True
 
 
-def _end_offset(segment: Segment, may_have_gaps: bool) -> int:
+def _end_offset(segment: Segment, may_have_gaps: bool) -> Steps[int]:
     """Return the segment's end offset, using the last index entry and the headers after it.
 
     If the last index entry does not point at a batch, rebuild the segment's indexes first. Raises
     `CorruptLogError` if the file does not end with a complete batch, or if it has offset gaps that
     are not allowed.
     """
+    if segment.size and not segment.indexes_written:
+        yield from segment.load_indexes()  # This rebuilds the missing files.
     relative, position = segment.index.lookup(MAX_RELATIVE_OFFSET)
     expected = segment.base_offset + relative if relative >= 0 else -1
     try:
@@ -238,7 +240,7 @@ def _end_offset(segment: Segment, may_have_gaps: bool) -> int:
     except NoBatchError as fault:
         if relative < 0 or fault.position > position:
             raise segment.corrupt(fault) from fault
-        segment.rebuild_indexes(str(fault))
+        yield from segment.rebuild_indexes_in_steps(str(fault))
     try:
         position = segment.index.lookup(MAX_RELATIVE_OFFSET)[1]
         return _end_offset_from(segment, position, -1, may_have_gaps)

@@ -6,7 +6,6 @@ has to read a compressed record of more than `max_record_bytes`. As in Kafka, it
 records after the one that it finds.
 """
 
-from collections.abc import Sequence
 from typing import NamedTuple
 
 from minikafka.records.batch import HEADER_BYTES, BatchHeader, has_valid_crc
@@ -14,10 +13,15 @@ from minikafka.records.compression import decompress
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, decode_records
 from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.indexes import TimeEntry
 from minikafka.server.log.segment import Segment, matches_time_entry
 from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.log.segments import LogSegments
+
+_SEARCH_STEP_BYTES = 8192
+"""A search usually ends within the distance between two index entries."""
 
 
 class RecordPosition(NamedTuple):
@@ -29,54 +33,76 @@ class RecordPosition(NamedTuple):
 
 
 def first_at_or_after(
-    segments: Sequence[Segment], timestamp: int, start_offset: int, max_record_bytes: int
-) -> RecordPosition | None:
+    segments: LogSegments, timestamp: int, start_offset: int, max_record_bytes: int
+) -> Steps[RecordPosition | None]:
     """Return the first record at or after `start_offset` whose timestamp is at least `timestamp`
     (ms).
     """
-    for segment in segments:
-        segment.load_timestamps()
+    for segment in segments.all:
+        if not segment.has_timestamps:
+            yield from segment.load_timestamps_in_steps()
         if segment.largest.timestamp >= timestamp:
-            found = _search(segment, timestamp, start_offset, max_record_bytes)
+            offset = max((yield from _indexed_offset(segment, timestamp)), start_offset)
+            position = yield from _position_of(segments, segment, offset)
+            found = yield from _search(segment, position, timestamp, start_offset, max_record_bytes)
             if found is not None:
                 return found
     return None
 
 
-def latest(segments: Sequence[Segment], max_record_bytes: int) -> RecordPosition | None:
+def latest(segments: LogSegments, max_record_bytes: int) -> Steps[RecordPosition | None]:
     """Return the first record that has the largest timestamp in the log, or None if no record has a
     timestamp.
     """
-    newest: Segment | None = None
-    for segment in segments:
-        segment.load_timestamps()
-        if newest is None or segment.largest.timestamp > newest.largest.timestamp:
+    newest = segments.all[0]
+    for segment in segments.all:
+        if not segment.has_timestamps:
+            yield from segment.load_timestamps_in_steps()
+        if segment.largest.timestamp > newest.largest.timestamp:
             newest = segment
-    if newest is None or newest.largest.timestamp < 0:
-        return None
     timestamp, last_offset = newest.largest
-    for at, header in newest.headers(newest.find(last_offset)[0]):
-        if header.max_timestamp == timestamp:
-            return _search_batch(newest, at, header, timestamp, 0, max_record_bytes)
-    return None
+    if timestamp < 0:
+        return None
+    position = yield from _position_of(segments, newest, last_offset)
+    return (yield from _search(newest, position, timestamp, 0, max_record_bytes))
+
+
+def _indexed_offset(segment: Segment, timestamp: int) -> Steps[int]:
+    """Return the offset at which the time index lets a search for `timestamp` start."""
+    yield from segment.load_indexes()
+    known, relative = segment.time_index.lookup(timestamp)
+    entry = TimeEntry(known, segment.base_offset + relative)
+    if (known, relative) != (-1, 0) and not (yield from matches_time_entry(segment, entry)):
+        reason = f"no batch has timestamp {known} at offset {entry.offset}"
+        yield from segment.rebuild_indexes_in_steps(reason)
+        relative = segment.time_index.lookup(timestamp)[1]
+    return segment.base_offset + relative
+
+
+def _position_of(segments: LogSegments, segment: Segment, offset: int) -> Steps[int]:
+    """Return the position of the index entry before `offset`, and free unneeded indexes."""
+    yield from segment.find_in_steps(offset)  # This rebuilds the index if the entry is wrong.
+    position = segment.index.lookup(offset - segment.base_offset)[1]
+    if segment is not segments.active:
+        segment.forget_indexes()
+    return position
 
 
 def _search(
-    segment: Segment, timestamp: int, start_offset: int, max_record_bytes: int
-) -> RecordPosition | None:
-    known, relative = segment.time_index.lookup(timestamp)
-    entry = TimeEntry(known, segment.base_offset + relative)
-    if (known, relative) != (-1, 0) and not matches_time_entry(segment, entry):
-        segment.rebuild_indexes(f"no batch has timestamp {known} at offset {entry.offset}")
-        relative = segment.time_index.lookup(timestamp)[1]
-    from_offset = segment.base_offset + relative
-    relative_start = max(from_offset, start_offset) - segment.base_offset
-    _, position = segment.index.lookup(relative_start)
-    for at, header in segment.headers(position):
-        if header.max_timestamp >= timestamp and header.last_offset >= start_offset:
-            found = _search_batch(segment, at, header, timestamp, start_offset, max_record_bytes)
-            if found is not None:
-                return found
+    segment: Segment, position: int, timestamp: int, start_offset: int, max_record_bytes: int
+) -> Steps[RecordPosition | None]:
+    while position < segment.size:
+        block = yield from segment.read_block(position, position + _SEARCH_STEP_BYTES)
+        for at, header in block.headers:
+            if header.max_timestamp >= timestamp and header.last_offset >= start_offset:
+                yield from segment.warm(at, header.size_bytes)
+                found = _search_batch(
+                    segment, at, header, timestamp, start_offset, max_record_bytes
+                )
+                if found is not None:
+                    return found
+        position = block.end
+        yield
     return None
 
 

@@ -382,6 +382,7 @@ class PartitionLog:
             self.recovery_point = end_offset
         unflushed.is_closed = True
         self._snapshots.cancel_above(-1)
+        self.reader.close()
         for segment in segments:
             segment.close()
         # Break the reference cycles, so that the log is freed with its last user. The garbage

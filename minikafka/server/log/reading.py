@@ -1,18 +1,20 @@
-"""Reads from a log: batches by offset, records by timestamp, and aborted transactions."""
+"""Reads from a log: batches by offset, records by timestamp, and aborted transactions.
+
+Each read is written once, as a generator that pauses for cold data and during long checks (ADR 66).
+A read of cached, verified data does not pause. The methods that do not return `Steps` run such a
+generator to completion, so they may block.
+"""
 
 from bisect import bisect_left
-from operator import attrgetter
+from collections.abc import Callable
+from typing import NamedTuple, TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.slices import Steps
+from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.server.log.aborted_transactions import AbortedTransactionFinder
 from minikafka.server.log.batches import begins_with_batch
-from minikafka.server.log.integrity import (
-    intact_size,
-    verified_aborted_transactions,
-    verify_if_read_again,
-    verify_preexisting,
-)
+from minikafka.server.log.integrity import verify_headers, verify_if_read_again, verify_preexisting
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.log_state import LogState
 from minikafka.server.log.lookups import RecordPosition, first_at_or_after, latest
@@ -22,6 +24,45 @@ from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.segment import Segment
 from minikafka.server.log.segments import LogSegments
 from minikafka.server.log.transaction_index import AbortedTransaction
+
+ResultT = TypeVar("ResultT")
+
+_SMALL_INDEX_ENTRIES = 1024
+"""An offset index up to this size is not worth freeing as soon as a reader has passed it."""
+
+
+class ReadRequest(NamedTuple):
+    """The arguments of a read, which `LogReader.read` describes.
+
+    `with_aborted` also asks for the aborted transactions. If `offset_count` is positive, the caller
+    needs only the batches with that many offsets.
+    """
+
+    offset: int
+    max_bytes: int
+    max_offset: int
+    min_one_batch: bool
+    min_bytes: int = 0
+    with_aborted: bool = False
+    offset_count: int = 0
+
+
+class BatchRange(NamedTuple):
+    """Verified batches in the page cache. The range is valid while `LogSegments.version` stays the
+    same. `first_size` is the size of its first batch. `reaches_end` is true if a higher
+    `max_offset` could have made the range longer.
+    """
+
+    segment: Segment
+    position: int
+    size: int
+    first_size: int
+    reaches_end: bool
+    aborted: list[AbortedTransaction] | None
+
+    def region(self) -> FileRegion:
+        """Return the range for reading or sending. The caller must release the result."""
+        return self.segment.file.region(self.position, self.size)
 
 
 class LogRead:
@@ -45,7 +86,15 @@ NOTHING = LogRead(None, 0)
 class LogReader:
     """The read-only operations of a log."""
 
-    __slots__ = ("_leader_epochs", "_log", "_segments", "_snapshots")
+    __slots__ = (
+        "_finder",
+        "_is_closed",
+        "_leader_epochs",
+        "_log",
+        "_segments",
+        "_snapshots",
+        "_trusted_from",
+    )
 
     def __init__(
         self,
@@ -58,6 +107,37 @@ class LogReader:
         self._segments = segments
         self._leader_epochs = leader_epochs
         self._snapshots = snapshots
+        self._trusted_from = log.log_end_offset
+        self._finder: AbortedTransactionFinder | None = None
+        self._is_closed = False
+
+    def close(self) -> None:
+        """Fail the reads that are paused, because the log's files are being closed."""
+        self._is_closed, self._finder = True, None
+        self._segments.version += 1
+
+    def release_memory(self) -> None:
+        """Free the indexes of the sealed segments. Readers load them again on demand."""
+        self._finder = None
+        for segment in self._segments.all[:-1]:
+            segment.forget_indexes()
+
+    def consistently(self, start: Callable[[], Steps[ResultT]]) -> Steps[ResultT]:
+        """Run the steps that `start` returns, and start over if segments are truncated, deleted or
+        replaced during a pause. Raises `NOT_LEADER_OR_FOLLOWER` if the log is closed during one.
+        """
+        segments = self._segments
+        while True:
+            version, steps = segments.version, start()
+            while version == segments.version:
+                try:
+                    wait = next(steps)
+                except StopIteration as end:
+                    result: ResultT = end.value
+                    return result
+                yield wait
+            if self._is_closed:
+                raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def read(
         self,
@@ -77,45 +157,85 @@ class LogReader:
         true, and nothing is returned if it is false. Raises `OFFSET_OUT_OF_RANGE` if `offset` is
         before the log start or after the log end.
         """
-        log, segments = self._log, self._segments
-        end_offset = log.log_end_offset
-        if offset < log.log_start_offset or offset > end_offset:
+        request = ReadRequest(offset, max_bytes, max_offset, min_one_batch, min_bytes)
+        found = run_to_completion(self._locate(request))
+        return NOTHING if found is None else LogRead(found.region(), found.size)
+
+    def read_in_steps(
+        self, offset: int, max_bytes: int, *, max_offset: int, min_one_batch: bool
+    ) -> Steps[LogRead]:
+        """Do the work of `read`."""
+        found = yield from self.locate(ReadRequest(offset, max_bytes, max_offset, min_one_batch))
+        return NOTHING if found is None else LogRead(found.region(), found.size)
+
+    def locate(self, request: ReadRequest) -> Steps[BatchRange | None]:
+        """Find, load and verify the batches for a read. Return None if there are none."""
+        return self.consistently(lambda: self._locate(request))
+
+    def check_range(self, offset: int) -> None:
+        """Raise `OFFSET_OUT_OF_RANGE` if `offset` is before the log start or after the log end."""
+        if not self._log.log_start_offset <= offset <= self._log.log_end_offset:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
-        if offset >= max_offset or offset == end_offset:
-            return NOTHING
-        segment = segments.active if offset >= segments.active.base_offset else segments.at(offset)
-        position, first_size, first_offset, _ = segment.find(offset)
-        if not first_size:
-            following = self._next_with_batch(segment, offset)
+
+    def _locate(self, request: ReadRequest) -> Steps[BatchRange | None]:
+        log, segments, offset = self._log, self._segments, request.offset
+        self.check_range(offset)
+        max_offset = min(request.max_offset, log.log_end_offset)
+        if offset >= max_offset or (request.max_bytes <= 0 and not request.min_one_batch):
+            return None
+        segment, position, first_size, first_offset = yield from self._first_batch(offset)
+        end = segment.size
+        if max_offset < log.log_end_offset:
+            end = yield from segments.bytes_below(segment, max_offset)
+        if end <= position or first_offset >= max_offset:
+            # A corrupt offset must not look like the end of the readable data.
+            yield from self._verify_headers(segment, position, position + first_size)
+            return None
+        if first_size > request.max_bytes and not request.min_one_batch:
+            return None
+        size = _size_of_read(request, segment, range(position, end), first_size, first_offset)
+        end_offset = self._end_of_read(segment, position + size) if request.with_aborted else 0
+        is_sealed = segment is not segments.active
+        reaches_end = position + size == end and (not is_sealed or end < segment.size)
+        is_passed = is_sealed and position + size == segment.size
+        frees_indexes = is_passed and len(segment.index) > _SMALL_INDEX_ENTRIES
+        yield from segment.warm(position, size)
+        if position < segment.preexisting_bytes:
+            limit, epochs = self._end_offset(segment), self._leader_epochs
+            end = yield from verify_preexisting(segment, position, position + size, limit, epochs)
+            size = end - position
+        if is_sealed or position < segment.preexisting_bytes:
+            yield from verify_if_read_again(segment, position, first_size)
+        aborted = None
+        if request.with_aborted:
+            aborted = yield from self._aborted(offset, min(end_offset, max_offset))
+        if frees_indexes:
+            segment.forget_indexes()
+        return BatchRange(segment, position, size, first_size, reaches_end, aborted)
+
+    def _first_batch(self, offset: int) -> Steps[tuple[Segment, int, int, int]]:
+        """Return the (segment, position, size, base offset) of the first batch that ends at or
+        after `offset`. The size is 0 if there is no such batch.
+        """
+        segment = self._segments.at(offset)
+        while True:
+            position, size, base_offset, _ = yield from segment.find_in_steps(offset)
+            if segment.preexisting_bytes and (not size or base_offset > offset):
+                # Either compaction has removed the offset, or a batch since the previous index
+                # entry has a corrupt base offset.
+                start = segment.index.lookup(offset - segment.base_offset)[1]
+                yield from self._verify_headers(segment, start, position)
+            following = None if size else self._segments.after(segment)
             if following is None:
-                return NOTHING
+                return segment, position, size, base_offset
             segment = following
-            position, first_size, first_offset, _ = segment.find(offset)
-        if position < segment.preexisting_bytes:
-            # If no batch contains the offset, an earlier batch may have a corrupt base offset.
-            start = position if first_offset <= offset else 0
-            self._verify(segment, start, position + first_size)
-        if position < segment.preexisting_bytes or segment is not segments.active:
-            verify_if_read_again(segment, position, first_size)
-        size = self._bytes_below(segment, max_offset) - position
-        if size <= 0 or first_offset >= max_offset:
-            return NOTHING
-        if first_size > max_bytes:
-            if not min_one_batch:
-                return NOTHING
-            size = first_size
-        elif size > max_bytes:
-            size = _without_cut_batch(segment, position, max_bytes, max(first_size, min_bytes))
-        if position < segment.preexisting_bytes:
-            self._verify(segment, position, position + size)
-            size = intact_size(segment, position, size)
-        return LogRead(segment.file.region(position, size), size)
+            self._segments.keep_indexes(segment)
 
     def read_recent(self, offset: int, max_offset: int, max_bytes: int) -> bytes | None:
         """Read the newest batches without an index lookup, for clients at the log end (ADR 26).
 
         Return None unless `offset` is the base offset of a recent batch and all data up to
-        `max_offset` fits into `max_bytes`.
+        `max_offset` is cached and fits into `max_bytes`.
         """
         log, segments = self._log, self._segments
         positions, active = segments.recent_positions, segments.active
@@ -123,34 +243,15 @@ class LogReader:
         end = active.size if max_offset == log.log_end_offset else positions.get(max_offset, 0)
         if start is None or not 0 < end - start <= max_bytes or offset < log.log_start_offset:
             return None
-        data = active.file.pread(end - start, start)
+        data = active.file.pread_cached(end - start, start)
         return data if len(data) == end - start and begins_with_batch(data, offset) else None
 
-    def _bytes_below(self, segment: Segment, max_offset: int) -> int:
-        """Return the size of the segment's batches that lie entirely below `max_offset`."""
-        if max_offset >= self._log.log_end_offset:
-            return segment.size
-        return self._segments.bytes_below(segment, max_offset)
-
-    def _next_with_batch(self, segment: Segment, offset: int) -> Segment | None:
-        """Return the next segment that has a batch at or after `offset`, or None.
-
-        Compaction may have removed the last batches of `segment`. Raises `CorruptLogError` if they
-        exist but have corrupt offsets.
-        """
-        following: Segment | None = segment
-        while following is not None:
-            if following.preexisting_bytes:
-                self._verify(following, 0, following.preexisting_bytes)
-            following = self._segments.after(following)
-            if following is not None and following.find(offset)[1]:
-                return following
-        return None
-
-    def _verify(self, segment: Segment, position: int, end: int) -> None:
+    def _end_offset(self, segment: Segment) -> int:
         following = self._segments.after(segment)
-        end_offset = self._log.log_end_offset if following is None else following.base_offset
-        verify_preexisting(segment, position, end, end_offset, self._leader_epochs)
+        return self._log.log_end_offset if following is None else following.base_offset
+
+    def _verify_headers(self, segment: Segment, start: int, end: int) -> Steps[None]:
+        return verify_headers(segment, start, end, self._end_offset(segment), self._leader_epochs)
 
     def earlier_batches(self, producer: ProducerState) -> list[CachedBatch]:
         """Read from the log a producer's recent batches that are too old to be cached in its state,
@@ -160,78 +261,78 @@ class LogReader:
         """
         return earlier_batches(self._segments.all, producer)
 
-    def end_of_read(self, offset: int, size: int) -> int:
-        """Return an upper bound for the offsets in a read of `size` bytes from `offset`.
+    def _end_of_read(self, segment: Segment, end: int) -> int:
+        """Return an upper bound for the offsets before the byte position `end` of a segment.
 
         The bound is the offset of the next index entry, or the end offset of the segment.
         """
-        segment = self._segments.at(offset)
-        end = segment.find(offset)[0] + size
         index = segment.index
         at = bisect_left(index.positions, end)
         if at < len(index):
             return segment.base_offset + index.offsets[at]
-        following = self._segments.after(segment)
-        return self._log.log_end_offset if following is None else following.base_offset
+        return self._end_offset(segment)
 
     def aborted_transactions(self, from_offset: int, to_offset: int) -> list[AbortedTransaction]:
         """Return the aborted transactions that overlap [from_offset, to_offset), in any order."""
-        found: list[AbortedTransaction] = []
-        for segment in self._segments.with_aborted_transactions(from_offset):
-            entries = verified_aborted_transactions(self._segments.all, segment, self._snapshots)
-            first = bisect_left(entries, from_offset, key=attrgetter("last_offset"))
-            for at in range(first, len(entries)):
-                entry = entries[at]
-                if entry.first_offset < to_offset:
-                    found.append(entry)
-                if entry.last_stable_offset >= to_offset:
-                    # All transactions that were aborted later started at or after this offset.
-                    return found
-        return found
+        return run_to_completion(self._aborted(from_offset, to_offset))
 
-    def load_timestamps(self, until: int | None) -> Steps[None]:
-        """Load the segment timestamps that are needed to search for the timestamp `until` (ms).
+    def aborted_transactions_in_steps(
+        self, from_offset: int, to_offset: int
+    ) -> Steps[list[AbortedTransaction]]:
+        """Do the work of `aborted_transactions`."""
+        return self.consistently(lambda: self._aborted(from_offset, to_offset))
 
-        If `until` is None, load the timestamps of all segments. After startup, no timestamps are
-        loaded, and loading them takes a few reads per segment. This generator does that work in
-        steps, so that it does not block the event loop.
+    def _aborted(self, from_offset: int, to_offset: int) -> Steps[list[AbortedTransaction]]:
+        segments = self._segments
+        if self._finder is None or self._finder.version != segments.version:
+            self._finder = AbortedTransactionFinder(segments, self._snapshots, self._trusted_from)
+        return self._finder.find(self._log, from_offset, to_offset)
+
+    def search_by_time(self, timestamp: int | None) -> Steps[RecordPosition | None]:
+        """Return the first record whose timestamp is at least `timestamp` (ms), or None.
+
+        If `timestamp` is None, return the first record that has the log's largest timestamp.
         """
-        segments, at = self._segments.all, 0
-        while at < len(segments):
-            segment = segments[at]
-            if not segment.has_timestamps:
-                segment.load_timestamps()
-                if segment is not self._segments.active:
-                    segment.forget_indexes()
-                yield
-                if self._segments.all is not segments:
-                    segments, at = self._segments.all, 0
-                    continue
-            if until is not None and segment.largest.timestamp >= until:
-                return
-            at += 1
+        log, segments = self._log, self._segments
+        limit_bytes = log.settings.max_decompressed_message_bytes
+        if timestamp is None:
+            return (yield from self.consistently(lambda: latest(segments, limit_bytes)))
+        while True:
+            found = yield from self.consistently(
+                lambda: first_at_or_after(segments, timestamp, log.log_start_offset, limit_bytes)
+            )
+            # DeleteRecords may have removed the record during a pause.
+            if found is None or found.offset >= log.log_start_offset:
+                return found
 
     def lookup_timestamp(self, timestamp: int, max_offset: int) -> RecordPosition | None:
         """Return the first record below `max_offset` whose timestamp is at least `timestamp`
         (ms).
         """
-        start_offset = self._log.log_start_offset
-        limit_bytes = self._log.settings.max_decompressed_message_bytes
-        found = first_at_or_after(self._segments.all, timestamp, start_offset, limit_bytes)
+        found = run_to_completion(self.search_by_time(timestamp))
         return found if found is not None and found.offset < max_offset else None
 
     def max_timestamp_entry(self) -> RecordPosition | None:
         """Return the first record that has the log's largest timestamp, or None if no record has a
         timestamp.
         """
-        return latest(self._segments.all, self._log.settings.max_decompressed_message_bytes)
+        return run_to_completion(self.search_by_time(None))
 
 
-def _without_cut_batch(segment: Segment, position: int, size: int, min_bytes: int) -> int:
-    """Shorten a read of `size` bytes at `position` so that it does not end in a partial batch.
-
-    Return `size` unchanged if the index does not show where that batch starts, or if fewer than
-    `min_bytes` would remain.
-    """
-    whole = segment.index.start_of_cut_batch(position + size) - position
-    return whole if whole >= min_bytes else size
+def _size_of_read(
+    request: ReadRequest, segment: Segment, readable: range, first_size: int, first_offset: int
+) -> int:
+    """Return how many of the `readable` bytes of a segment a read returns."""
+    index, max_bytes = segment.index, request.max_bytes
+    if request.offset_count > 0:
+        last = max(request.offset, first_offset) + request.offset_count - segment.base_offset
+        if (after := bisect_left(index.offsets, last) + 1) < len(index):
+            needed = index.positions[after] - readable.start
+            max_bytes = min(max_bytes, max(needed, request.min_bytes))
+    if first_size > max_bytes:
+        return first_size
+    if len(readable) <= max_bytes:
+        return len(readable)
+    # Omit a partial batch at the end if the index shows where it starts.
+    whole = index.start_of_cut_batch(readable.start + max_bytes) - readable.start
+    return whole if whole >= max(first_size, request.min_bytes) else max_bytes

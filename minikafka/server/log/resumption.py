@@ -72,7 +72,9 @@ def _timestamp_at(segment: Segment, index: OffsetIndex, relative_offset: int) ->
     file, base_offset = segment.file, segment.base_offset
     indexed, position = index.lookup(relative_offset)
     expected = base_offset + indexed if indexed >= 0 else -1
-    position = find_batch(file, base_offset + relative_offset, position, file.size, expected)[0]
+    position = find_batch(
+        file, base_offset + relative_offset, position, file.size, expected, file.size
+    )[0]
     for _, header in walk_headers(file, position, file.size):
         return header.max_timestamp
     raise NoBatchError(position, "an index points past the end of the file")

@@ -8,8 +8,10 @@ is not empty, and it is then replaced by an empty segment.
 from collections.abc import Callable, Sequence
 
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.segment import Segment
 from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.log.segments import LogSegments
 from minikafka.server.settings.topic import TopicSettings
 
 
@@ -67,6 +69,21 @@ def deletable_counts(
 
         take(f"they are older than retention.ms={settings.retention_ms}", too_old)
     return counts
+
+
+def load_ages(segments: LogSegments, log_start_offset: int, wall_ms: int) -> Steps[None]:
+    """Load the timestamps that `deletable_counts` will need, so that it does not read any files."""
+    settings = segments.settings
+    if "delete" not in settings.cleanup_policy or settings.retention_ms < 0:
+        return
+    candidates = segments.from_offset(log_start_offset)
+    later_bytes = sum(segment.size for segment in candidates)
+    for segment in candidates:
+        later_bytes -= segment.size
+        if not 0 <= settings.retention_bytes <= later_bytes:
+            yield from segment.load_timestamps_in_steps()
+            if wall_ms - segment.largest.timestamp <= settings.retention_ms:
+                return
 
 
 def largest_timestamp(disk: Disk, segment: Segment) -> int:

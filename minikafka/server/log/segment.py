@@ -2,14 +2,21 @@
 
 Only the last segment of a log, the active segment, is written to. It keeps its indexes in memory. A
 sealed segment loads its indexes on demand and may drop them again to save memory.
+
+The methods that return `Steps` pause for cold data and during long scans. The segment may grow
+during a pause. If it is truncated, deleted or closed, the caller must abandon the steps, as
+`LogReader.consistently` does.
 """
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-from minikafka.records.batch import NO_TIMESTAMP, BatchHeader
+from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
 from minikafka.runtime.disk import DataFile, Disk
+from minikafka.runtime.shared_steps import SharedSteps
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.batches import NoBatchError, batch_holding, find_batch, walk_headers
+from minikafka.server.log.blocks import BLOCK_BYTES, Block, decode_block
 from minikafka.server.log.errors import CorruptLogError, repair_hint
 from minikafka.server.log.indexes import OffsetIndex, TimeEntry, TimeIndex
 from minikafka.server.log.segment_files import (
@@ -31,6 +38,9 @@ It causes the next append to compute the real time at which the segment must rol
 
 DEFAULT_INDEX_INTERVAL_BYTES = 4096
 NO_TIME_ENTRY = TimeEntry(NO_TIMESTAMP, -1)
+_SEARCH_STEP_BYTES = 8192
+_SEARCH_READ_BYTES = _SEARCH_STEP_BYTES + 4096
+"""A search for a batch reads up to 4096 bytes beyond the last header that it examines."""
 
 
 class Segment:
@@ -51,6 +61,7 @@ class Segment:
     __slots__ = (
         "_file",
         "_index",
+        "_rebuild",
         "_time_index",
         "base_offset",
         "bytes_since_index_entry",
@@ -61,7 +72,6 @@ class Segment:
         "has_timestamps",
         "index_entries_max",
         "indexes_written",
-        "intact",
         "is_corruption_logged",
         "largest",
         "last_offset_limit",
@@ -70,9 +80,7 @@ class Segment:
         "roll_at",
         "size",
         "transaction_index",
-        "verified_from",
-        "verified_next_offset",
-        "verified_to",
+        "verified",
         "written_ms",
     )
 
@@ -91,6 +99,7 @@ class Segment:
         self._file: DataFile | None = None
         self._index: OffsetIndex | None = None
         self._time_index: TimeIndex | None = None
+        self._rebuild: SharedSteps | None = None
         self.transaction_index = TransactionIndex(self.files, exists=has_transaction_index)
         self.base_offset = base_offset
         self.size = size
@@ -100,12 +109,9 @@ class Segment:
         self.first_timestamp = self.written_ms = NO_TIMESTAMP
         self.has_timestamps = size == 0
         # `preexisting_bytes` is the segment's size when the log was opened. `integrity` has
-        # verified the headers from `verified_from` to `verified_to`, and the next batch must not
-        # start before `verified_next_offset`.
+        # verified the byte ranges whose starts and ends alternate in `verified`.
         self.preexisting_bytes = size
-        self.verified_from = self.verified_to = 0
-        self.verified_next_offset = base_offset
-        self.intact = range(0)  # The byte range in which the CRCs have been verified.
+        self.verified: tuple[int, ...] = ()
         self.last_read_position = self.crc_verified_position = -1
         self.is_corruption_logged = False
         self.indexes_written = False
@@ -150,60 +156,36 @@ class Segment:
         """The segment's offset index. It is loaded on first use, and rebuilt if its file is
         missing.
         """
-        if self._index is None:
-            try:
-                data = self.files.read(INDEX_SUFFIX) if self.size else b""
-            except FileNotFoundError:
-                return self.rebuild_indexes("the offset index is missing")[0]
-            self._index = OffsetIndex.decode(data)
-        return self._index
+        return run_to_completion(_load_index(self)) if self._index is None else self._index
 
     @property
     def time_index(self) -> TimeIndex:
         """The segment's time index. It is loaded on first use, and rebuilt if its file is
         missing.
         """
-        if self._time_index is None:
-            try:
-                data = self.files.read(TIME_INDEX_SUFFIX) if self.size else b""
-            except FileNotFoundError:
-                return self.rebuild_indexes("the time index is missing")[1]
-            self._time_index = TimeIndex.decode(data)
-        return self._time_index
+        loaded = self._time_index
+        return run_to_completion(_load_time_index(self)) if loaded is None else loaded
 
     def load_timestamps(self) -> None:
         """Load the segment's largest timestamp and the timestamp of its first batch, unless they
         are already in memory.
         """
         if not self.has_timestamps:
-            self._read_timestamps()
-            # Set this last, because the read may fail for lack of descriptors.
-            self.has_timestamps = True
+            run_to_completion(self.load_timestamps_in_steps())
 
-    def _read_timestamps(self) -> None:
-        timestamp, relative_offset = self.time_index.last()
-        self.largest = TimeEntry(timestamp, self.base_offset + relative_offset)
-        if timestamp >= 0 and not matches_time_entry(self, self.largest):
-            self.rebuild_indexes(
-                f"no batch has timestamp {timestamp} at offset {self.largest.offset}"
-            )
-            return
-        for position, header in self.headers():
-            if position == 0:
-                self.first_timestamp = header.max_timestamp
-            if timestamp >= 0:
-                break
-            # If the time index is empty, scan the headers. Kafka uses the file's age instead.
-            if header.max_timestamp > self.largest.timestamp and fits_in_index(self, header):
-                self.largest = TimeEntry(header.max_timestamp, header.last_offset)
+    def load_timestamps_in_steps(self) -> Steps[None]:
+        """Do the work of `load_timestamps`, without keeping indexes that were not loaded before."""
+        if not self.has_timestamps:
+            had_indexes = self._index is not None
+            yield from _read_timestamps(self)
+            if not had_indexes:
+                self.forget_indexes()
 
-    def load_for_appending(self) -> None:
-        """Load the segment's timestamps and indexes into memory, so that an append cannot fail
-        after its data has been written.
-        """
-        self.load_timestamps()
-        self._index, self._time_index = self.index, self.time_index
-        self.transaction_index.entries()
+    def load_indexes(self) -> Steps[None]:
+        """Load the segment's timestamps, its offset index and its time index into memory."""
+        yield from _load_index(self)
+        yield from self.load_timestamps_in_steps()
+        yield from _load_time_index(self)
 
     def reset_indexes(self, first_timestamp: int = NO_TIMESTAMP) -> None:
         """Clear the segment's in-memory offset index, time index and timestamps, so that they can
@@ -216,41 +198,32 @@ class Segment:
         self.has_timestamps = True
         self.bytes_since_index_entry = 0
         self.indexes_written = False
+        self._rebuild = None
 
     def use_indexes(self, index: OffsetIndex, time_index: TimeIndex) -> None:
         self._index, self._time_index = index, time_index
 
-    def rebuild_indexes(self, reason: str) -> tuple[OffsetIndex, TimeIndex]:
-        """Rebuild the segment's offset index and time index from its batch headers, and return
-        them.
+    def rebuild_indexes_in_steps(self, reason: str) -> Steps[None]:
+        """Rebuild the segment's offset index and time index from its batch headers, unless that
+        has been done already.
 
         `reason` is logged as an error. The index files are not written until the segment is rolled
         or the log is closed cleanly.
         """
-        _LOG.error("%s: rebuilding the index: %s", self.files.path(INDEX_SUFFIX), reason)
-        size = self.size
-        self.file.fileno()  # If no descriptor is available, fail before the indexes are cleared.
-        self.reset_indexes()
-        self.size = 0
-        try:
-            for position, header in self.headers(end=size):
-                self.size = position
-                if fits_in_index(self, header):
-                    extent = header.last_offset, header.max_timestamp, header.size_bytes
-                    self.batch_appended(*extent, DEFAULT_INDEX_INTERVAL_BYTES)
-        finally:
-            self.size = size
-        assert self._index is not None
-        assert self._time_index is not None
-        return self._index, self._time_index
+        while self._rebuild is None or not self._rebuild.has_ended:
+            if self._rebuild is None:
+                _LOG.error("%s: rebuilding the index: %s", self.files.path(INDEX_SUFFIX), reason)
+                self._rebuild = SharedSteps(_rebuild_indexes(self))
+            yield from self._rebuild.join()
 
     def forget_indexes(self) -> None:
-        """Free the memory of the segment's offset and time indexes, provided that their files are
-        up to date.
-        """
+        """Free the memory of the segment's indexes, provided that their files are up to date."""
+        self.transaction_index.forget()
         if self.indexes_written:
-            self._index = None
-            self._time_index = None
+            self._index = self._time_index = None
+            self.roll_at = ROLL_TIME_UNKNOWN  # This makes an append load them before it writes.
+            if self._rebuild is not None and self._rebuild.has_ended:
+                self._rebuild = None
 
     def write_indexes(self, *, trim: bool = True) -> list[str]:
         """Write the segment's index files, and trim preallocated space from its `.log` file.
@@ -313,21 +286,13 @@ class Segment:
         self.file.truncate(position)
         self.size = position
         self.preexisting_bytes = min(self.preexisting_bytes, position)
-        self.verified_from = self.verified_to = 0
-        self.intact = range(0)
+        self.verified, self._rebuild = (), None
         self.bytes_since_index_entry = 0
         self.roll_at = ROLL_TIME_UNKNOWN
         self.last_offset_limit = self.base_offset + MAX_RELATIVE_OFFSET
         self.indexes_written = False
-        self._find_largest()
+        self.largest = _largest_after_truncation(self)
         return min(offset, base_offset) if size else offset
-
-    def _find_largest(self) -> None:
-        timestamp, relative_offset = self.time_index.last()
-        self.largest = TimeEntry(timestamp, self.base_offset + relative_offset)
-        for _, header in self.headers(self.index.lookup(relative_offset)[1]):
-            if header.max_timestamp > self.largest.timestamp and fits_in_index(self, header):
-                self.largest = TimeEntry(header.max_timestamp, header.last_offset)
 
     # -- reading ----------------------------------------------------------------------------------
 
@@ -338,21 +303,35 @@ class Segment:
         offset) if there is no such batch. A wrong index is rebuilt. Raises `CorruptLogError` if the
         `.log` file itself is corrupt.
         """
-        base_offset = self.base_offset
-        likely = self.index.batch_reaching(offset - base_offset)
-        if likely is not None:  # This shortcut needs one small read instead of two.
-            found = batch_holding(self.file, offset, likely[1], base_offset + likely[0])
-            if found is not None:
-                return found
-        relative, position = self.index.lookup(offset - base_offset)
-        expected = base_offset + relative if relative >= 0 else -1
+        return run_to_completion(self.find_in_steps(offset))
+
+    def find_in_steps(self, offset: int) -> Steps[tuple[int, int, int, int]]:
+        """Do the work of `find`."""
         try:
-            return find_batch(self.file, offset, position, self.size, expected)
+            return (yield from _search(self, offset))
         except NoBatchError as fault:
-            self.rebuild_indexes(str(fault))
-        position = self.index.lookup(offset - base_offset)[1]
+            reason = str(fault)
+        yield from self.rebuild_indexes_in_steps(reason)
         try:
-            return find_batch(self.file, offset, position, self.size)
+            return (yield from _search(self, offset))
+        except NoBatchError as fault:
+            raise self.corrupt(fault) from fault
+
+    def warm(self, position: int, size: int) -> Steps[None]:
+        """Wait until a byte range of the `.log` file is in the page cache."""
+        if self._file is None or not self._file.is_cached(position, size):
+            yield self.files.prefetch(LOG_SUFFIX, position, size)
+
+    def read_block(self, position: int, stop: int = -1) -> Steps[Block]:
+        """Read the batch at `position` and some of the next that begin before the position `stop`.
+
+        Raises `CorruptLogError` if the first batch is damaged.
+        """
+        stop = self.size if stop < 0 else stop
+        size = min(stop - position + HEADER_BYTES, self.size - position, BLOCK_BYTES)
+        yield from self.warm(position, size)
+        try:
+            return decode_block(self.file.pread(size, position), position, stop, self.size)
         except NoBatchError as fault:
             raise self.corrupt(fault) from fault
 
@@ -403,10 +382,126 @@ def fits_in_index(segment: Segment, header: BatchHeader) -> bool:
     return 0 <= header.last_offset - segment.base_offset <= MAX_RELATIVE_OFFSET
 
 
-def matches_time_entry(segment: Segment, entry: TimeEntry) -> bool:
+def matches_time_entry(segment: Segment, entry: TimeEntry) -> Steps[bool]:
     """Return whether a time index entry matches the timestamp of the batch at its offset."""
-    position, size, base_offset, _ = segment.find(entry.offset)
+    position, size, base_offset, _ = yield from segment.find_in_steps(entry.offset)
     if not size or base_offset > entry.offset:
         return False
-    _, header = next(segment.headers(position))
-    return header.max_timestamp == entry.timestamp
+    return (yield from header_at(segment, position)).max_timestamp == entry.timestamp
+
+
+def header_at(segment: Segment, position: int) -> Steps[BatchHeader]:
+    """Read the header of one batch. Raises `CorruptLogError` if it is invalid."""
+    block = yield from segment.read_block(position, position + 1)
+    return block.headers[0][1]
+
+
+def _search(segment: Segment, offset: int) -> Steps[tuple[int, int, int, int]]:
+    """Locate a batch with the current offset index. Raises `NoBatchError` at a mismatch."""
+    index, base_offset = (yield from _load_index(segment)), segment.base_offset
+    likely = index.batch_reaching(offset - base_offset)
+    if likely is not None:  # This shortcut needs one small read instead of two.
+        yield from segment.warm(likely[1], HEADER_BYTES)
+        found = batch_holding(segment.file, offset, likely[1], base_offset + likely[0])
+        if found is not None:
+            return found
+    relative, position = index.lookup(offset - base_offset)
+    expected, step_count = base_offset + relative if relative >= 0 else -1, 0
+    while True:
+        yield from segment.warm(position, _SEARCH_READ_BYTES)
+        stop = min(position + _SEARCH_STEP_BYTES, segment.size)
+        found = find_batch(segment.file, offset, position, segment.size, expected, stop)
+        if found[1] or found[0] == segment.size:
+            return found
+        position, expected, step_count = found[0], -1, step_count + 1
+        if step_count > 2:  # Only an unusually sparse index leaves this much to search.
+            yield
+
+
+def _load_index(segment: Segment) -> Steps[OffsetIndex]:
+    while segment._index is None:
+        data = yield from _read_index_file(segment, INDEX_SUFFIX, "offset")
+        if data is not None and segment._index is None:
+            segment._index = OffsetIndex.decode(data)
+    return segment._index
+
+
+def _load_time_index(segment: Segment) -> Steps[TimeIndex]:
+    while segment._time_index is None:
+        data = yield from _read_index_file(segment, TIME_INDEX_SUFFIX, "time")
+        if data is not None and segment._time_index is None:
+            segment._time_index = TimeIndex.decode(data)
+    return segment._time_index
+
+
+def _read_index_file(segment: Segment, kind: str, name: str) -> Steps[bytes | None]:
+    """Return an index file's contents. If it is missing, rebuild the indexes and return None."""
+    if not segment.size:
+        return b""
+    yield segment.files.prefetch(kind)
+    try:
+        return segment.files.read(kind)
+    except FileNotFoundError:
+        yield from segment.rebuild_indexes_in_steps(f"the {name} index is missing")
+        return None
+
+
+def _rebuild_indexes(segment: Segment) -> Steps[None]:
+    """Build the indexes in a scratch segment, so that appends can still use the old ones."""
+    built = Segment(segment.files.disk, "", segment.base_offset, 0, 0)
+    damage: CorruptLogError | None = None
+    try:
+        while built.size < segment.size:
+            yield
+            block = yield from segment.read_block(built.size)
+            for position, header in block.headers:
+                built.size = position
+                if fits_in_index(segment, header):
+                    extent = header.last_offset, header.max_timestamp, header.size_bytes
+                    built.batch_appended(*extent, DEFAULT_INDEX_INTERVAL_BYTES)
+            built.size = block.end
+    except CorruptLogError as error:
+        damage = error  # The batches before the damage stay readable.
+    except OSError:
+        segment._rebuild = None  # The next reader tries again.
+        raise
+    segment.use_indexes(built._index or OffsetIndex(), built._time_index or TimeIndex())
+    segment.largest, segment.first_timestamp = built.largest, built.first_timestamp
+    segment.bytes_since_index_entry = built.bytes_since_index_entry
+    segment.has_timestamps, segment.indexes_written = True, False
+    if damage is not None:
+        raise damage
+
+
+def _read_timestamps(segment: Segment) -> Steps[None]:
+    timestamp, relative_offset = (yield from _load_time_index(segment)).last()
+    largest = TimeEntry(timestamp, segment.base_offset + relative_offset)
+    if timestamp >= 0 and not (yield from matches_time_entry(segment, largest)):
+        reason = f"no batch has timestamp {timestamp} at offset {largest.offset}"
+        yield from segment.rebuild_indexes_in_steps(reason)
+    first = (yield from header_at(segment, 0)).max_timestamp if segment.size else NO_TIMESTAMP
+    position = 0
+    # If the time index is empty, scan the headers. Kafka uses the file's age instead.
+    while timestamp < 0 and position < segment.size and not segment.has_timestamps:
+        yield
+        block = yield from segment.read_block(position)
+        largest, position = _largest_of(segment, largest, block.headers), block.end
+    if not segment.has_timestamps:  # An append or a rebuild may have been faster.
+        segment.largest, segment.first_timestamp, segment.has_timestamps = largest, first, True
+
+
+def _largest_after_truncation(segment: Segment) -> TimeEntry:
+    timestamp, relative_offset = segment.time_index.last()
+    indexed = TimeEntry(timestamp, segment.base_offset + relative_offset)
+    # The time index is brought up to date whenever the offset index gets an entry.
+    position = segment.index.lookup(MAX_RELATIVE_OFFSET)[1]
+    return _largest_of(segment, indexed, segment.headers(position))
+
+
+def _largest_of(
+    segment: Segment, largest: TimeEntry, headers: Iterable[tuple[int, BatchHeader]]
+) -> TimeEntry:
+    for _, header in headers:
+        if header.max_timestamp > largest.timestamp and fits_in_index(segment, header):
+            largest = TimeEntry(header.max_timestamp, header.last_offset)
+    return largest

@@ -7,8 +7,10 @@
 """
 
 from contextlib import suppress
+from functools import partial
 
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Wait
 
 LOG_SUFFIX = ".log"
 INDEX_SUFFIX = ".index"
@@ -19,6 +21,8 @@ KINDS = (LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX)
 DELETED_SUFFIX = ".deleted"
 CLEANED_SUFFIX = ".cleaned"
 SWAP_SUFFIX = ".swap"
+
+_WHOLE_FILE = 2**31
 
 
 class SegmentFiles:
@@ -40,6 +44,10 @@ class SegmentFiles:
 
     def read(self, kind: str) -> bytes:
         return self.disk.read_bytes(self.path(kind))
+
+    def prefetch(self, kind: str, position: int = 0, size: int = _WHOLE_FILE) -> Wait:
+        """Return a wait that loads a byte range of one of the files into the page cache."""
+        return partial(self.disk.prefetch, self.path(kind), position, size)
 
     def existing(self) -> list[str]:
         """Return the paths of the segment's existing files, with the `.log` file last."""

@@ -6,6 +6,7 @@ from random import Random
 
 from minikafka.records.batch import BatchHeader
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.segment import ROLL_TIME_UNKNOWN, Segment
@@ -31,7 +32,8 @@ class LogSegments:
     changes.
 
     `truncation_count` counts the truncations, so that readers and flushes can detect that their
-    results are stale. `wall_ms` is the most recent time that a caller has passed in.
+    results are stale. `version` also counts the deletions and replacements of segments.
+    `wall_ms` is the most recent time that a caller has passed in.
     """
 
     __slots__ = (
@@ -52,6 +54,7 @@ class LogSegments:
         "segment_bytes",
         "settings",
         "truncation_count",
+        "version",
         "wall_ms",
     )
 
@@ -71,7 +74,7 @@ class LogSegments:
         # These are (removal time, path) pairs for the files that were renamed to `.deleted`.
         self.deleted_files: tuple[tuple[int, str], ...] = ()
         self.on_files_deleted: Callable[[], None] | None = None
-        self.truncation_count = 0
+        self.truncation_count = self.version = 0
         self.wall_ms = wall_ms
         self._use(segments)
         self.configure(settings)
@@ -121,42 +124,45 @@ class LogSegments:
 
     def with_aborted_transactions(self, offset: int) -> Iterator[Segment]:
         """Yield the segments from `offset` on that may contain aborted transactions."""
-        with_aborted = self._with_aborted
+        segments, with_aborted = self.all, self._with_aborted
         if with_aborted is None:
             indexes = enumerate(segment.transaction_index for segment in self.all[:-1])
             with_aborted = [at for at, index in indexes if index.exists or index.is_incomplete]
             self._with_aborted = with_aborted
         first = bisect_left(with_aborted, bisect_right(self.base_offsets, offset) - 1)
         for at in range(first, len(with_aborted)):
-            yield self.all[with_aborted[at]]
-        yield self.active
+            yield segments[with_aborted[at]]
+        yield segments[-1]
 
     def at(self, offset: int) -> Segment:
-        """Return the segment that contains `offset`.
-
-        Only the few most recently read sealed segments keep their indexes in memory.
-        """
+        """Return the segment that contains `offset`, in order to read it."""
         segment = self.all[bisect_right(self.base_offsets, offset) - 1]
+        self.keep_indexes(segment)
+        return segment
+
+    def keep_indexes(self, segment: Segment) -> None:
+        """Record that a segment is being read. Only a few sealed segments keep their indexes."""
         if segment is not self.active and segment not in self._recently_read:
             self._recently_read += (segment,)
             if len(self._recently_read) > _RECENTLY_READ_MAX:
                 self._recently_read[0].forget_indexes()
                 self._recently_read = self._recently_read[1:]
-        return segment
 
     def after(self, segment: Segment) -> Segment | None:
         at = bisect_right(self.base_offsets, segment.base_offset)
         return self.all[at] if at < len(self.all) else None
 
-    def bytes_below(self, segment: Segment, offset: int) -> int:
+    def bytes_below(self, segment: Segment, offset: int) -> Steps[int]:
         """Return the size of the segment's batches that lie entirely below `offset`."""
         known_offset, known_segment, position = self._known_position
         if known_offset == offset and known_segment is segment:
             return position
+        if segment is self.active and offset in self.recent_positions:
+            return self.recent_positions[offset]
         following = self.after(segment)
         if following is not None and following.base_offset <= offset:
             return segment.size
-        position, found_size, _, _ = segment.find(offset)
+        position, found_size, _, _ = yield from segment.find_in_steps(offset)
         if found_size:
             # Many consumers read up to the same high watermark, so cache its position.
             self._known_position = (offset, segment, position)
@@ -188,7 +194,8 @@ class LogSegments:
         if not active.size:
             return last_offset > active.last_offset_limit
         if active.roll_at == ROLL_TIME_UNKNOWN:
-            active.load_for_appending()
+            # An append must not fail after its data has been written.
+            run_to_completion(active.load_indexes())
             self.set_roll_limits(active.first_timestamp)
         return not self.has_space(header.max_timestamp, last_offset, size, wall_ms)
 
@@ -274,7 +281,7 @@ class LogSegments:
             cleaned.created_ms,
             has_transaction_index=cleaned.transaction_index.exists,
         )
-        segment.indexes_written = True
+        segment.indexes_written = segment.transaction_index.is_verified = True
         cleaned.close()
         cleaned.files.rename(SWAP_SUFFIX)
         self._delete(old)
@@ -288,6 +295,7 @@ class LogSegments:
 
         Data from these files that is still being sent to clients stays readable.
         """
+        self.version += 1
         due_ms = self.wall_ms + self.settings.file_delete_delay_ms
         paths = []
         for segment in segments:

@@ -3,6 +3,10 @@
 The broker responds immediately if the fetch finds `min.bytes` of data, hits a read error, or must
 be redirected. Otherwise, the fetch waits in the purgatory until one of its partitions changes.
 Unknown or unauthorized partitions do not end the wait, unless the fetch has no other partitions.
+
+A fetch also waits for its pending reads of cold data. As in Kafka, a consumer gets that data even
+if reading it takes longer than `max.wait.ms`. A follower gets it in a later response instead, so
+that one cold partition does not delay the replication of the others.
 """
 
 from __future__ import annotations
@@ -17,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from minikafka.server.replication.fetched_partitions import FetchedPartitions, PartitionFetch
+    from minikafka.server.replication.pending_read import PendingRead
     from minikafka.server.replication.purgatory import Purgatory
     from minikafka.server.replication.reading import FetchParams, PartitionReader
 
@@ -30,6 +35,9 @@ UNRESOLVED = (
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
 )
 
+_OVERTIME_MS = 20_000
+"""How long a fetch waits for pending reads after `max.wait.ms`. Clients time out after 30 s."""
+
 
 class DelayedFetch:
     """A Fetch request that reads its partitions and waits if there is not enough data.
@@ -40,11 +48,14 @@ class DelayedFetch:
     """
 
     __slots__ = (
+        "_awaited",
         "_complete",
         "_is_first_try",
         "_is_incremental",
+        "_is_overdue",
         "_params",
         "_partitions",
+        "_pending_bytes_max",
         "_purgatory",
         "_reader",
     )
@@ -65,6 +76,9 @@ class DelayedFetch:
         self._complete = complete
         self._is_incremental = is_incremental
         self._is_first_try = True
+        self._is_overdue = params.max_wait_ms <= 0
+        self._awaited: list[PendingRead] | None = None
+        self._pending_bytes_max = params.max_bytes
 
     def start(self) -> bool:
         """Complete the Fetch request and return False if it need not wait for data. Otherwise, add
@@ -73,8 +87,8 @@ class DelayedFetch:
         partitions, params = self._partitions, self._params
         reads, size, is_enough = self._read()
         self._is_first_try = False
-        wait_ms = params.max_wait_ms
-        if is_enough or wait_ms <= 0 or not partitions.entries:
+        wait_ms = _OVERTIME_MS if self._is_overdue else params.max_wait_ms
+        if is_enough or not partitions.entries:
             self._finish(reads)
             return False
         if size:
@@ -101,8 +115,14 @@ class DelayedFetch:
 
     def expire(self) -> None:
         """Complete the fetch with the available data, because `max.wait.ms` has elapsed."""
-        self.cancel()
-        self._finish(self._read()[0])
+        reads = self._read()[0]
+        if self._awaited and not self._is_overdue:
+            self._is_overdue = True
+            _release(reads)
+            self._purgatory.park(self, _OVERTIME_MS)
+        else:
+            self.cancel()
+            self._finish(reads)
 
     def fail(self, error: KafkaError) -> None:
         """Fail the whole Fetch request with `error`. The purgatory calls this if retrying or
@@ -126,6 +146,7 @@ class DelayedFetch:
         partitions, params, is_incremental = self._partitions, self._params, self._is_incremental
         reads: _Reads = []
         unresolved: _Reads = []
+        paused: list[PendingRead] = []
         size = 0
         is_enough = False
         for fetch in partitions.to_read(is_incremental):
@@ -146,21 +167,49 @@ class DelayedFetch:
                     reads.append((fetch, read))
                 elif not is_incremental or partitions.has_news(fetch):
                     reads.append((fetch, None))
-                if size and read is None and not fetch.has_read_all:
+                if read is None and not fetch.has_read_all:
+                    if fetch.pending is not None and not fetch.pending.is_done:
+                        paused.append(fetch.pending)
                     # Waiting is pointless if this partition's next batch does not fit into the
                     # response.
-                    is_enough = is_enough or size + fetch.max_bytes > params.max_bytes
+                    is_enough = is_enough or size > max(0, params.max_bytes - fetch.max_bytes)
             if fetch.partition is not known:
                 partitions.watch(fetch)
         if unresolved:
             is_enough = is_enough or len(unresolved) == len(partitions.entries)
             reads += unresolved  # Kafka also lists these partitions last.
-        return reads, size, is_enough or size >= params.min_bytes
+        self._awaited = self._proceed(paused) if paused else None
+        is_enough = is_enough or size >= params.min_bytes or self._is_overdue
+        return reads, size, is_enough and not self._awaited
+
+    def _proceed(self, paused: list[PendingRead]) -> list[PendingRead] | None:
+        """Continue as many paused reads as could fill the response. Return those that the response
+        has to wait for.
+        """
+        running, size = [], 0
+        for pending in paused:
+            pending.proceed(self._purgatory.reads, self._read_finished)
+            running.append(pending)
+            size += pending.request.max_bytes
+            if size >= self._pending_bytes_max:
+                # If these reads return little, thousands of partitions must not take many rounds.
+                self._pending_bytes_max = 2 * size
+                break
+        return running if self._params.replica_id == CONSUMER or self._is_overdue else None
+
+    def _read_finished(self) -> None:
+        awaited = self._awaited
+        while awaited and awaited[-1].is_done:
+            awaited.pop()
+        if not awaited:
+            self._purgatory.try_soon(self)
 
     def _finish(self, reads: _Reads) -> None:
         partitions, params = self._partitions, self._params
         results: FetchResults = []
         for fetch, read in reads:
+            if read is not None:
+                fetch.pending = None
             if isinstance(read, KafkaError):
                 fetch.sent_high_watermark = fetch.sent_log_start_offset = -1
                 results.append((fetch, read))

@@ -18,6 +18,7 @@ from minikafka.server.replication.requested_partition import RequestedPartition
 if TYPE_CHECKING:
     from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
     from minikafka.server.replication.delayed_operation import DelayedOperation, Watcher
+    from minikafka.server.replication.pending_read import PendingRead
 
 CONSUMER: Final = -1
 """The replica id that consumers send in fetch requests."""
@@ -31,6 +32,7 @@ class PartitionFetch(RequestedPartition):
     `has_read_all` is true if the last read found no more data for this client. `log_start_offset`
     is the follower's own log start offset. In an implicit session, `quiet_response` caches the
     partition's encoded response until the partition or the client's request for it changes.
+    `pending` is the read that had to pause, until its result has been sent.
     """
 
     __slots__ = (
@@ -41,6 +43,7 @@ class PartitionFetch(RequestedPartition):
         "last_fetched_epoch",
         "log_start_offset",
         "max_bytes",
+        "pending",
         "quiet_response",
         "sent_high_watermark",
         "sent_log_start_offset",
@@ -50,6 +53,7 @@ class PartitionFetch(RequestedPartition):
         super().__init__(topic.topic, topic.topic_id, wanted.partition)
         self.key = key_of(topic.topic, topic.topic_id, wanted.partition)
         self.has_read_all = False
+        self.pending: PendingRead | None = None
         self.quiet_response = b""
         self.sent_high_watermark = self.sent_log_start_offset = -1
         self.update(wanted)

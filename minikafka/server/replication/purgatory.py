@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from typing import TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.shared_steps import StepQueue
 from minikafka.server.replication.delayed_operation import DelayedOperation, Watcher
 from minikafka.server.replication.partition import Partition
 
@@ -24,12 +25,16 @@ WatcherT = TypeVar("WatcherT", bound=Watcher)
 
 
 class Purgatory:
-    """Holds a broker's waiting requests, retries them after changes, and expires them."""
+    """Holds a broker's waiting requests, retries them after changes, and expires them.
 
-    __slots__ = ("_due", "_loop", "_timers")
+    `reads` runs the reads of cold or unverified data that requests are waiting for.
+    """
+
+    __slots__ = ("_due", "_loop", "_timers", "reads")
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
+        self.reads = StepQueue()
         self._due: dict[DelayedOperation, None] = {}
         self._timers: dict[DelayedOperation, asyncio.TimerHandle] = {}
 
@@ -90,12 +95,12 @@ class Purgatory:
         if partition.watchers:
             self.wake(partition.watchers)
         for operation in partition.waiting_produces:
-            self._try_soon(operation)
+            self.try_soon(operation)
 
     def deleted(self, partition: Partition) -> None:
         """Retry the DeleteRecords requests that are waiting for this partition's followers."""
         for operation in partition.waiting_deletions:
-            self._try_soon(operation)
+            self.try_soon(operation)
 
     def wake(self, watchers: Mapping[WatcherT, object]) -> None:
         """Notify the fetches and fetch sessions that watch a partition that it has changed, and
@@ -104,14 +109,15 @@ class Purgatory:
         for watcher, entry in watchers.items():
             watcher.changed(entry)
             if watcher.waiting is not None:
-                self._try_soon(watcher.waiting)
+                self.try_soon(watcher.waiting)
 
     def expire_all(self) -> None:
         """Expire all waiting requests, because the broker is shutting down."""
         for operation in list(self._timers):
             self._expire(operation)
 
-    def _try_soon(self, operation: DelayedOperation) -> None:
+    def try_soon(self, operation: DelayedOperation) -> None:
+        """Retry a delayed operation in the next event loop iteration, if it is still waiting."""
         if not self._due:
             self._loop.call_soon(self._try)
         self._due[operation] = None

@@ -15,10 +15,12 @@ from typing import TYPE_CHECKING, Final
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.disk import FileRegion
+from minikafka.server.log.reading import ReadRequest
 from minikafka.server.replication.fetched_partitions import CONSUMER
 from minikafka.server.replication.leader.follower_state import UNKNOWN
 from minikafka.server.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
 from minikafka.server.replication.partition import NO_EPOCH, Partition
+from minikafka.server.replication.pending_read import read_or_pause
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
@@ -104,7 +106,8 @@ class PartitionReader:
     ) -> PartitionRead | None:
         """Read one partition for a response that already has `answer_bytes` of records.
 
-        Return None if there is nothing new. Raises `KafkaError` with one of these codes:
+        Return None if there is nothing new, or if `fetch.pending` has to finish first.
+        Raises `KafkaError` with one of these codes:
 
         - Unknown partition: `UNKNOWN_TOPIC_OR_PARTITION`, `UNKNOWN_TOPIC_ID`,
           `INCONSISTENT_TOPIC_ID`.
@@ -127,17 +130,9 @@ class PartitionReader:
             )
             if elsewhere is not None:
                 return elsewhere
-        if not params.reads_committed:
-            return self._read_log(partition, fetch, params, partition.high_watermark, answer_bytes)
-        bound = partition.last_stable_offset()
-        read = self._read_log(partition, fetch, params, bound, answer_bytes)
-        if read is None:
-            return None
-        log, offset = partition.log.reader, fetch.fetch_offset
-        # Records in memory come from `read_recent`, which reads all the way to the bound.
-        end = bound if type(read.records) is bytes else log.end_of_read(offset, read.size)
-        read.aborted = log.aborted_transactions(offset, end)
-        return read
+        is_committed = params.reads_committed
+        bound = partition.last_stable_offset() if is_committed else partition.high_watermark
+        return self._read_log(partition, fetch, params, bound, answer_bytes)
 
     def may_redirect(self, rack: str) -> bool:
         """Return whether a consumer in `rack` can be redirected to a follower (KIP-392)."""
@@ -241,22 +236,23 @@ class PartitionReader:
             fetch.has_read_all = True
             return None
         limit = min(fetch.max_bytes, params.max_bytes - answer_bytes)
-        records: bytes | FileRegion | None
+        with_aborted = params.reads_committed and params.replica_id == CONSUMER
+        aborted: list[AbortedTransaction] | None = [] if with_aborted else None
+        records: bytes | FileRegion | None = None
         try:
-            records = log.reader.read_recent(
-                offset, bound, min(limit, self._in_memory_max_bytes - answer_bytes)
-            )
+            if not with_aborted or log.segments.active.transaction_index.has_none_from(offset):
+                records = log.reader.read_recent(
+                    offset, bound, min(limit, self._in_memory_max_bytes - answer_bytes)
+                )
             if records is not None:
                 size = len(records)
             else:
-                found = log.read(
-                    offset,
-                    limit,
-                    max_offset=bound,
-                    min_one_batch=not answer_bytes,
-                    min_bytes=params.min_bytes,
+                request = ReadRequest(
+                    offset, limit, bound, not answer_bytes, params.min_bytes, with_aborted
                 )
-                records, size = found.region, found.size
+                found, fetch.pending = read_or_pause(log, request, fetch.pending)
+                if found is not None:
+                    records, size, aborted = found.region(), found.size, found.aborted
         except OSError as error:
             self.replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
@@ -265,7 +261,7 @@ class PartitionReader:
             return None
         high_watermark = partition.high_watermark
         stable = log.last_stable_offset(high_watermark)
-        return PartitionRead(records, size, high_watermark, stable, log.log_start_offset)
+        return PartitionRead(records, size, high_watermark, stable, log.log_start_offset, aborted)
 
 
 def diverging_epoch(partition: Partition, offset: int, last_epoch: int) -> tuple[int, int] | None:

@@ -488,6 +488,6 @@ def test_search_for_aborted_transactions_skips_segments_without_any(tmp_path: Pa
     assert [each.base_offset for each in log.segments.with_aborted_transactions(12)] == [20]
     log.close()
     again = open_log(tmp_path / "t-0", clean=True)
-    assert len(list(again.reader.load_timestamps(None))) >= 20
-    assert list(again.reader.load_timestamps(None)) == []
+    assert len(list(again.reader.search_by_time(2**62))) >= 20
+    assert list(again.reader.search_by_time(2**62)) == []
     again.close()

@@ -77,7 +77,7 @@ def narrow_down(
             if read is not None:
                 read.release()
             offsets = without_records(fetch.partition, [] if params.reads_committed else None)
-            (quiet if read is None else urgent).append((fetch, offsets))
+            (quiet if read is None and fetch.pending is None else urgent).append((fetch, offsets))
         yield
     partitions, ranked = FetchedPartitions(params.replica_id), chain(urgent, quiet)
     partitions.entries = {fetch.key: fetch for fetch, _ in islice(ranked, MAX_PARTITIONS)}

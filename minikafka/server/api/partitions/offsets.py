@@ -33,6 +33,7 @@ from minikafka.protocol.messages.offset_for_leader_epoch import (
 from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, per_item
+from minikafka.server.log.lookups import RecordPosition
 from minikafka.server.replication.partition import Partition
 from minikafka.server.security.authorizer.permissions import Permission
 
@@ -146,24 +147,37 @@ def _offset(
     if timestamp < 0 and context.version < _VERSION_OF_SPECIAL.get(timestamp, _NEVER):
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
     partition = _replica(context, request, topic, wanted)
+    entry = None
+    if timestamp >= 0 or timestamp == MAX_TIMESTAMP:
+        entry = yield from _search_by_time(context, partition, timestamp)
+        # The leader may have changed during the search.
+        partition = _replica(context, request, topic, wanted)
     try:
-        if timestamp >= 0 or timestamp == MAX_TIMESTAMP:
-            log = partition.log
-            for _ in log.reader.load_timestamps(timestamp if timestamp >= 0 else None):
-                yield
-                partition = _replica(context, request, topic, wanted)
-                if partition.log is not log:
-                    break
-        found = _find(context, request, partition, timestamp)
+        found = _find(context, request, partition, timestamp, entry)
     except OSError as error:
-        context.services.replicas.storage_failed(partition, error)
-        raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
+        raise _storage_error(context, partition, error) from error
     return ListOffsetsPartitionResponse(
         partition_index=wanted.partition_index,
         timestamp=found.timestamp,
         offset=found.offset,
         leader_epoch=found.leader_epoch if context.version >= _VERSION_OF_EPOCHS else -1,
     )
+
+
+def _search_by_time(
+    context: RequestContext, partition: Partition, timestamp: int
+) -> Steps[RecordPosition | None]:
+    try:
+        return (
+            yield from partition.log.reader.search_by_time(timestamp if timestamp >= 0 else None)
+        )
+    except OSError as error:
+        raise _storage_error(context, partition, error) from error
+
+
+def _storage_error(context: RequestContext, partition: Partition, error: OSError) -> KafkaError:
+    context.services.replicas.storage_failed(partition, error)
+    return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
 
 
 def _replica(
@@ -178,8 +192,13 @@ def _replica(
 
 
 def _find(
-    context: RequestContext, request: ListOffsetsRequest, partition: Partition, timestamp: int
+    context: RequestContext,
+    request: ListOffsetsRequest,
+    partition: Partition,
+    timestamp: int,
+    entry: RecordPosition | None,
 ) -> Found:
+    """Return the offset to report. `entry` is the result of the search by time, if any."""
     log = partition.log
     if timestamp in (EARLIEST, EARLIEST_LOCAL):
         return Found(log.log_start_offset, -1, _epoch_of_log_start(partition))
@@ -191,11 +210,6 @@ def _find(
         if lags:
             raise _not_available(context.version)
         return Found(end, -1, partition.leader_epoch)
-    entry = (
-        log.reader.max_timestamp_entry()
-        if timestamp == MAX_TIMESTAMP
-        else log.reader.lookup_timestamp(timestamp, log.log_end_offset)
-    )
     if entry is not None and entry[0] < end:
         return Found(*entry)
     if lags:

@@ -12,7 +12,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.log.reading import BatchRange, ReadRequest
 from minikafka.server.replication.delayed_fetch import UNRESOLVED
+from minikafka.server.replication.pending_read import read_or_pause
 from minikafka.server.replication.share.log_batches import LogBatches
 from minikafka.server.replication.share.sessions import TopicIdPartition
 from minikafka.server.security.authorizer.permissions import Permission
@@ -173,10 +175,9 @@ class DelayedShareFetch:
     def _has_min_bytes(self, config: DeliveryConfig) -> bool:
         size_bytes, params = 0, self._params
         for topic_partition in list(self._session.candidates):
-            region = self._read(topic_partition, config, size_bytes)
-            if region is not None:
-                region.release()
-                size_bytes += region.size
+            found = self._read(topic_partition, config, size_bytes)
+            if found is not None:
+                size_bytes += found.size
                 if size_bytes >= params.min_bytes:
                     return True
         return False
@@ -185,14 +186,11 @@ class DelayedShareFetch:
         session, params = self._session, self._params
         demand, size_bytes = params.demand, 0
         for topic_partition in () if params.exchange.closed else list(session.candidates):
-            region = self._read(topic_partition, config, size_bytes)
-            if region is None:
+            found = self._read(topic_partition, config, size_bytes)
+            acquired = found and self._acquire_in(topic_partition, found, demand, config)
+            if not acquired:
                 continue
-            ranges = self._acquire_in(topic_partition, region, demand, config)
-            if not ranges:
-                region.release()
-                continue
-            self._results[topic_partition] = AcquiredRecords(region, ranges)
+            region, ranges = self._results[topic_partition] = acquired
             session.move_to_end(topic_partition)
             size_bytes += region.size
             count = sum(last - first + 1 for first, last, _ in ranges)
@@ -202,12 +200,12 @@ class DelayedShareFetch:
 
     def _read(
         self, topic_partition: TopicIdPartition, config: DeliveryConfig, answer_bytes: int
-    ) -> FileRegion | None:
+    ) -> BatchRange | None:
         """Read record batches for a share fetch, starting at the partition's next record that can
         be acquired.
 
-        Return None if there is nothing to read or the read fails. A failure is stored as the
-        partition's result.
+        Return None if there is nothing to read, or if the read is pending or fails. A failure is
+        stored as the partition's result.
         """
         led: LedSharePartition | None = self._session.partitions.get(topic_partition)
         if led is None or topic_partition in self._results:
@@ -217,12 +215,13 @@ class DelayedShareFetch:
             params.caller.require(Permission.READ_TOPIC, replica.topic)
             state = led.prepare()
             offset = None if state is None else state.next_fetch_offset(config)
-            if offset is None:
+            if state is None or offset is None:
                 return None
             if offset >= replica.high_watermark:
                 self._session.candidates.pop(topic_partition, None)
                 return None
-            return replica.log.read(
+            new_count = min(params.demand.max_records, config.partition_max_record_locks)
+            request = ReadRequest(
                 offset,
                 params.max_bytes - answer_bytes,
                 max_offset=(
@@ -232,45 +231,58 @@ class DelayedShareFetch:
                 ),
                 min_one_batch=not answer_bytes,
                 min_bytes=params.min_bytes,
-            ).region
+                with_aborted=config.read_committed,
+                offset_count=state.in_flight.end_offset - offset + new_count,
+            )
+            found, led.pending_read = read_or_pause(replica.log, request, led.pending_read)
         except (KafkaError, OSError) as error:
             self._failed(topic_partition, led, error)
             return None
+        if led.pending_read is not None and not led.pending_read.is_done:
+            purgatory = self._manager.parts.purgatory
+            led.pending_read.proceed(purgatory.reads, lambda: purgatory.wake(led.watchers))
+        return found
 
     def _acquire_in(
         self,
         topic_partition: TopicIdPartition,
-        region: FileRegion,
+        found: BatchRange,
         demand: AcquireRequest,
         config: DeliveryConfig,
-    ) -> list[Acquired]:
-        """Acquire records for a share group member, and return their offset ranges.
+    ) -> AcquiredRecords | None:
+        """Acquire records in the batches that were read for a share group member.
 
-        `region` is the byte range of the log that was read. If records are acquired, it is narrowed
-        to the batches that contain them.
+        The result has only the batches that contain acquired records. It is None if there are none.
         """
         led: LedSharePartition = self._session.partitions[topic_partition]
         assert led.state is not None, (
             "a share partition must be loaded before its records are acquired"
         )
         now_ms = self._manager.parts.age_clock.now_ms()
+        led.pending_read = region = None
         try:
-            batches = LogBatches(region, led.replica.log if config.read_committed else None)
+            region = found.region()
+            batches = LogBatches(region, found.aborted or ())
             ranges = led.state.acquire(demand, batches, config, now_ms)
         except (KafkaError, OSError) as error:
+            if region is not None:
+                region.release()
             led.acquired(self._session, True, config)  # Some records may have been acquired.
             self._failed(topic_partition, led, error)
-            return []
+            return None
         if ranges:
             batches.narrow_region(ranges[0][0], ranges[-1][1])
             if led.replica.traffic is not None:
                 led.replica.traffic.fetched(region.size, True)
+        else:
+            region.release()
         led.acquired(self._session, bool(ranges), config)
-        return ranges
+        return AcquiredRecords(region, ranges) if ranges else None
 
     def _failed(
         self, topic_partition: TopicIdPartition, led: LedSharePartition, error: KafkaError | OSError
     ) -> None:
+        led.pending_read = None
         if isinstance(error, OSError):
             self._manager.parts.replicas.storage_failed(led.replica, error)
             error = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)

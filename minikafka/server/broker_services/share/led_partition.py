@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.messages import write_share_group_state as write
+from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.server.broker_services.share.persister import COORDINATOR_UNAVAILABLE_ERRORS
 from minikafka.server.coordinators.share.state import UNKNOWN, state_batches
 from minikafka.server.replication.share.share_partition import SharePartition
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     from minikafka.server.broker_services.share.persister import Persister
     from minikafka.server.coordinators.share.state import SharePartitionKey
     from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.pending_read import PendingRead
     from minikafka.server.replication.purgatory import Purgatory
     from minikafka.server.replication.replica_manager import ReplicaManager
     from minikafka.server.replication.share.acknowledgements import AcknowledgementBatch
@@ -95,6 +97,7 @@ class LedSharePartition:
         self.state: SharePartition | None = None
         self.error: KafkaError | None = None
         self.watchers: dict[ShareSession, TopicIdPartition] = {}
+        self.pending_read: PendingRead | None = None
         self._parts = parts
         self._leader_epoch = self._state_epoch = UNKNOWN
         self._seen_leader_epoch = replica.leader_epoch
@@ -275,7 +278,9 @@ class LedSharePartition:
         self.is_busy = True
         if state is None and self._end_at_first_fetch is not None and self.watchers:
             self._leader_epoch = self.replica.leader_epoch
-            persister.read(self.key, self._leader_epoch, partial(self._answered, self._loaded))
+            persister.read(
+                self.key, self._leader_epoch, lambda result: run_in_slices(self._find_start(result))
+            )
         elif state is not None and self._must_verify:
             persister.read_summary(self.key, partial(self._answered, self._verified, state))
         elif state is not None and not state.is_written:
@@ -326,47 +331,38 @@ class LedSharePartition:
         self.is_busy = False
         self._proceed()
 
-    def _loaded(self, result: Any) -> None:
-        self._state_epoch = result.state_epoch
-        start_offset = result.start_offset
-        if start_offset < 0:
+    def _find_start(self, result: Any) -> Steps[None]:
+        """Choose the start offset if the share coordinator has none, and load the state."""
+        start_offset = -1 if result.error_code else result.start_offset
+        if start_offset < 0 and not result.error_code and self.error is None:
             try:
-                start_offset = self._start_by_setting()
+                start_offset = yield from _start_by_setting(
+                    self._config().auto_offset_reset,
+                    self.replica,
+                    self._end_at_first_fetch,
+                    self._parts.wall_clock.now_ms(),
+                )
             except OSError as error:
                 self.close(KafkaError(ErrorCode.KAFKA_STORAGE_ERROR))
                 self._parts.replicas.storage_failed(self.replica, error)
                 return
             except KafkaError as error:  # A lookup by time has met a batch that it cannot read.
-                logger.error(_NO_START, *self._names, error)
+                if error.code != ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                    logger.error(_NO_START, *self._names, error)
                 self.close(error)
                 return
             if (skipped := start_offset - self.replica.log.log_start_offset) > 0:
                 logger.info(_SKIPS, *self._names, start_offset, skipped)
+        self._answered(self._loaded, start_offset, result)
+
+    def _loaded(self, start_offset: int, result: Any) -> None:
+        self._state_epoch = result.state_epoch
         self.state = SharePartition(
             start_offset, result.start_offset, state_batches(result.state_batches)
         )
         self.state.follow_log_start(self.replica.log.log_start_offset, self._config())
         self._end_at_first_fetch = None
         self._wake()
-
-    def _start_by_setting(self) -> int:
-        """Return the start offset that `share.auto.offset.reset` selects.
-
-        The offset is stored before any record is delivered, because a later leader would compute a
-        different one.
-        """
-        reset, log = self._config().auto_offset_reset, self.replica.log
-        if reset == "earliest":
-            return log.log_start_offset
-        end_offset = self._end_at_first_fetch
-        assert end_offset is not None, (
-            "a share partition's state must not be loaded before its first fetch"
-        )
-        if reset == "latest":
-            return end_offset
-        since_ms = max(0, self._parts.wall_clock.now_ms() - offset_reset_duration_ms(reset))
-        found = log.reader.lookup_timestamp(since_ms, end_offset)
-        return end_offset if found is None else found.offset
 
     def _verified(self, state: SharePartition, summary: Any) -> None:
         """Discard the share partition's in-memory state if the share coordinator's summary shows
@@ -450,6 +446,26 @@ class LedSharePartition:
             # This is deferred, because the purgatory may be iterating over the watchers.
             self._parts.loop.call_soon(self.replica.watchers.pop, self, None)
             self._unload(error)
+
+
+def _start_by_setting(
+    reset: str, replica: Partition, end_offset: int | None, wall_ms: int
+) -> Steps[int]:
+    """Return the start offset that `share.auto.offset.reset` selects.
+
+    The offset is stored before any record is delivered, because a later leader would compute a
+    different one.
+    """
+    if reset == "earliest":
+        return replica.log.log_start_offset
+    assert end_offset is not None, (
+        "a share partition's state must not be loaded before its first fetch"
+    )
+    if reset == "latest":
+        return end_offset
+    since_ms = max(0, wall_ms - offset_reset_duration_ms(reset))
+    found = yield from replica.log.reader.search_by_time(since_ms)
+    return end_offset if found is None else min(found.offset, end_offset)
 
 
 def _write_request(

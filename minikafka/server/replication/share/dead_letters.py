@@ -70,21 +70,22 @@ class DeadLetterBatch(NamedTuple):
 def build_dead_letters(
     source: Source,
     failed: Iterable[FailedRecords],
-    copy_of: Callable[[int], KeyAndValue],
+    copy_of: Callable[[int], Steps[KeyAndValue]] | None,
     limits: BatchLimits,
     wall_ms: int,
 ) -> Steps[DeadLetterBatch]:
     """Build one batch with the dead letters of as many failed records as fit, and at least one.
 
-    `copy_of` returns the key and the value to store for an offset. For a compacted topic, the batch
-    also ends before it would mix dead letters with and without keys.
+    `copy_of`, if given, reads the key and the value to store for an offset. For a compacted topic,
+    the batch also ends before it would mix dead letters with and without keys.
     """
     payloads: list[bytes] = []
     size_bytes, full_bytes = HEADER_BYTES, min(limits.max_bytes, _FULL_BATCH_BYTES)
     has_copies = has_keys = False
     offsets = ((n, each) for each in failed for n in range(each.first_offset, each.last_offset + 1))
     for offset, records in offsets:
-        headers, copy = _headers(source, offset, records), copy_of(offset)
+        headers = _headers(source, offset, records)
+        copy = NO_COPY if copy_of is None else (yield from copy_of(offset))
         payload = encode_payload(*copy, headers)
         if HEADER_BYTES + _record_bytes(0, payload) > limits.max_bytes:
             copy, payload = NO_COPY, encode_payload(*NO_COPY, headers)

@@ -11,11 +11,11 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import HEADER_BYTES, read_header
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
     from minikafka.records.batch import BatchHeader
     from minikafka.runtime.disk import FileRegion
-    from minikafka.server.log.partition_log import PartitionLog
+    from minikafka.server.log.transaction_index import AbortedTransaction
 
 _READ_BYTES: Final = 4096
 """The number of bytes to read at a time when scanning batch headers.
@@ -29,25 +29,29 @@ class LogBatches:
     demand.
 
     `region` is a byte range of a log file that starts with a complete batch, and the caller must
-    release it. If `log` is given, its transaction index is used to identify the batches of aborted
-    transactions. The methods raise `OSError` if a read fails, and `CORRUPT_MESSAGE` for invalid
-    data.
+    release it. `aborted` lists the aborted transactions whose batches must not be delivered. The
+    methods raise `OSError` if a read fails, and `CORRUPT_MESSAGE` for invalid data.
     """
 
     __slots__ = (
+        "_aborted",
         "_buffer",
         "_buffer_position",
         "_headers",
         "_last_offsets",
-        "_log",
         "_positions",
         "_region",
         "first_offset",
     )
 
-    def __init__(self, region: FileRegion, log: PartitionLog | None) -> None:
+    def __init__(self, region: FileRegion, aborted: Iterable[AbortedTransaction]) -> None:
         self._region = region
-        self._log = log
+        self._aborted: dict[int, list[int]] = {}
+        """Maps each producer id to the offsets of its aborted transactions, as [first, last, first,
+        last, ...].
+        """
+        for producer_id, first, last, _ in sorted(aborted):
+            self._aborted.setdefault(producer_id, []).extend((first, last))
         self._buffer, self._buffer_position = b"", 0
         self._headers: list[BatchHeader] = []
         self._last_offsets: list[int] = []
@@ -79,18 +83,9 @@ class LogBatches:
         """Yield (first offset, last offset) for each batch between `first_offset` and `last_offset`
         that belongs to an aborted transaction.
 
-        Abort markers are not included. Nothing is yielded if this object was created without a log.
+        Abort markers are not included.
         """
-        if self._log is None:
-            return
-        by_producer: dict[int, list[int]] = {}
-        """Maps each producer id to the offsets of its aborted transactions, as [first, last, first,
-        last, ...].
-        """
-        for each in sorted(self._log.reader.aborted_transactions(first_offset, last_offset + 1)):
-            by_producer.setdefault(each.producer_id, []).extend(
-                (each.first_offset, each.last_offset)
-            )
+        by_producer = self._aborted
         for header in self._between(first_offset, last_offset) if by_producer else ():
             ends = by_producer.get(header.producer_id, ())
             if header.is_transactional and bisect_right(ends, header.base_offset) % 2:

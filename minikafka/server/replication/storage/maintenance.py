@@ -9,13 +9,16 @@ from __future__ import annotations
 import logging
 from collections import Counter
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 
+from minikafka.protocol.errors import KafkaError
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.runtime.tasks import Scope, yield_to_loop
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.retention import load_ages
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
 from minikafka.server.replication.replica_manager import ReplicaManager
@@ -119,6 +122,15 @@ class Maintenance:
             yield
 
     def _apply_retention(self, partition: Partition) -> Steps[None]:
+        if partition.retired:
+            return
+        log, wall_ms = partition.log, self._wall_clock.now_ms()
+        log.reader.release_memory()
+        # The log may be closed meanwhile. If it is corrupt, `apply_retention` reports that.
+        with suppress(KafkaError):
+            yield from log.reader.consistently(
+                lambda: load_ages(log.segments, log.log_start_offset, wall_ms)
+            )
         start_offset = partition.log.segments.base_offsets[0]
         deleted: Counter[str] = Counter()
         try:

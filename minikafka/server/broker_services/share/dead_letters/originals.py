@@ -12,6 +12,7 @@ from minikafka.records.validation import DECOMPRESSED_LIMIT_BYTES, MAX_EXPANDED_
 from minikafka.server.replication.share.dead_letters import NO_COPY
 
 if TYPE_CHECKING:
+    from minikafka.runtime.slices import Steps
     from minikafka.server.replication.partition import Partition
     from minikafka.server.replication.share.dead_letters import KeyAndValue
 
@@ -32,22 +33,22 @@ class Originals:
         self._offsets = range(0)
         self._records: dict[int, KeyAndValue] = {}
 
-    def copy_of(self, offset: int) -> KeyAndValue:
+    def copy_of(self, offset: int) -> Steps[KeyAndValue]:
         """Return a record's key and value, or `NO_COPY` if it was deleted or cannot be decoded.
 
         Raises `OSError` if the disk fails, and NOT_LEADER_OR_FOLLOWER if the log is no longer the
         leader's.
         """
         if offset not in self._offsets:
-            self._load(offset)
+            yield from self._load(offset)
         return self._records.get(offset, NO_COPY)
 
-    def _load(self, offset: int) -> None:
+    def _load(self, offset: int) -> Steps[None]:
         self._offsets, self._records = range(0), {}
         if not self._replica.is_leader:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         try:
-            if (batch := self._read_batch(offset)) is None:
+            if (batch := (yield from self._read_batch(offset))) is None:
                 return
             header = read_header(batch)
             self._offsets = range(min(offset, header.base_offset), header.next_offset)
@@ -55,17 +56,22 @@ class Originals:
                 return
             records = decode_records(batch, self._max_bytes, limit_count=MAX_EXPANDED_HEADERS)
         except KafkaError as error:  # The batch is too large, is corrupt or needs a missing codec.
+            if error.code == ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                raise
             logger.warning(_UNREADABLE, self._replica.name, offset, error.message)
             return
         start = self._replica.log.log_start_offset
         self._records = {r.offset: (r.key, r.value) for r in records if r.offset >= start}
 
-    def _read_batch(self, offset: int) -> bytes | None:
+    def _read_batch(self, offset: int) -> Steps[bytes | None]:
         log = self._replica.log
         if not log.log_start_offset <= offset < log.log_end_offset:
             return None
         # A new leader's high watermark may still be below records that were delivered.
-        region = log.read(offset, 1, max_offset=log.log_end_offset, min_one_batch=True).region
+        read = log.reader.read_in_steps(
+            offset, 1, max_offset=log.log_end_offset, min_one_batch=True
+        )
+        region = (yield from read).region
         if region is None:
             return None
         try:

@@ -21,7 +21,6 @@ from minikafka.server.broker_services.share.dead_letters.topics import DeadLette
 from minikafka.server.metadata.features import SHARE_VERSION
 from minikafka.server.replication.share.dead_letters import (
     MAX_LETTERS_PER_BATCH,
-    NO_COPY,
     BatchLimits,
     Source,
     build_dead_letters,
@@ -176,7 +175,7 @@ class DeadLetterWriter:
         *,
         copies: bool,
     ) -> DeadLetterBatch:
-        copy_of = Originals(replica, limits.max_bytes).copy_of if copies else lambda _: NO_COPY
+        copy_of = Originals(replica, limits.max_bytes).copy_of if copies else None
         wall_ms = self._parts.wall_clock.now_ms()
         try:
             return await result_in_slices(
