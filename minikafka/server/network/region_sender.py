@@ -71,10 +71,11 @@ class SendfileRefusedError(Exception):
 
 class RegionSender(Protocol):
     """Sends responses that consist of buffers and byte ranges of log files. `parts` holds the
-    unsent buffers and ranges.
+    unsent buffers and ranges, and `position` is the number of bytes already sent of the first.
     """
 
     parts: deque[Part]
+    position: int
 
     def pump(self) -> bool:
         """Send as much of the queued response data as possible now, and return True if all of it
@@ -100,7 +101,7 @@ class WriteSender:
     number of bytes of the first file range that were already sent.
     """
 
-    __slots__ = ("_again", "_is_paused", "_position", "_transport", "parts")
+    __slots__ = ("_again", "_is_paused", "_transport", "parts", "position")
 
     def __init__(
         self,
@@ -112,7 +113,7 @@ class WriteSender:
     ) -> None:
         self.parts: deque[Part] = deque(parts)
         self._transport = transport
-        self._position = position
+        self.position = position
         self._is_paused = is_paused
         self._again = again
 
@@ -157,11 +158,11 @@ class WriteSender:
         part = self.parts[0]
         if not isinstance(part, FileRegion):
             return self.parts.popleft()  # type: ignore[return-value]  # Checked above.
-        data = read_region(part, self._position, min(READ_BYTES, part.size - self._position))
-        self._position += len(data)
-        if self._position == part.size:
+        data = read_region(part, self.position, min(READ_BYTES, part.size - self.position))
+        self.position += len(data)
+        if self.position == part.size:
             self.parts.popleft()
-            self._position = 0
+            self.position = 0
             part.release()
         return data
 
@@ -261,6 +262,12 @@ class SendfileSender:
             raise RegionLostError("a log file is shorter than the range that is being sent")
         return sent
 
+    def stop_watching(self) -> None:
+        """Stop waiting for the socket to become writable, until `pump` is called again."""
+        if self._watching:
+            self._watching = False
+            asyncio.get_running_loop().remove_writer(self._socket.fileno())
+
     def take_rest(self) -> tuple[deque[Part], int]:
         """Remove the unsent parts of the responses from this sender.
 
@@ -273,12 +280,27 @@ class SendfileSender:
         """Stop using sendfile: let the transport write to the socket again, and release the file
         ranges that were not sent.
         """
-        if self._watching:
-            asyncio.get_running_loop().remove_writer(self._socket.fileno())
+        self.stop_watching()
         if not self._transport.is_closing():
             self._transport.set_write_buffer_limits()
         release_regions(self.parts)
         self.parts.clear()
+
+
+def prefetch_next_turn(sender: RegionSender) -> list[asyncio.Future[None]]:
+    """Start loading the file data that the next `pump` may send and that is no longer cached."""
+    loads, sent = [], sender.position
+    remaining = 2 * _TURN_BYTES  # The last write of a turn can be as large as the turn's limit.
+    for part in sender.parts:
+        if isinstance(part, FileRegion):
+            position, size = part.position + sent, min(part.size - sent, remaining)
+            if not part.file.is_cached(position, size):
+                loads.append(part.file.prefetch(position, size))
+            remaining -= size
+            if not remaining:
+                break
+        sent = 0
+    return loads
 
 
 def should_sendfile(

@@ -26,6 +26,7 @@ from minikafka.server.network.region_sender import (
     SendfileRefusedError,
     SendfileSender,
     WriteSender,
+    prefetch_next_turn,
     should_sendfile,
 )
 
@@ -44,6 +45,11 @@ _UNJOINED_FROM_BYTES: Final = 32 << 10
 write.
 """
 
+_STAYS_CACHED_S: Final = 1.0
+"""A response's file data is in the page cache when the response is created. If the client takes
+longer than this to receive it, the rest may have been evicted.
+"""
+
 _WRITELINES_IS_SAFE: Final = not (
     (3, 12, 0) <= sys.version_info < (3, 12, 9) or (3, 13, 0) <= sys.version_info < (3, 13, 2)
 )
@@ -60,9 +66,11 @@ class ResponseSender:
     """
 
     __slots__ = (
+        "_cached_until",
         "_collected_bytes",
         "_connection",
         "_duplicate",
+        "_is_prefetching",
         "_mute_state",
         "_region_sender",
         "_send_path",
@@ -82,6 +90,8 @@ class ResponseSender:
         self._connection = connection
         self._mute_state = mute_state
         self._send_path = send_path
+        self._cached_until = 0.0
+        self._is_prefetching = False
         self._duplicate: socket | None = None
         self._region_sender: RegionSender | None = None
         self.active = False
@@ -155,7 +165,8 @@ class ResponseSender:
     def _start(self, sender: RegionSender) -> None:
         self._region_sender = sender
         self._mute_state.reasons |= SENDING
-        self.pump()
+        self._cached_until = asyncio.get_running_loop().time() + _STAYS_CACHED_S
+        self._send_turn()
 
     def pump(self) -> None:
         """Continue streaming a response from log files to the client, if such a response is in
@@ -163,6 +174,23 @@ class ResponseSender:
 
         Abort the connection if the response cannot be completed.
         """
+        sender = self._region_sender
+        if sender is None or self._is_prefetching:
+            return
+        is_old = asyncio.get_running_loop().time() >= self._cached_until
+        if is_old and (loads := prefetch_next_turn(sender)):
+            self._is_prefetching = True
+            if isinstance(sender, SendfileSender):
+                sender.stop_watching()
+            asyncio.gather(*loads, return_exceptions=True).add_done_callback(self._prefetched)
+        else:
+            self._send_turn()
+
+    def _prefetched(self, _: object) -> None:
+        self._is_prefetching = False
+        self._send_turn()
+
+    def _send_turn(self) -> None:
         sender = self._region_sender
         if sender is None or self._mute_state.reasons & CLOSED:
             return

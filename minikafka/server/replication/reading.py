@@ -244,7 +244,7 @@ class PartitionReader:
                 records = log.reader.read_recent(
                     offset, bound, min(limit, self._in_memory_max_bytes - answer_bytes)
                 )
-            if records is not None:
+            if type(records) is bytes:
                 size = len(records)
             else:
                 request = ReadRequest(

@@ -46,6 +46,9 @@ class OddFile:
     def pread(self, size: int, position: int) -> bytes:
         return self.file.pread(size, position)
 
+    def is_cached(self, position: int, size: int) -> bool:
+        return True
+
     def fileno(self) -> int | None:
         return self.descriptor
 
