@@ -449,6 +449,7 @@ def _read_index_file(segment: Segment, kind: str, name: str) -> Steps[bytes | No
 def _rebuild_indexes(segment: Segment) -> Steps[None]:
     """Build the indexes in a scratch segment, so that appends can still use the old ones."""
     built = Segment(segment.files.disk, "", segment.base_offset, 0, 0)
+    built.reset_indexes()
     damage: CorruptLogError | None = None
     try:
         while built.size < segment.size:
@@ -465,7 +466,7 @@ def _rebuild_indexes(segment: Segment) -> Steps[None]:
     except OSError:
         segment._rebuild = None  # The next reader tries again.
         raise
-    segment.use_indexes(built._index or OffsetIndex(), built._time_index or TimeIndex())
+    segment.use_indexes(built.index, built.time_index)
     segment.largest, segment.first_timestamp = built.largest, built.first_timestamp
     segment.bytes_since_index_entry = built.bytes_since_index_entry
     segment.has_timestamps, segment.indexes_written = True, False

@@ -35,6 +35,10 @@ class CapturedExchange:
         principal = ANONYMOUS
         keep_request = staticmethod(lambda: None)
 
+        @staticmethod
+        def when_lost(callback: Any) -> None:
+            """Do nothing, because this connection is never lost."""
+
     def __init__(self, request: Message, version: int) -> None:
         self.kind = type(request).api_key, version
         self.data: bytes | None = None

@@ -1,0 +1,216 @@
+"""Counts the work of reads in old logs. No step may grow with the segment or wait for the disk."""
+
+from collections.abc import Iterable
+from itertools import zip_longest
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import pytest
+from unit.log.making import NOW_MS, append, batch, marker, open_log
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log import segment as segment_module
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.reading import ReadRequest
+from minikafka.server.log.retention import load_ages
+from minikafka.server.log.transaction_index import ENTRY_BYTES
+from minikafka.sim.disk import SimDisk
+from minikafka.sim.file import SimFile
+from minikafka.sim.inode import FileNode
+
+FIRST = f"/t-0/{0:020d}"
+COUNT = 2000
+STEP_BYTES_MAX = 32 << 10
+
+
+class OldLog:
+    """A log on a simulated disk that counts the bytes read. Its first segment is sealed."""
+
+    def __init__(self) -> None:
+        self.disk = SimDisk()
+        self.mount: Any = self.disk.mount()
+        self.read_bytes = 0
+
+    def write(self, batches: Iterable[memoryview], gap: int = 0, **settings: Any) -> None:
+        log = open_log(Path("/t-0"), disk=self.mount, **settings)
+        for each in batches:
+            append(log, each)
+            log.log_end_offset += gap
+        log.roll(NOW_MS)
+        log.close()
+        self.restart()
+
+    def restart(self) -> None:
+        self.log = open_log(Path("/t-0"), disk=self.mount, clean=True)
+        for node in self.disk.names.walk():
+            if isinstance(node, FileNode):
+                self.disk.cache.evict(node)
+        self.read_bytes = self.disk.cache.blocking_reads = 0
+
+    def locate(self, offset: int, size: int = 1000, *, aborted: bool = False) -> Any:
+        request = ReadRequest(offset, size, self.log.log_end_offset, True, with_aborted=aborted)
+        return self.log.reader.locate(request)
+
+    async def run(self, steps: Any) -> Any:
+        """Return the result of `steps`, and check that each step is short and does not block."""
+        while True:
+            before = self.read_bytes
+            try:
+                wait = next(steps)
+            except StopIteration as end:
+                return end.value
+            finally:
+                assert self.read_bytes - before <= STEP_BYTES_MAX
+                assert self.disk.cache.blocking_reads == 0
+            if wait is not None:
+                await wait()
+
+
+@pytest.fixture
+def old(monkeypatch: pytest.MonkeyPatch) -> OldLog:
+    made, pread = OldLog(), SimFile.pread
+
+    def counted(file: SimFile, size: int, position: int) -> bytes:
+        data = pread(file, size, position)
+        made.read_bytes += len(data)
+        return data
+
+    monkeypatch.setattr(SimFile, "pread", counted)
+    monkeypatch.setattr(segment_module, "BLOCK_BYTES", 2048)  # This keeps the test's logs small.
+    return made
+
+
+def transactions(aborted: set[int]) -> Iterable[memoryview]:
+    for number in range(COUNT // 2):
+        yield batch(producer=(7, 0, number), transactional=True)
+        yield marker(7, 0, committed=number not in aborted)
+
+
+@pytest.mark.parametrize(("offset", "expected"), [(0, [10]), (COUNT - 2, [])])
+async def test_committed_read_replays_only_what_it_returns(
+    old: OldLog, offset: int, expected: list[int]
+) -> None:
+    old.write(transactions({5}))
+    found = await old.run(old.locate(offset, aborted=True))
+    assert [each.first_offset for each in found.aborted] == expected
+    assert old.read_bytes < STEP_BYTES_MAX
+
+
+async def test_lost_abort_is_restored_in_steps(old: OldLog) -> None:
+    old.write(transactions({5, 700}))
+    old.mount.open(FIRST + ".txnindex").truncate(ENTRY_BYTES)
+    found = await old.run(old.locate(1400, aborted=True))
+    assert [each.first_offset for each in found.aborted] == [1400]
+    assert old.mount.stat(FIRST + ".txnindex").size == 2 * ENTRY_BYTES
+
+
+def test_no_flipped_bit_in_a_transaction_index_changes_what_a_consumer_sees(old: OldLog) -> None:
+    random = Random(1)
+    # Each event is (producer, None) for a record, or (producer, is committed) for a marker.
+    events = [(random.randrange(4), random.choice([None, None, True, False])) for _ in range(60)]
+    events += [(producer, True) for producer in range(4)]
+    old.write(
+        batch(size=700, producer=(p, 0, 0), transactional=True)
+        if committed is None
+        else marker(p, 0, committed=committed)
+        for p, committed in events
+    )
+    intact = old.mount.read_bytes(FIRST + ".txnindex")
+    low_bytes = [at for at in range(len(intact)) if at % ENTRY_BYTES % 8 == 1]
+    for _ in range(400):
+        old.mount.replace(FIRST + ".txnindex", intact)
+        old.disk.flip(FIRST + ".txnindex", random.choice(low_bytes), 1 << random.randrange(7))
+        old.restart()
+        start = random.randrange(55)
+        listed = old.log.reader.aborted_transactions(start, start + 8)
+        dropped: set[int] = set()
+        for offset, (producer, committed) in enumerate(events[start : start + 8], start):
+            dropped |= {e.producer_id for e in listed if max(e.first_offset, start) == offset}
+            if committed is None:
+                outcome = next(c for p, c in events[offset:] if p == producer and c is not None)
+                assert (producer not in dropped) == outcome
+            elif not committed:
+                dropped.discard(producer)
+
+
+@pytest.mark.parametrize("offset", [COUNT + 1, 2 * COUNT - 1])
+async def test_read_at_a_removed_offset_verifies_only_its_surroundings(
+    old: OldLog, offset: int
+) -> None:
+    old.write((batch() for _ in range(COUNT)), gap=1)
+    append(old.log, batch())
+    found = await old.run(old.locate(offset))
+    assert int.from_bytes(found.region().read(0, 8)) == offset + 1
+    assert old.read_bytes < STEP_BYTES_MAX
+
+
+async def test_corrupt_offset_is_not_mistaken_for_a_removed_one(old: OldLog) -> None:
+    old.write(batch() for _ in range(COUNT))
+    old.disk.flip(FIRST + ".log", 1001 * len(batch()) + 7, 1)
+    with pytest.raises(CorruptLogError):
+        await old.run(old.locate(1001))
+
+
+async def test_ranges_are_verified_in_steps_and_only_once(old: OldLog) -> None:
+    old.write(batch() for _ in range(COUNT))
+    for offset in (1200, 0):
+        await old.run(old.locate(offset, 60_000))
+    assert list(old.locate(1200, 60_000)) == list(old.locate(0, 60_000)) == []
+    await old.run(old.locate(0, 1 << 20))
+    assert old.log.segments.all[0].verified == (0, COUNT * len(batch()))
+
+
+@pytest.mark.parametrize("suffix", [".index", ".timeindex"])
+@pytest.mark.parametrize("content", [None, b"", b"\0\0\0\1" * 6])
+async def test_search_with_an_unusable_index_runs_in_steps(
+    old: OldLog, suffix: str, content: bytes | None
+) -> None:
+    old.write(batch(timestamp=NOW_MS + (n >= 1900)) for n in range(COUNT))
+    old.mount.unlink(FIRST + suffix)
+    if content is not None:
+        old.mount.replace(FIRST + suffix, content)
+    assert (await old.run(old.log.reader.search_by_time(NOW_MS + 1))).offset == 1900
+
+
+def test_readers_share_one_rebuild(old: OldLog) -> None:
+    old.write(batch() for _ in range(COUNT))
+    old.mount.unlink(FIRST + ".index")
+    list(zip_longest(old.locate(1000), old.locate(1500), old.locate(1900)))
+    assert 1 < old.read_bytes / old.log.segments.size_bytes < 2
+
+
+async def test_retention_reads_its_timestamps_in_advance(old: OldLog) -> None:
+    old.write([batch()])
+    await old.run(load_ages(old.log.segments, 0, 2 * NOW_MS))
+    assert old.log.delete_old_segments(2 * NOW_MS, 1) == 1
+    assert old.disk.cache.blocking_reads == 0
+
+
+async def test_indexes_of_a_sealed_segment_are_freed(old: OldLog) -> None:
+    old.write(transactions({5}), index_interval_bytes=0)
+    segment = old.log.segments.all[0]
+
+    def loaded() -> list[bool]:
+        indexes = segment._index, segment._time_index, segment.transaction_index._loaded
+        return [each is not None for each in indexes]
+
+    await old.run(old.locate(0, aborted=True))
+    assert loaded() == [True, False, True]
+    old.log.reader.release_memory()
+    assert not any(loaded())
+    await old.run(old.locate(COUNT - 2, aborted=True))
+    assert not any(loaded())
+    await old.run(old.log.reader.search_by_time(NOW_MS))
+    assert not any(loaded())
+
+
+def test_paused_read_fails_when_its_log_is_closed(old: OldLog) -> None:
+    old.write([batch()])
+    steps = old.locate(0)
+    next(steps)
+    old.log.close()
+    with pytest.raises(KafkaError) as raised:
+        run_to_completion(steps)
+    assert raised.value.code == ErrorCode.NOT_LEADER_OR_FOLLOWER
