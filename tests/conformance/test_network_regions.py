@@ -24,6 +24,7 @@ from unit.network.rig import (
 
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.local_disk import LocalDisk, LocalFile
+from minikafka.server.network import response_sender
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.network.region_sender import Part
 
@@ -59,6 +60,26 @@ async def check(
             await peer.send(b"".join(framed(OTHER + bytes([n])) for n in range(len(shapes))))
             for number, body in enumerate(expected):
                 assert await peer.answer() == body, f"shape {number}"
+
+
+@every_way
+def test_data_that_is_evicted_during_a_slow_response_is_prefetched(
+    loop_name: str, send_path: str, file: LocalFile, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ends = []
+
+    class EvictedFile(OddFile):
+        def is_cached(self, position: int, size: int) -> bool:
+            return False
+
+        def prefetch(self, position: int, size: int) -> asyncio.Future[None]:
+            ends.append(position + size)
+            return file.prefetch(position, size)
+
+    monkeypatch.setattr(response_sender, "_STAYS_CACHED_S", 0)
+    evicted = EvictedFile(file, file.fileno())
+    run(loop_name, check(loop_name, send_path, [lambda: [FileRegion(evicted, 0, 5 * MIB, 0)]]))
+    assert max(ends) == 5 * MIB
 
 
 @every_way

@@ -110,6 +110,7 @@ class LogReader:
         self._trusted_from = log.log_end_offset
         self._finder: AbortedTransactionFinder | None = None
         self._is_closed = False
+        self.release_memory()  # Opening the log may have read sealed segments.
 
     def close(self) -> None:
         """Fail the reads that are paused, because the log's files are being closed."""

@@ -22,7 +22,7 @@ from minikafka.sim.inode import FileNode
 
 FIRST = f"/t-0/{0:020d}"
 COUNT = 2000
-STEP_BYTES_MAX = 32 << 10
+STEP_BYTES_MAX = 48 << 10
 
 
 class OldLog:
