@@ -12,7 +12,7 @@ from minikafka.protocol.types import Buffer
 from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.open_files import OpenFiles
-from minikafka.runtime.page_cache import is_cached, read_if_cached
+from minikafka.runtime.page_cache import FreshTail, is_cached, read_if_cached
 from minikafka.runtime.preallocation import FROM_BYTES, preallocate
 from minikafka.runtime.slices import Wait
 from minikafka.runtime.system import (
@@ -47,6 +47,7 @@ class LocalFile:
         "_cuts",
         "_ended",
         "_fd",
+        "_fresh",
         "_open_files",
         "_pins",
         "_reported",
@@ -66,6 +67,7 @@ class LocalFile:
         self.touched = self.is_removed = False
         self._open_files = open_files
         self._fd = _CLOSED
+        self._fresh = FreshTail()
         self._pins = self.flush_count = 0
         self._ended = False
         # These are the sizes that the file was truncated to while it was pinned. A region is intact
@@ -133,12 +135,15 @@ class LocalFile:
         return pread(fd, size, position)
 
     def pread_cached(self, size: int, position: int) -> bytes:
-        return read_if_cached(self.fileno(), size, position)
+        read = pread if self._fresh.holds(position, self.size) else read_if_cached
+        return read(self.fileno(), size, position)
 
     def is_cached(self, position: int, size: int) -> bool:
         size = min(size, self.size - position)
+        if size <= 0 or self._fresh.holds(position, self.size):
+            return True
         # Without a descriptor, even opening the file may have to wait for the device.
-        return size <= 0 or (self._fd >= 0 and is_cached(self._fd, position, size))
+        return self._fd >= 0 and is_cached(self._fd, position, size)
 
     def prefetch(self, position: int, size: int) -> Future[None]:
         return self._open_files.prefetcher.prefetch(self.path, position, size)

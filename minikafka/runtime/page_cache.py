@@ -16,6 +16,7 @@ from contextlib import suppress
 from functools import cache
 from io import FileIO
 
+from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.disk_calls import DiskCalls
 from minikafka.runtime.system import pread, sendfile
 
@@ -24,10 +25,31 @@ _NOWAIT: int = getattr(os, "RWF_NOWAIT", 0)
 _TRIAL_READ_MAX_BYTES = 16 << 10
 """Up to this size, trying to read a range is cheaper than mapping it for mincore(2)."""
 
+_FRESH_S = 1.0
+
 _THREAD_COUNT = 8
 _MIN_PREFETCH_BYTES = 128 << 10
 """A smaller read takes the device about as long, and the following bytes are usually read next."""
 _BYTES_PER_CALL = 1 << 20
+
+
+class FreshTail:
+    """Recognizes the bytes that were appended to a file in the last second.
+
+    They are assumed to be cached, which saves readers at the end of a log from asking the kernel.
+    The file's size is sampled during reads, so appends cost nothing extra.
+    """
+
+    __slots__ = ("_newer", "_older")
+
+    def __init__(self) -> None:
+        self._older = self._newer = (-_FRESH_S, 0)  # Each sample is (time, file size).
+
+    def holds(self, position: int, file_size: int) -> bool:
+        now_s = real_time_s()
+        if now_s - self._newer[0] > _FRESH_S / 2:
+            self._older, self._newer = self._newer, (now_s, file_size)
+        return position >= self._older[1] and now_s - self._older[0] < _FRESH_S
 
 
 def read_if_cached(fd: int, size: int, position: int) -> bytes:

@@ -106,12 +106,12 @@ def batch_holding(
     return position, length + LOG_OVERHEAD_BYTES, base_offset, last_offset
 
 
-def begins_with_batch(data: bytes, base_offset: int) -> bool:
-    """Return whether `data` starts with a complete batch that has the given base offset."""
+def begins_with_batch(data: bytes, base_offset: int, size: int) -> bool:
+    """Return whether `data` is the start of a batch at `base_offset` of at most `size` bytes."""
     if len(data) < HEADER_BYTES:
         return False
     found, length, magic, _ = _unpack_short_header(data)
-    fits: bool = _MINIMUM_LENGTH <= length <= len(data) - LOG_OVERHEAD_BYTES
+    fits: bool = _MINIMUM_LENGTH <= length <= size - LOG_OVERHEAD_BYTES
     return fits and found == base_offset and magic == MAGIC
 
 

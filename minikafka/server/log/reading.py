@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import NamedTuple, TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.records.batch import HEADER_BYTES
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.aborted_transactions import AbortedTransactionFinder
@@ -232,11 +233,14 @@ class LogReader:
             segment = following
             self._segments.keep_indexes(segment)
 
-    def read_recent(self, offset: int, max_offset: int, max_bytes: int) -> bytes | None:
+    def read_recent(
+        self, offset: int, max_offset: int, max_bytes: int, in_memory_max_bytes: int
+    ) -> bytes | FileRegion | None:
         """Read the newest batches without an index lookup, for clients at the log end (ADR 26).
 
         Return None unless `offset` is the base offset of a recent batch and all data up to
-        `max_offset` is cached and fits into `max_bytes`.
+        `max_offset` is cached and fits into `max_bytes`. Data larger than `in_memory_max_bytes` is
+        returned as a region.
         """
         log, segments = self._log, self._segments
         positions, active = segments.recent_positions, segments.active
@@ -244,8 +248,12 @@ class LogReader:
         end = active.size if max_offset == log.log_end_offset else positions.get(max_offset, 0)
         if start is None or not 0 < end - start <= max_bytes or offset < log.log_start_offset:
             return None
-        data = active.file.pread_cached(end - start, start)
-        return data if len(data) == end - start and begins_with_batch(data, offset) else None
+        file, size = active.file, end - start
+        if size <= in_memory_max_bytes:
+            data = file.pread_cached(size, start)
+            return data if len(data) == size and begins_with_batch(data, offset, size) else None
+        header = file.pread(HEADER_BYTES, start) if file.is_cached(start, size) else b""
+        return file.region(start, size) if begins_with_batch(header, offset, size) else None
 
     def _end_offset(self, segment: Segment) -> int:
         following = self._segments.after(segment)
@@ -284,10 +292,13 @@ class LogReader:
         return self.consistently(lambda: self._aborted(from_offset, to_offset))
 
     def _aborted(self, from_offset: int, to_offset: int) -> Steps[list[AbortedTransaction]]:
-        segments = self._segments
+        segments, active = self._segments, self._segments.active
+        is_new = from_offset >= max(self._trusted_from, active.base_offset)
+        if is_new and active.transaction_index.has_none_from(from_offset):
+            return []
         if self._finder is None or self._finder.version != segments.version:
             self._finder = AbortedTransactionFinder(segments, self._snapshots, self._trusted_from)
-        return self._finder.find(self._log, from_offset, to_offset)
+        return (yield from self._finder.find(self._log, from_offset, to_offset))
 
     def search_by_time(self, timestamp: int | None) -> Steps[RecordPosition | None]:
         """Return the first record whose timestamp is at least `timestamp` (ms), or None.

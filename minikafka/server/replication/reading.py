@@ -242,10 +242,10 @@ class PartitionReader:
         try:
             if not with_aborted or log.segments.active.transaction_index.has_none_from(offset):
                 records = log.reader.read_recent(
-                    offset, bound, min(limit, self._in_memory_max_bytes - answer_bytes)
+                    offset, bound, limit, self._in_memory_max_bytes - answer_bytes
                 )
-            if type(records) is bytes:
-                size = len(records)
+            if records is not None:
+                size = len(records) if isinstance(records, bytes) else records.size
             else:
                 request = ReadRequest(
                     offset, limit, bound, not answer_bytes, params.min_bytes, with_aborted

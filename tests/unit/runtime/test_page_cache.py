@@ -45,7 +45,7 @@ async def test_reads_work_without_the_linux_calls(
 
 async def test_read_reports_the_error_that_prefetch_ignores(file: LocalFile) -> None:
     file.close_descriptor()
-    Path(file.path).unlink()
+    LocalDisk().unlink(file.path)
     assert not file.is_cached(0, 1)
     await file.prefetch(0, 1)
     with pytest.raises(FileNotFoundError):
