@@ -1,10 +1,6 @@
-"""Shares one sliced job among many callers, or one time slice among many jobs (see `slices`)."""
+"""Shares one sliced job (see `slices`), such as an index rebuild, among its callers."""
 
-import asyncio
-from collections import deque
-from functools import partial
-
-from minikafka.runtime.slices import Steps, Wait, run_in_slices
+from minikafka.runtime.slices import Steps, Wait
 
 
 class SharedSteps:
@@ -29,39 +25,3 @@ class SharedSteps:
                 except StopIteration:
                     return
                 self.has_ended = False
-
-
-class StepQueue:
-    """Runs any number of generators in turns, so that together they take one slice per event loop
-    iteration. The generators must handle their own errors.
-    """
-
-    __slots__ = ("_ready",)
-
-    def __init__(self) -> None:
-        self._ready: deque[Steps[None]] = deque()
-
-    def add(self, steps: Steps[None]) -> None:
-        """Run `steps`, starting after this call has returned."""
-        if not self._ready:
-            asyncio.get_running_loop().call_soon(run_in_slices, self._take_turns())
-        self._ready.append(steps)
-
-    def _resume(self, steps: Steps[None], _: object) -> None:
-        self.add(steps)
-
-    def _take_turns(self) -> Steps[None]:
-        ready = self._ready
-        while True:
-            try:
-                wait = next(ready[0])
-            except StopIteration:
-                ready.popleft()
-            else:
-                if wait is None:
-                    ready.rotate(-1)
-                else:
-                    wait().add_done_callback(partial(self._resume, ready.popleft()))
-            if not ready:
-                return
-            yield

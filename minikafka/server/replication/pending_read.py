@@ -6,9 +6,9 @@ succeed, because its pages or its index may be evicted again.
 """
 
 from collections.abc import Callable
+from functools import partial
 
-from minikafka.runtime.shared_steps import StepQueue
-from minikafka.runtime.slices import Steps, Wait
+from minikafka.runtime.slices import Steps, Turns, Wait, is_slice_over, slice_clock_ns
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading import BatchRange, ReadRequest
 
@@ -43,10 +43,10 @@ class PendingRead:
         self.request = request
         self.is_done = False
 
-    def proceed(self, queue: StepQueue, on_done: Callable[[], None]) -> None:
-        """Continue the read in `queue`, unless it is running. `on_done` replaces earlier ones."""
+    def proceed(self, turns: Turns, on_done: Callable[[], None]) -> None:
+        """Continue the read in `turns`, unless it is running. `on_done` replaces earlier ones."""
         if self._on_done is None:
-            queue.add(self._finish())
+            turns.add(partial(_run_slice, turns, self._finish()))
         self._on_done = on_done
 
     def _finish(self) -> Steps[None]:
@@ -95,6 +95,18 @@ class PendingRead:
         if found is None or (found.first_size > request.max_bytes and not request.min_one_batch):
             return None
         return found._replace(size=min(found.size, max(request.max_bytes, found.first_size)))
+
+
+def _run_slice(turns: Turns, steps: Steps[None]) -> None:
+    """Run `steps` for one time slice. The reads of a wide fetch take turns instead of adding up."""
+    began_ns, again = slice_clock_ns(), partial(_run_slice, turns, steps)
+    for wait in steps:
+        if wait is not None:
+            wait().add_done_callback(lambda _: turns.add(again))
+            return
+        if is_slice_over(began_ns):
+            turns.add(again)
+            return
 
 
 def read_or_pause(

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from typing import TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.runtime.shared_steps import StepQueue
+from minikafka.runtime.slices import Turns
 from minikafka.server.replication.delayed_operation import DelayedOperation, Watcher
 from minikafka.server.replication.partition import Partition
 
@@ -34,7 +34,7 @@ class Purgatory:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self.reads = StepQueue()
+        self.reads = Turns(loop)
         self._due: dict[DelayedOperation, None] = {}
         self._timers: dict[DelayedOperation, asyncio.TimerHandle] = {}
 

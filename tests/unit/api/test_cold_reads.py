@@ -16,6 +16,7 @@ from minikafka.protocol.messages.list_offsets import (
 )
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.records.batch import walk
+from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.slices import slices_of
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import FileNode
@@ -153,8 +154,11 @@ async def test_partitions_of_a_fetch_are_verified_one_at_a_time(cold: ColdBroker
     segments = [cold.log(index).segments.all[0] for index in PARTITIONS]
     for segment in segments:
         segment.preexisting_bytes = segment.size
+    # With a stopped clock and empty slices, each loop iteration runs exactly one step.
+    token = WALL_TIME_NS.set(lambda: 0)
     with slices_of(0):
         exchange = cold.fetch(dict.fromkeys(PARTITIONS, 0))
+    WALL_TIME_NS.reset(token)
     counts = set()
     for _ in range(200):
         counts.add(sum(bool(segment.verified) for segment in segments))
