@@ -1,6 +1,5 @@
 """Runs the scenarios of a suite, so that finished results survive a failure or an interruption."""
 
-import resource
 import sys
 import tempfile
 import time
@@ -24,10 +23,10 @@ from minikafka.experiments.lab.meters import OtherLoad
 from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.report.page import load_notices
 from minikafka.experiments.runner import interrupt_on_termination
+from minikafka.runtime.system import raise_descriptor_limit
 
 NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
 _LOAD_SAMPLE_S = 0.5
-_OPEN_FILES_IF_UNLIMITED = 65_536
 
 
 def contestants(
@@ -63,13 +62,13 @@ def measuring(directory: Path | None = None) -> Iterator[Path]:
     SIGTERM and SIGHUP act like Ctrl-C during the block. If the machine is busy, a warning is
     printed before the block, while it is still cheap to stop, and after it.
     """
+    raise_descriptor_limit()  # Apache Kafka inherits it, and keeps a file open for each replica.
     other_load = OtherLoad()
     time.sleep(_LOAD_SAMPLE_S)
     if load_notices(other_load.cores()):
         print("The machine is busy. Stop other programs to get reliable results.", file=sys.stderr)
     with (
         interrupt_on_termination(),
-        _many_open_files(),
         tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=directory) as scratch,
     ):
         try:
@@ -77,18 +76,6 @@ def measuring(directory: Path | None = None) -> Iterator[Path]:
         finally:
             for notice in load_notices(other_load.cores()):
                 print(notice.text, flush=True)
-
-
-@contextmanager
-def _many_open_files() -> Iterator[None]:
-    """Raise the limit that the brokers inherit. Apache Kafka keeps a file open for each replica."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    raised = _OPEN_FILES_IF_UNLIMITED if hard == resource.RLIM_INFINITY else hard
-    resource.setrlimit(resource.RLIMIT_NOFILE, (raised, hard))
-    try:
-        yield
-    finally:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
 class Run:
