@@ -44,6 +44,14 @@ def shell(tmp_path):
     return run
 
 
+@pytest.mark.parametrize("page", ["README.md", "docs/getting-started.md"])
+def test_first_commands_can_be_pasted_into_zsh(page):
+    """The default shell of macOS passes a pasted comment to the command as arguments."""
+    blocks = re.findall(r"```sh\n(.*?)```", (PROJECT / page).read_text("utf-8"), re.DOTALL)
+    assert blocks
+    assert "#" not in "".join(blocks)
+
+
 def test_single_node_serves_a_consumer_group(shell):
     script = """
         minikafka-broker config/server.properties &
