@@ -12,7 +12,7 @@ from bench.catalogue import EVERYDAY, MAIN, MICRO, SUITES, Selection, Suite, Unk
 from bench.command_line import INSTALL, SHARED_OPTIONS, exit_status, run_main
 
 DEFAULT = (EVERYDAY.name, MICRO.name)
-QUICK = ("orders-plain", "confluent-orders", "bulk-librdkafka", "micro/start", "micro/fetch-1m")
+QUICK = ("orders-plain", "confluent-orders", "bulk-librdkafka", "micro/start")
 
 
 def parser() -> argparse.ArgumentParser:
@@ -28,7 +28,7 @@ def parser() -> argparse.ArgumentParser:
     found.add_argument(
         "--quick",
         action="store_true",
-        help="run five scenarios with fewer rounds and a shorter warm-up, in about three minutes; "
+        help="run four scenarios with fewer rounds and a shorter warm-up, in about three minutes; "
         "with --only, shorten the selected scenarios instead",
     )
     found.add_argument(
