@@ -10,6 +10,7 @@ from collections.abc import Callable
 from random import Random
 from typing import Final, Literal
 
+from minikafka.sim.disk_stalls import DiskStalls
 from minikafka.sim.errors import ProcessGone
 from minikafka.sim.inode import PAGE, DirectoryNode, FileNode, Loss
 from minikafka.sim.names import Names, os_error
@@ -71,6 +72,7 @@ class SimDevice:
             `stall` to block the process for that time.
         flush_s: The mean duration of an fsync. Each fsync takes 0.5 to 1.5 times as long.
         cache: The page cache, which adds to the duration of reads of evicted data.
+        stalls: The periods in which the device does not respond at all.
         loss: What a power loss does to unsynced writes.
         on_crash: Called when a scheduled crash is due, with True for a power loss and False for a
             kill. It must call `crash`.
@@ -94,6 +96,7 @@ class SimDevice:
         self.capacity = _DEFAULT_CAPACITY
         self.used = 0
         self.faults: list[Fault] = []
+        self.stalls = DiskStalls()
         self.has_failed_fsync = False
         self.locks: set[int] = set()
         self.refusals = 0
@@ -268,9 +271,10 @@ class SimDevice:
             raise os_error(errno.ENOSPC, path)
         self.used += size
 
-    def flush_latency(self) -> float:
-        """Return a random duration for one fsync, in seconds."""
-        return self.flush_s * (0.5 + self.random.random()) if self.flush_s else 0.0
+    def flush_latency(self, path: str) -> float:
+        """Return a random duration for one fsync of `path`, in seconds."""
+        usual_s = self.flush_s * (0.5 + self.random.random()) if self.flush_s else 0.0
+        return usual_s + self.stalls.hang("flush", path)
 
     def new_file(self) -> FileNode:
         """Create a file that is not linked into any directory yet."""

@@ -71,7 +71,7 @@ class DiskJobs:
         `before` become durable.
         """
         directory = self._disk.names.directory(path)
-        yield self._disk.flush_latency()
+        yield self._disk.flush_latency(path)
         self._disk.begin(self._generation, "fsync_dir", path)
         self._disk.names.sync(directory, before)
         self._disk.end()

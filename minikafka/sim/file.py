@@ -68,7 +68,9 @@ class SimFile:
         node.write(position, data)
         node.modified_ms = disk.wall_ms()
         self.size = position + len(data)
-        disk.stall(disk.write_s + len(data) / disk.bytes_per_s)
+        disk.stall(
+            disk.stalls.hang("append", self.path) + disk.write_s + len(data) / disk.bytes_per_s
+        )
         disk.end()
         return position
 
@@ -226,7 +228,7 @@ def fsync_steps(
     If the fsync fails, the pages that it should have written never become durable.
     """
     disk.add_handle(generation, node)
-    yield disk.flush_latency()
+    yield disk.flush_latency(path)
     disk.drop_handle(generation, node)
     try:
         disk.begin(generation, "fsync", path)

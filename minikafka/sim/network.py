@@ -36,7 +36,10 @@ class Port:
 
 
 class SimServer(asyncio.AbstractServer):
-    """A listening port of a simulated process. Connections are refused unless `serving` is true."""
+    """A listening port of a simulated process.
+
+    Connections are refused unless `serving` is true and `is_suspended` is false.
+    """
 
     def __init__(
         self, network: "Network", process: Process, factory: Factory, address: tuple[str, int]
@@ -44,7 +47,7 @@ class SimServer(asyncio.AbstractServer):
         self.process = process
         self.factory = factory
         self.address = address
-        self.serving = False
+        self.serving = self.is_suspended = False
         self.sockets = (Port(address),)
         self._network = network
 
@@ -175,7 +178,7 @@ class Network:
             if machine is not None and not machine.powered:
                 return  # A machine without power does not respond, so the attempt times out.
             server = self.servers.get((target, port))
-            if server is None or not server.serving:
+            if server is None or not server.serving or server.is_suspended:
                 refusal = ConnectionRefusedError(
                     errno.ECONNREFUSED, f"{host}:{port} refused the connection"
                 )

@@ -14,6 +14,7 @@ from minikafka.server.settings.broker import BrokerSettings
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import DirectoryNode, FileNode
 from minikafka.sim.loop import SimLoop
+from minikafka.sim.watchdog import SimWatchdog
 
 PORT: Final = 9092
 LOG_DIR: Final = "/data"
@@ -125,6 +126,7 @@ class BrokerNode:
             metadata_disk=self.disk.mount(),
             wall_clock=WallClock(),
             random=random_source(),
+            watchdog=SimWatchdog(self.loop.current, self.disk.stalls),
         )
         try:
             await broker.start()

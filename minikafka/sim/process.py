@@ -184,6 +184,7 @@ class Machine:
         self.disk = disk
         disk.wall_ms = self.wall_ms
         disk.stall = self._stall
+        disk.stalls.now_s = self._process_time_s
         disk.note = self._note_disk
         disk.on_crash = self.crash
 
@@ -245,6 +246,9 @@ class Machine:
     def _stall(self, seconds: float) -> None:
         if self.process is not None:
             self.process.stall(seconds)
+
+    def _process_time_s(self) -> float:
+        return max(self.loop.now, 0.0 if self.process is None else self.process.busy_until)
 
     def _note_disk(self, *event: object) -> None:
         self.loop.note("disk", self.name, *event)

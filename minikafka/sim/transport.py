@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
+from minikafka.runtime.disconnecting import DISCONNECT
 from minikafka.runtime.link import Link
 from minikafka.sim.process import Process
 from minikafka.sim.receiving import Receiver
@@ -128,6 +129,9 @@ class SimTransport(asyncio.Transport):
             self.lose(None)
 
     # -- the asyncio interface --------------------------------------------------------------------
+
+    def get_extra_info(self, name: str, default: Any = None) -> Any:
+        return self.abort if name == DISCONNECT else super().get_extra_info(name, default)
 
     def abort(self) -> None:
         """Close the connection immediately. As with real kernels, the peer sees either a reset or a

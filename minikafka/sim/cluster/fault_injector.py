@@ -11,16 +11,18 @@ from minikafka.server.metadata.image import NO_LEADER
 from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.metadata_checker import MetadataChecker
-from minikafka.sim.cluster.parameters import ClusterParameters
+from minikafka.sim.cluster.parameters import STALLED_DISK, ClusterParameters
 from minikafka.sim.cluster.schedule import Fault
 from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.disk import CrashTiming
+from minikafka.sim.disk_stalls import Stall
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import LOG_DIR, BrokerNode
 
 _CRASH_TIMINGS: Final[tuple[CrashTiming, ...]] = ("before", "within", "after")
 _OPERATIONS_MAX: Final = 60
 _SLOWER: Final = 20
+_ALL_STALL_SHARE: Final = 0.2
 _MANY_BYTES: Final = 1 << 40
 
 Pair = tuple[str, str]
@@ -157,6 +159,7 @@ class FaultInjector:
             "packet loss": lambda: self._while_lossy(fault),
             "full disk": lambda: self._while_full(node, fault, random),
             "slow disk": lambda: self._while_slow_disk(node, fault.for_s),
+            STALLED_DISK: lambda: self._while_stalled(node, fault, random),
             "refused writes": lambda: self._while_refusing(fault.for_s),
         }
         if kind in strike:
@@ -273,6 +276,17 @@ class FaultInjector:
         await asyncio.sleep(for_s)
         for key, each in rules.items():
             each.max_message_bytes = usual[key]
+
+    async def _while_stalled(
+        self, node: BrokerNode, fault: Fault, random: Callable[[], float]
+    ) -> None:
+        """Stall the disk of one node or of all nodes, in most cases until they have withdrawn."""
+        session_s = int(self._parameters.settings.get("broker.session.timeout.ms", 9000)) / 1000
+        for_s = fault.for_s + (0.5 + fault.draw) * (session_s + 1.5)
+        for each in self._nodes.values() if random() < _ALL_STALL_SHARE else (node,):
+            stall = Stall(self._loop.now + for_s, blocks_writes=random() < 0.5)
+            each.disk.stalls.injected.append(stall)
+        await asyncio.sleep(for_s)
 
     async def _while_slow_disk(self, node: BrokerNode, for_s: float) -> None:
         """Slow down the node's fsync calls for `for_s` seconds.

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 
+STALLED_DISK: Final = "stalled disk"
 FAULTS: Final = (
     "kill",
     "power",
@@ -30,15 +31,12 @@ FAULTS: Final = (
     "failing append",
     "failing fsync",
     "slow disk",
+    STALLED_DISK,
     "wall jump",
     "refused writes",
 )
-_DRAWN_SEPARATELY: Final = "refused writes"
-"""The kind of fault that makes coordinator writes fail.
-
-The number of such faults (`ClusterParameters.refusals`) is chosen separately, so that they do not
-change a seed's other faults.
-"""
+_DRAWN_SEPARATELY: Final = ("refused writes", STALLED_DISK)
+"""The kinds of faults that are scheduled last, so that they do not change a seed's other faults."""
 _EQUAL_SPEEDS_SHARE: Final = 0.15
 _EXTREME_SHARE: Final = 0.4
 _DESTRUCTIVE_ADMINS_SHARE: Final = 0.3
@@ -85,6 +83,7 @@ class ClusterParameters(NamedTuple):
         frequent_snapshots: Whether brokers snapshot even the shortest logs, several times a second.
         racks: Whether consumers may fetch from followers.
         refusals: The number of faults during which coordinator writes are rejected.
+        may_stall: Whether the schedule may include a stalled disk.
         users: The users that can authenticate on an additional SASL listener.
         destructive_admins: Whether admin clients also delete records and cancel reassignments.
         busy_at_s: If set, producers write at full speed only around these times.
@@ -105,6 +104,7 @@ class ClusterParameters(NamedTuple):
     frequent_snapshots: bool = False
     racks: bool = False
     refusals: int = 0
+    may_stall: bool = False
     users: tuple[str, ...] = ()
     # The remaining fields describe the `records` workload.
     topics: tuple[TopicPlan, ...] = ()
@@ -128,7 +128,7 @@ def random_parameters(
     If `topology` is None, the layout of the nodes is also chosen at random.
     """
     has_equal_speeds = random() < _EQUAL_SPEEDS_SHARE
-    usual = tuple(fault for fault in faults if fault != _DRAWN_SEPARATELY)
+    usual = tuple(fault for fault in faults if fault not in _DRAWN_SEPARATELY)
     chosen = tuple(fault for fault in usual if random() < 0.4)
     drawn = list(TOPOLOGIES)[int(random() ** 2 * len(TOPOLOGIES))]
     topology = topology or drawn
@@ -157,7 +157,8 @@ def random_parameters(
         destructive_admins=random() < _DESTRUCTIVE_ADMINS_SHARE,
         load_bytes=1 if random() < 0.5 else 64 << 10,
         racks=random() < _RACKS_SHARE,
-        refusals=int(random() * 4) if _DRAWN_SEPARATELY in faults else 0,
+        refusals=int(random() * 4) if "refused writes" in faults else 0,
+        may_stall=STALLED_DISK in faults,
         frequent_snapshots=random() < 0.5,
     )
 

@@ -8,9 +8,11 @@ generator, so leaving one out does not change the others.
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from minikafka.sim.cluster.parameters import ClusterParameters, Random, between
+from minikafka.sim.cluster.parameters import STALLED_DISK, ClusterParameters, Random, between
 
 TARGETS: Final = ("any", "any", "controller", "leader", "follower", "coordinator")
+_STALL_SHARE: Final = 0.25
+"""The share of the runs in which a disk stalls, unless that is the only kind of fault."""
 
 
 class Fault(NamedTuple):
@@ -40,17 +42,22 @@ def draw_schedule(
 
     `keep` lists the numbers of the faults to return, or is None for all.
     """
-    faults = []
-    for number in range(parameters.fault_count + parameters.refusals):
-        kind = "refused writes"
-        if number < parameters.fault_count:
-            kind = parameters.faults[int(random() * len(parameters.faults))]
+    faults: list[Fault] = []
+
+    def add(kind: str) -> None:
         at_s, for_s = (
             random() * parameters.faults_for_s,
             between(random, 0.05, parameters.longest_fault_s),
         )
         target = TARGETS[int(random() * len(TARGETS))]
-        faults.append(Fault(number, kind, at_s, for_s, target, random()))
+        faults.append(Fault(len(faults), kind, at_s, for_s, target, random()))
+
+    for _ in range(parameters.fault_count):
+        add(parameters.faults[int(random() * len(parameters.faults))])
+    for _ in range(parameters.refusals):
+        add("refused writes")
+    if parameters.may_stall and (not faults or random() < _STALL_SHARE):
+        add(STALLED_DISK)
     kept = [fault for fault in faults if keep is None or fault.number in keep]
     return sorted(kept, key=lambda fault: fault.at_s)
 

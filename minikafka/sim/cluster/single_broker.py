@@ -38,6 +38,7 @@ FAULTS: Final = (
     "failing append",
     "failing fsync",
     "slow disk",
+    "stalled disk",
 )
 MISSING_DISK: Final = "missing disk"
 KILL_AFTER_DELETION: Final = "kill after deletion"

@@ -22,7 +22,15 @@ from minikafka.sim.loop import simulation
 from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
 from minikafka.sim.scheduler import Order
 
-FAULTS: Final = ("kill", "kill at an operation", "clean stop", "pause", "isolate", "slow disk")
+FAULTS: Final = (
+    "kill",
+    "kill at an operation",
+    "clean stop",
+    "pause",
+    "isolate",
+    "slow disk",
+    "stalled disk",
+)
 BRANCHES: Final = (
     "disk refused to rename or delete an open file",
     "slow read completed",

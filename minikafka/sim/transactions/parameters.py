@@ -8,7 +8,7 @@ in a large set of runs.
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from minikafka.sim.cluster.parameters import ClusterParameters, Random, between
+from minikafka.sim.cluster.parameters import STALLED_DISK, ClusterParameters, Random, between
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 
 INPUT: Final = "input"
@@ -59,6 +59,7 @@ _WEIGHTS: Final = {
     "slow link": 2,
     "cut client": 2,
     "refused writes": 2,
+    STALLED_DISK: 1,
     "grow input": 1,
     "grow internal topics": 1,
     "change transaction version": 2,
@@ -168,7 +169,7 @@ def short_timeout_cluster(
         # With these settings, transactions span segments and coordinators load compacted logs.
         numbers |= {"log.roll.ms": 150, "log.cleaner.backoff.ms": 100}
     settings = {key: str(int(value)) for key, value in numbers.items()}
-    excluded = set(_NEED_PEERS if replicas == 1 else ())
+    excluded = {STALLED_DISK, *(_NEED_PEERS if replicas == 1 else ())}
     if random() < 0.3:
         settings["log.flush.interval.messages"] = "1"
     else:
@@ -184,6 +185,7 @@ def short_timeout_cluster(
         restart_s=between(random, 0.02, 0.3),
         faults=possible,
         fault_count=1 + int(random() * 4) if possible else 0,
+        may_stall=STALLED_DISK in weights,
         faults_for_s=0.5,
         longest_fault_s=1.2,
         load_bytes=1 if random() < 0.5 else 64 << 10,
