@@ -172,11 +172,14 @@ def _disk_call(frame: FrameType) -> DiskCall | None:
     """Describe the frame if it belongs to a method of a file or a disk, or to sendfile."""
     owner, _, name = frame.f_code.co_qualname.rpartition(".")
     if name == "sendfile" and frame.f_back is not None:
-        frame = frame.f_back  # Only the caller knows which file the descriptor belongs to.
-    elif not owner.endswith(("File", "Disk")):
+        # Only the caller knows which file the descriptor belongs to.
+        for value in list(frame.f_back.f_locals.values()):
+            if isinstance(value, FileRegion) and isinstance(value.file, LocalFile):
+                return DiskCall(name, value.file.path)
+    if not owner.endswith(("File", "Disk")):
         return None  # Reading a frame's variables keeps their values alive for longer.
     match list(frame.f_locals.values()):
-        case [LocalFile(path=path), *_] | [_, FileRegion(file=LocalFile(path=path)), *_]:
+        case [LocalFile(path=path), *_]:
             return DiskCall(name, path)
         case [LocalDisk(), str(path) | [str(path), *_], *_]:
             return DiskCall(name, path)

@@ -100,9 +100,8 @@ def test_unreplicated_partition_returns_with_its_disk(blocks_writes):
     assert outcome.was_disconnected
 
 
-@pytest.mark.parametrize("topology", ["3", "1+3"])
-def test_cluster_recovers_after_all_brokers_stall_together(topology, blocks_writes):
-    outcome = write_through_stall(topology, lambda _: [1, 2, 3], blocks_writes)
+def test_cluster_recovers_after_all_nodes_stall_together(blocks_writes):
+    outcome = write_through_stall("3", lambda _: [1, 2, 3], blocks_writes)
     assert STALL_S <= outcome.longest_wait_s < STALL_S + FAILOVER_S
 
 

@@ -149,7 +149,8 @@ class QuorumController:
         """Fence a broker whose process has exited, if this controller is active."""
         if self._is_active:
             decision = self._controller.fence_dead_broker(broker_id, broker_epoch)
-            self._try_append(decision, f"the process of broker {broker_id} has exited")
+            reason = f"the process of broker {broker_id} has exited, or its disk has stalled"
+            self._try_append(decision, reason)
 
     async def _run_periodic_tasks(self) -> None:
         controller = self._controller

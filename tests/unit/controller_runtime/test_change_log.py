@@ -83,7 +83,9 @@ async def test_large_leadership_change_is_summarized(
     caplog.clear()
     node.host.fence_dead_broker(1, node.quorum.image.brokers[1].epoch)
     fenced, first, *named, others = caplog.messages
-    assert fenced == "broker 1 is fenced; the process of broker 1 has exited"
+    assert (
+        fenced == "broker 1 is fenced; the process of broker 1 has exited, or its disk has stalled"
+    )
     assert first.startswith("partition t-0: leader 1 -> none in epoch 1")
     assert len(named) == PARTITIONS_NAMED - 1
     assert others.startswith("490 more partitions changed: 0 with a new leader")

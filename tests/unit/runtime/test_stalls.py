@@ -5,6 +5,7 @@ import os
 import select
 import socket
 import sys
+from contextlib import closing, suppress
 from threading import Event
 
 import pytest
@@ -15,6 +16,7 @@ from minikafka.runtime.disk_calls import DiskCall
 from minikafka.runtime.disk_progress import PROBE_FILE, DeviceCounters, DiskProgress
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.stalls import Delay, Sample, StallDetector
+from minikafka.runtime.system import HAS_SENDFILE, sendfile
 from minikafka.runtime.watchdog import ThreadWatchdog, running_time_s
 
 FLUSH = DiskCall("flush", "/data2/t-0/0.log")
@@ -119,6 +121,25 @@ async def test_watchdog_sees_the_calls_of_worker_threads_and_of_the_blocked_loop
     calls = [(each.operation, each.path) for each in (*seen[0].calls, seen[0].loop_call)]
     assert calls == [("flush", path), ("read_bytes", path)]
     assert "LocalDisk.read_bytes (minikafka.runtime.local_disk:" in seen[0].loop_location
+
+
+@pytest.mark.skipif(not HAS_SENDFILE, reason="this system has no sendfile")
+async def test_watchdog_names_the_file_of_a_blocked_sendfile(tmp_path):
+    def unblock(sample):
+        if sample.loop_location:
+            seen.append(sample.loop_call)
+            receiver.close()
+        return ()
+
+    seen, watchdog, (sender, receiver) = [], ThreadWatchdog(), socket.socketpair()
+    with sender, closing(LocalDisk().open(f"{tmp_path}/f")) as file, closing(watchdog):
+        file.append([bytes(4 << 20)])
+        region = file.region(0, file.size)
+        watchdog.start(unblock)
+        with suppress(OSError):  # The receiver closes without reading.
+            sendfile(sender.fileno(), file.fileno(), 0, region.size)
+        region.release()
+    assert (seen[0].operation, seen[0].path) == ("sendfile", file.path)
 
 
 async def test_blocked_log_output_holds_few_threads_and_never_the_watchdog():
