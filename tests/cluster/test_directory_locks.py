@@ -5,6 +5,7 @@ import subprocess
 import sys
 
 import pytest
+from harness.broker import RunningBroker
 
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.system import posix
@@ -72,6 +73,14 @@ def test_apache_kafka_is_locked_out_on_other_systems(change, tmp_path, monkeypat
     lock = LocalDisk().lock(f"{tmp_path}/.lock")
     assert not can_lock("lockf", tmp_path / ".lock")
     lock.release()
+
+
+@pytest.mark.parametrize("name", ["separate", "link-to-data"])
+def test_directory_of_the_metadata_log_is_locked(name, tmp_path):
+    (tmp_path / "data").mkdir()
+    (tmp_path / "link-to-data").symlink_to("data")
+    with RunningBroker(tmp_path, {"metadata.log.dir": str(tmp_path / name)}):
+        assert not can_lock("lockf", tmp_path / name / ".lock")
 
 
 def test_second_up_leaves_the_settings_of_the_running_cluster_alone(tmp_path):

@@ -17,7 +17,12 @@ from typing import TYPE_CHECKING
 from minikafka.runtime.slices import in_slices
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.metadata.directory_ids import is_real_directory
-from minikafka.server.raft_runtime.storage import Storage, StorageError, format_directory
+from minikafka.server.raft_runtime.storage import (
+    Storage,
+    StorageError,
+    format_directory,
+    lock_directory,
+)
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.server.replication.storage.log_flusher import LogFlusher
@@ -30,7 +35,7 @@ if TYPE_CHECKING:
     from uuid import UUID
 
     from minikafka.runtime.clock import AgeClock, WallClock
-    from minikafka.runtime.disk import Disk
+    from minikafka.runtime.disk import Disk, Lock
     from minikafka.runtime.tasks import Scope
     from minikafka.server.log.checkpoints import MetaProperties
     from minikafka.server.metadata.image import MetadataImage
@@ -71,6 +76,7 @@ class LogDirectories:
         self._on_fatal = on_fatal
         self._on_offline = on_offline
         self._metadata_directory = ""
+        self._metadata_lock: Lock | None = None
         self._directories: list[LogDirectory] = []
         self._unformatted: dict[str, MetaProperties] = {}
         self._loading: ReplicaManager | None = None
@@ -89,14 +95,19 @@ class LogDirectories:
     # -- lifecycle --------------------------------------------------------------------------------
 
     def open(self, storage: Storage) -> None:
-        """Open and lock the log directories that are already formatted. Raises `LogDirectoryError`
-        or `OSError` if a directory cannot be opened.
+        """Open and lock the log directories that are already formatted, and lock the directory
+        of the metadata log if it is separate.
+
+        Raises `LogDirectoryError`, `StorageError` or `OSError` if a directory cannot be opened.
         """
         self._metadata_directory = storage.metadata_directory
         self._unformatted = storage.unformatted
         for path in storage.directory_ids:
             if path not in storage.unformatted:
                 self._open(path, storage.cluster_id)
+        # Compare ids, because different paths can lead to the same directory.
+        if storage.metadata_directory_id not in self.online_directory_ids():
+            self._metadata_lock = lock_directory(self._disk, storage.metadata_directory)
 
     def _open(self, path: str, cluster_id: str) -> None:
         node_id = self._settings.node_id
@@ -216,7 +227,12 @@ class LogDirectories:
             self._directories = []
 
     async def abandon(self) -> None:
-        """Close the log directories that are still open, without writing clean shutdown markers."""
+        """Close the log directories that are still open, without writing clean shutdown markers,
+        and release all locks. The metadata log must already be closed.
+        """
+        lock, self._metadata_lock = self._metadata_lock, None
+        if lock is not None:
+            lock.release()
         directories, self._directories = self._directories, []
         for directory in directories:
             await directory.close(clean=False)

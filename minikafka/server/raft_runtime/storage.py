@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from uuid import UUID
 
     from minikafka.protocol.types import Buffer
-    from minikafka.runtime.disk import Disk
+    from minikafka.runtime.disk import Disk, Lock
     from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.settings.broker import BrokerSettings
 
@@ -153,7 +153,8 @@ def prepare_storage(
                 first = _first_metadata(settings, _id_of(meta), wall_ms) if is_metadata else None
                 format_directory(disk, path, meta, first)
         metas[path] = meta
-    ids = {path: _id_of(metas[path]) for path in paths}
+    # If two paths lead to one directory, it was formatted twice and has kept only the later id.
+    ids = {path: _id_of(_read_meta(disk, path) or metas[path]) for path in paths}
     return Storage(
         cluster_id,
         {path: ids[path] for path in settings.log_dirs if path in ids},
@@ -297,6 +298,14 @@ def _first_metadata(
     return FirstMetadata(bootstrap_feature_records(), voters, wall_ms)
 
 
+def lock_directory(disk: Disk, path: str) -> Lock:
+    """Lock a directory. Raises `StorageError` if another process has locked it."""
+    try:
+        return disk.lock(f"{path}/{LOCK_FILE}")
+    except BlockingIOError:
+        raise StorageError(f"{path}: another process is using this directory.") from None
+
+
 def format_directory(
     disk: Disk, path: str, meta: MetaProperties, first: FirstMetadata | None = None
 ) -> None:
@@ -307,10 +316,7 @@ def format_directory(
     Raises `StorageError` if another process has locked the directory, and `OSError` on I/O errors.
     """
     disk.mkdir(path, parents=True)
-    try:
-        lock = disk.lock(f"{path}/{LOCK_FILE}")
-    except BlockingIOError:
-        raise StorageError(f"{path}: another process is using this directory.") from None
+    lock = lock_directory(disk, path)
     try:
         if first is not None:
             _write_metadata_files(disk, path, first)
