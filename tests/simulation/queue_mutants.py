@@ -84,11 +84,11 @@ def begin_added_partitions_by_config(original: Any, group: Any) -> Any:
     return partition_states.Initialization(epoch, by_config)
 
 
-@wrap(LedSharePartition, "_loaded")
-def reset_start_offset_at_each_load(original: Any, led: Any, result: Any) -> None:
+@wrap(LedSharePartition, "_find_start")
+def reset_start_offset_at_each_load(original: Any, led: Any, result: Any) -> Any:
     if led._config().auto_offset_reset == "latest":
         result.start_offset, result.state_batches = -1, []
-    original(led, result)
+    return original(led, result)
 
 
 @wrap(ShareCoordinatorShard, "first_needed_offset")

@@ -411,7 +411,7 @@ def _search(segment: Segment, offset: int) -> Steps[tuple[int, int, int, int]]:
         yield from segment.warm(position, _SEARCH_READ_BYTES)
         stop = min(position + _SEARCH_STEP_BYTES, segment.size)
         found = find_batch(segment.file, offset, position, segment.size, expected, stop)
-        if found[1] or found[0] == segment.size:
+        if found[1] or found[0] >= segment.size:
             return found
         position, expected, step_count = found[0], -1, step_count + 1
         if step_count > 2:  # Only an unusually sparse index leaves this much to search.

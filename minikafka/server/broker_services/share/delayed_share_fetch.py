@@ -187,10 +187,11 @@ class DelayedShareFetch:
         demand, size_bytes = params.demand, 0
         for topic_partition in () if params.exchange.closed else list(session.candidates):
             found = self._read(topic_partition, config, size_bytes)
-            acquired = found and self._acquire_in(topic_partition, found, demand, config)
-            if not acquired:
+            if found is None or not self._acquire_in(topic_partition, found, demand, config):
                 continue
-            region, ranges = self._results[topic_partition] = acquired
+            acquired = self._results[topic_partition]
+            assert isinstance(acquired, AcquiredRecords), "acquired records must be in the result"
+            region, ranges = acquired
             session.move_to_end(topic_partition)
             size_bytes += region.size
             count = sum(last - first + 1 for first, last, _ in ranges)
@@ -249,10 +250,10 @@ class DelayedShareFetch:
         found: BatchRange,
         demand: AcquireRequest,
         config: DeliveryConfig,
-    ) -> AcquiredRecords | None:
-        """Acquire records in the batches that were read for a share group member.
+    ) -> list[Acquired]:
+        """Acquire records for a share group member, and return their offset ranges.
 
-        The result has only the batches that contain acquired records. It is None if there are none.
+        The batches in `found` that contain these records become the partition's result.
         """
         led: LedSharePartition = self._session.partitions[topic_partition]
         assert led.state is not None, (
@@ -269,15 +270,16 @@ class DelayedShareFetch:
                 region.release()
             led.acquired(self._session, True, config)  # Some records may have been acquired.
             self._failed(topic_partition, led, error)
-            return None
+            return []
         if ranges:
+            self._results[topic_partition] = AcquiredRecords(region, ranges)
             batches.narrow_region(ranges[0][0], ranges[-1][1])
             if led.replica.traffic is not None:
                 led.replica.traffic.fetched(region.size, True)
         else:
             region.release()
         led.acquired(self._session, bool(ranges), config)
-        return AcquiredRecords(region, ranges) if ranges else None
+        return ranges
 
     def _failed(
         self, topic_partition: TopicIdPartition, led: LedSharePartition, error: KafkaError | OSError
