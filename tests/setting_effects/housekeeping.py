@@ -51,7 +51,7 @@ async def disabled_cleaner(cluster):
 )
 async def a_pass_ends_when_the_offset_map_is_full(cluster):
     """This shares a cluster with `throttled_cleaner`, whose low rate separates the passes."""
-    await write_dirty_segment(cluster, 100)  # Apache Kafka's map holds 87 keys, minikafka's 13.
+    await write_dirty_segment(cluster, 100)  # The map holds 87 keys.
     await cluster.until(lambda: cleaned_offset(cluster), 10)
     assert cleaned_offset(cluster) < 100
     await stop_compacting(cluster)

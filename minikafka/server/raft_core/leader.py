@@ -39,6 +39,12 @@ if TYPE_CHECKING:
     from minikafka.server.raft_core.events import AppendRequested, Flushed
     from minikafka.server.raft_core.quorum_state import QuorumState
 
+MAX_REPLAYED_RECORDS = 20_000
+"""A replica that is further behind the latest snapshot receives the snapshot instead of records.
+
+An idle cluster writes this many no-op records in about three hours (ADR 65).
+"""
+
 
 class _DelayedFetch:
     """A fetch that is waiting for new records or for the high watermark to advance."""
@@ -176,6 +182,9 @@ class Leader:
             return
         key = fetching_replica(request)
         if key[0] >= 0:  # A negative id belongs to a consumer, not a replica.
+            if snapshot is not None and snapshot[0] - requested.fetch_offset > MAX_REPLAYED_RECORDS:
+                quorum.effects.respond(token, self._fetch_response(snapshot=snapshot))
+                return
             replica = state.replica_state(key)
             replica.fetched(requested.fetch_offset, quorum.next_offset, quorum.now_ms)
             self._update_high_watermark(state)

@@ -8,10 +8,12 @@ from uuid import UUID
 from minikafka.protocol.metadata_records import decode_record
 from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
 from minikafka.protocol.records.raft.voters_record import VotersRecord
-from minikafka.records.batch import walk
+from minikafka.records.batch import read_header, walk
 from minikafka.records.record import decode_records
 from minikafka.server.log.checkpoints import PARTITION_METADATA, encode_partition_metadata
+from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.producers.snapshots import ProducerSnapshots, encode_snapshot
 from minikafka.server.metadata.topic_names import METADATA_TOPIC
 from minikafka.server.raft_core.control_records import decode_control_record, voter_set_of
 from minikafka.server.raft_core.snapshots import Snapshot, parse_snapshot_name, snapshot_name
@@ -78,10 +80,15 @@ class BatchIdentity(NamedTuple):
 
 
 def open_metadata_log(
-    settings: BrokerSettings, disk: Disk, directory: str, wall_ms: int, keep_below: int = 0
+    settings: BrokerSettings,
+    disk: Disk,
+    directory: str,
+    wall_ms: int,
+    keep_below: int = 0,
+    snapshot_end_offset: int = 0,
 ) -> PartitionLog:
-    """Open or create the metadata log. All of its segments are validated, even after a clean
-    shutdown.
+    """Open or create the metadata log. The batches from `snapshot_end_offset` on are validated,
+    even after a clean shutdown. Earlier batches are validated when they are read.
 
     Raises `CorruptLogError` if the log is corrupt before the offset `keep_below`.
     """
@@ -90,6 +97,10 @@ def open_metadata_log(
     # minikafka does not read this file, but Apache Kafka does not start without it.
     if not disk.exists(identity) or not disk.read_bytes(identity):
         disk.replace(identity, encode_partition_metadata(METADATA_TOPIC_ID))
+    producers = ProducerSnapshots(disk, directory).path(snapshot_end_offset)
+    if snapshot_end_offset and not disk.exists(producers):
+        # Recovery can resume only where it knows the producer state, which is always empty here.
+        disk.replace(producers, encode_snapshot(()))
     return PartitionLog.open(
         disk,
         directory,
@@ -98,6 +109,7 @@ def open_metadata_log(
         settings=TopicSettings.for_metadata_log(settings),
         wall_ms=wall_ms,
         clean=False,
+        recovery_point=snapshot_end_offset,
         keep_below=keep_below,
         producer_expiration_ms=settings.producer_id_expiration_ms,
     )
@@ -109,15 +121,27 @@ def read_batches(log: PartitionLog, offset: int) -> Iterator[MetadataBatch]:
     """
     end_offset = log.log_end_offset
     while offset < end_offset:
-        found = log.read(offset, _READ_BYTES, max_offset=end_offset, min_one_batch=True)
-        assert found.region is not None, "the metadata log must not have gaps"
+        for batch in decode_batches(read_whole_batches(log, offset, _READ_BYTES)):
+            yield batch
+            offset = batch.last_offset + 1
+
+
+def read_whole_batches(log: PartitionLog, offset: int, max_bytes: int) -> bytes:
+    """Read about `max_bytes` of the metadata log, starting with the batch that contains `offset`.
+
+    Raises `CorruptLogError` if that batch is corrupt or missing.
+    """
+    found = log.read(offset, max_bytes, max_offset=log.log_end_offset, min_one_batch=True)
+    data = b""
+    if found.region is not None:
         try:
             data = found.region.read(0, found.size)
         finally:
             found.region.release()
-        for batch in decode_batches(data):
-            yield batch
-            offset = batch.last_offset + 1
+    if offset < log.log_end_offset and (not data or read_header(data).base_offset > offset):
+        segment = log.segments.at(offset)
+        raise CorruptLogError(segment.file.path, segment.size, f"offset {offset} is missing")
+    return data[: sum(header.size_bytes for _, header in walk(data))]
 
 
 def decode_batches(data: Buffer) -> Iterator[MetadataBatch]:

@@ -13,7 +13,11 @@ from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRec
 from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.record import decode_records
-from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.log.batches import batch_holding
+from minikafka.server.log.indexes import OffsetIndex
+from minikafka.server.log.log_loader import attach_segments
+from minikafka.server.log.segment_files import INDEX_SUFFIX
+from minikafka.server.log.segments import index_of_segment
 from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.metadata.features import KRAFT_VERSION
 from minikafka.server.raft_core.control_records import decode_control_record
@@ -23,6 +27,7 @@ from minikafka.server.settings.topic import METADATA_BATCH_BYTES
 if TYPE_CHECKING:
     from minikafka.protocol.types import Buffer
     from minikafka.runtime.disk import Disk
+    from minikafka.server.log.segment import Segment
     from minikafka.server.raft_core.snapshots import Snapshot
 
 _PIECE_BYTES = 2 * METADATA_BATCH_BYTES
@@ -40,10 +45,11 @@ def inspect_stored(disk: Disk, directory: str) -> CompatibilityCheck:
     if (found := newest_snapshot(disk, directory)) is not None:
         offset, _, snapshot = found
         check = inspect_snapshot(offset, snapshot)
+    segments = attach_segments(disk, directory, {each.name: each for each in disk.scan(directory)})
     with suppress(CorruptRecordError):
-        for name in sorted(disk.listdir(directory)):
-            if name.endswith(LOG_SUFFIX):
-                _inspect_segment(check, disk, f"{directory}/{name}", offset)
+        for segment in segments[max(0, index_of_segment(segments, offset)) :]:
+            with closing(segment):
+                _inspect_segment(check, segment, offset)
     return check
 
 
@@ -59,15 +65,27 @@ def inspect_snapshot(end_offset: int, snapshot: Snapshot) -> CompatibilityCheck:
     return check
 
 
-def _inspect_segment(check: CompatibilityCheck, disk: Disk, path: str, offset: int) -> None:
-    with closing(disk.open(path, create=False)) as file:
-        position = 0
-        while position < file.size:
-            piece = file.pread(min(_PIECE_BYTES, file.size - position), position)
-            size = inspect_batches(check, piece, offset)
-            if size == 0:
-                return  # The segment ends with an incomplete batch.
-            position += size
+def _inspect_segment(check: CompatibilityCheck, segment: Segment, offset: int) -> None:
+    position = _position_before(segment, offset)
+    while position < segment.size:
+        piece = segment.file.pread(min(_PIECE_BYTES, segment.size - position), position)
+        size = inspect_batches(check, piece, offset)
+        if size == 0:
+            return  # The segment ends with an incomplete batch.
+        position += size
+
+
+def _position_before(segment: Segment, offset: int) -> int:
+    """Return the position of a batch shortly before `offset`, or 0 if the index is missing or
+    wrong. Unlike `Segment.find`, this function leaves such an index to recovery.
+    """
+    try:
+        index = OffsetIndex.decode(segment.files.read(INDEX_SUFFIX))
+    except FileNotFoundError:
+        return 0
+    relative, position = index.lookup(offset - segment.base_offset)
+    last_offset = segment.base_offset + relative
+    return position if batch_holding(segment.file, offset, position, last_offset) else 0
 
 
 def inspect_batches(check: CompatibilityCheck, data: Buffer, offset: int) -> int:

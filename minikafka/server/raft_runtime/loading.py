@@ -11,6 +11,13 @@ from minikafka.server.raft_runtime.replay import MetadataReplay
 from minikafka.server.raft_runtime.storage import Storage
 from minikafka.server.settings.broker import BrokerSettings
 
+DEFAULT_FETCH_BYTES = 32 << 10
+"""The size of a metadata fetch unless `controller.quorum.fetch.max.bytes` is set.
+
+A node checks, stores and decodes a response in one event loop iteration, and Kafka's default of
+1 MiB holds 14,000 small batches.
+"""
+
 
 def load_node(
     settings: BrokerSettings,
@@ -39,7 +46,9 @@ def load_node(
             retry_backoff_ms=settings.controller_quorum_retry_backoff_ms,
         ),
         fetch_sizes=FetchSizes(
-            settings.controller_quorum_fetch_max_bytes,
+            settings.controller_quorum_fetch_max_bytes
+            if "controller.quorum.fetch.max.bytes" in settings.originals
+            else DEFAULT_FETCH_BYTES,
             settings.controller_quorum_fetch_snapshot_max_bytes,
         ),
         auto_join=settings.is_controller and settings.controller_quorum_auto_join_enable,
@@ -59,7 +68,7 @@ def _replay_log(settings: BrokerSettings, log: RaftLog, replay: MetadataReplay) 
     """
     log.require_snapshot_before_start()
     voters, kraft_version = configured_voters(settings), 0
-    found = log.initial_snapshot
+    found, log.initial_snapshot = log.initial_snapshot, None
     if found is not None:
         end_offset, epoch, snapshot = found
         if snapshot.voters is not None:

@@ -12,7 +12,7 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.records.batch import HEADER_BYTES, read_header, walk
+from minikafka.records.batch import HEADER_BYTES, read_header
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.raft_core.effects import ControlBatch, DataBatch
 from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState
@@ -31,6 +31,7 @@ from minikafka.server.raft_runtime.batches import (
     newest_snapshot,
     open_metadata_log,
     read_batches,
+    read_whole_batches,
 )
 from minikafka.server.raft_runtime.committed import COMMITTED_FILE, CommittedOffset, read_committed
 from minikafka.server.raft_runtime.storage import StorageError, is_sole_voter
@@ -61,8 +62,8 @@ _SNAPSHOT_HEADER_MAX_BYTES = 64 << 10
 class RaftLog:
     """A node's metadata log on disk, together with its snapshots and its `quorum-state` file.
 
-    `initial_snapshot` is the newest snapshot at the time the log was opened. `committed` tracks the
-    offset below which records must never be discarded.
+    `initial_snapshot` is the newest snapshot at the time the log was opened, until it is loaded.
+    `committed` tracks the offset below which records must never be discarded.
     """
 
     def __init__(
@@ -91,8 +92,8 @@ class RaftLog:
         self.committed = CommittedOffset(disk, directory, self.log)
 
     def _open(self, settings: BrokerSettings) -> PartitionLog:
-        """Open the metadata log, and truncate it at any corruption. The node fetches the removed
-        records from the leader again.
+        """Open the metadata log, and truncate it at any corruption after the newest snapshot. The
+        node fetches the removed records from the leader again.
 
         A sole voter cannot get the records back, so it fails to start instead of losing committed
         records.
@@ -103,7 +104,7 @@ class RaftLog:
         keep_below = committed if committed > in_snapshot and is_sole_voter(settings) else 0
         try:
             return open_metadata_log(
-                settings, disk, directory, self._wall_clock.now_ms(), keep_below
+                settings, disk, directory, self._wall_clock.now_ms(), keep_below, in_snapshot
             )
         except CorruptLogError as error:
             if not keep_below:
@@ -234,20 +235,27 @@ class RaftLog:
             batch.records, base_offset=batch.base_offset, epoch=batch.epoch, wall_ms=wall_ms
         )
 
-    def read(self, offset: int, max_bytes: int) -> bytes:
-        """Read about `max_bytes` of complete batches from `offset`, but at least one batch."""
-        log = self.log
-        found = log.read(offset, max_bytes, max_offset=log.log_end_offset, min_one_batch=True)
-        if found.region is None:
-            return b""
+    def read(self, offset: int, max_bytes: int) -> bytes | None:
+        """Read about `max_bytes` of complete batches from `offset`, but at least one batch.
+
+        The batches that a snapshot covers are verified here instead of at startup. If they are
+        corrupt, move the log start offset to the end of the snapshot, and return None.
+        """
+        log, snapshot = self.log, self.latest_snapshot
+        if offset < log.log_start_offset:
+            return None  # Another read has just found corruption.
         try:
-            data = found.region.read(0, found.size)
-        finally:
-            found.region.release()
-        end = 0
-        for position, header in walk(data):
-            end = position + header.size_bytes
-        return data[:end]
+            return read_whole_batches(log, offset, max_bytes)
+        except CorruptLogError as error:
+            if snapshot is None or offset >= snapshot[0]:
+                raise
+            _LOG.warning(
+                "%s; no repair is needed, because the snapshot replaces the log below offset %d",
+                error,
+                snapshot[0],
+            )
+            self.advance_start_to_snapshot(*snapshot)
+            return None
 
     def batch_before(self, end_offset: int) -> BatchIdentity | None:
         """Identify the batch that contains the offset `end_offset - 1`.
@@ -255,10 +263,9 @@ class RaftLog:
         The batch is either in the log, or it is the last one in the snapshot at which the log
         starts. Return None if it is neither.
         """
-        if self.log_start_offset < end_offset <= self.log_end_offset:
-            segment = self.log.segments.at(end_offset - 1)
-            position = segment.find(end_offset - 1)[0]
-            return BatchIdentity.of(read_header(segment.file.pread(HEADER_BYTES, position)))
+        is_in_log = self.log_start_offset < end_offset <= self.log_end_offset
+        if is_in_log and (batch := self.read(end_offset - 1, HEADER_BYTES)):
+            return BatchIdentity.of(read_header(batch))
         base = self._base_snapshot
         if base is None or not 0 < end_offset == base[0]:
             return None

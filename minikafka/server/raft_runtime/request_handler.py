@@ -93,7 +93,12 @@ class RaftRequestHandler:
         if isinstance(reply, RecordsResponse):
             assert isinstance(reply.message, FetchResponse)
             data = reply.message.responses[0].partitions[0]
-            data.records = self._log.read(reply.offset, reply.max_bytes)
+            records = self._log.read(reply.offset, reply.max_bytes)
+            if records is None:
+                # The next fetch gets a snapshot. An empty response would tell the follower's
+                # history check that this log lacks a committed batch.
+                data.error_code = ErrorCode.CORRUPT_MESSAGE
+            data.records = records or b""
         elif isinstance(reply, SnapshotResponse):
             assert isinstance(reply.message, FetchSnapshotResponse)
             assert isinstance(reply.request, FetchSnapshotRequest)

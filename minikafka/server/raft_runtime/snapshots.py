@@ -40,6 +40,12 @@ if TYPE_CHECKING:
 
 _LOG = logging.getLogger("minikafka.quorum")
 
+MAX_BATCHES_PER_INTERVAL = 10_000
+"""The number of new batches at which a node does not wait for the end of the snapshot interval.
+
+This bounds the replay at startup on a busy cluster, and on a node that never runs for a whole
+interval.
+"""
 _RECORDS_PER_SLICE = 20
 """The number of records to encode per event loop iteration, which takes about 0.4 ms."""
 
@@ -98,13 +104,17 @@ class MetadataSnapshots:
             await asyncio.wait([task])
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Handle a metadata commit by starting to write a snapshot if enough bytes have been
-        appended since the last snapshot. No snapshot is started while another is being written or a
-        metadata transaction is open.
+        """Handle a metadata commit by starting to write a snapshot if enough bytes or batches have
+        been appended since the last snapshot. No snapshot is started while another is being written
+        or a metadata transaction is open.
         """
         self._image = image
         new_bytes = self._log.segments.size_bytes - self._size_at_snapshot
-        if new_bytes >= self._settings.metadata_log_max_record_bytes_between_snapshots:
+        settings = self._settings
+        if new_bytes >= settings.metadata_log_max_record_bytes_between_snapshots or (
+            settings.metadata_log_max_snapshot_interval_ms > 0
+            and self._log.snapshotter.batch_count >= MAX_BATCHES_PER_INTERVAL
+        ):
             self._start_snapshot(image)
 
     def _wait_for_interval(self) -> None:
@@ -144,6 +154,8 @@ class MetadataSnapshots:
         data = snapshot.encode(epoch=epoch, wall_ms=self._wall_clock.now_ms())
         name = snapshot_name(end_offset, epoch)
         try:
+            # A restart skips the batches below the snapshot, so they must be durable and indexed.
+            await self._log.snapshotter.take()
             await self._disk.replace_atomically(f"{self._directory}/{name}", data)
             self._end_offset = end_offset
             self._quorum_log.snapshot_written(end_offset, epoch)
