@@ -295,6 +295,11 @@ def return_stale_log_end(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(offsets, "_high_watermark_lags", lambda partition: False)
 
 
+def keep_producers_at_truncation(patch: pytest.MonkeyPatch) -> None:
+    """Truncate a log without installing the producer state that was rebuilt for it."""
+    patch.setattr(ProducerStates, "replace_with", lambda self, other: None)
+
+
 MUTANTS: dict[str, Mutant] = {
     "vote twice": mutant(vote_twice),
     "vote for anybody": mutant(vote_for_anybody),
@@ -309,6 +314,7 @@ MUTANTS: dict[str, Mutant] = {
     "proposed members not waited for": mutant(ignore_proposed_isr_members),
     "ISR shrink applied before its commit": mutant(apply_isr_shrink_before_commit),
     "log never truncated": mutant(never_truncate),
+    "producers kept at a truncation": mutant(keep_producers_at_truncation, "producer state"),
     "divergence never reported": mutant(never_report_divergence),
     "in sync without having caught up": mutant(join_without_catching_up),
     "high watermark beyond the log": mutant(high_watermark_beyond_the_log),

@@ -191,7 +191,7 @@ MUTANTS: dict[str, Mutant] = {
     "producers forgotten at recovery": mutant(forget_producers_at_recovery, faults=KILLS),
     "snapshot without fsync": mutant(snapshot_without_fsync, faults=POWER_LOSSES),
     "producers forgotten when resuming": mutant(
-        forget_producers_when_resuming, faults=(*POWER_LOSSES, "cut")
+        forget_producers_when_resuming, "producer state", faults=POWER_LOSSES
     ),
     "torn tail not truncated": mutant(never_truncate, faults=POWER_LOSSES),
     "missing disk replaced by empty logs": mutant(

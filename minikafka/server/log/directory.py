@@ -390,10 +390,8 @@ def _prepare_truncation(
     log: PartitionLog, offset: int, is_wanted: Callable[[], bool]
 ) -> Steps[ProducerStates | None]:
     """Return the log's producer state after a truncation, or None if that is no longer wanted."""
-    segments, steps = log.segments.all, log.producers_after_truncation(offset)
+    steps = log.reader.consistently(lambda: log.producers_after_truncation(offset))
     while is_wanted():
-        if log.segments.all is not segments:  # Retention or compaction has removed segments.
-            segments, steps = log.segments.all, log.producers_after_truncation(offset)
         try:
             yield next(steps)
         except StopIteration as end:

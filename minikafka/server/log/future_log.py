@@ -6,18 +6,22 @@ until it replaces the original.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.errors import KafkaError
 from minikafka.server.log.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.errors import BatchAroundStartError
 from minikafka.server.log.log_loader import load_moved
 from minikafka.server.log.partition_directories import FUTURE_SUFFIX, renamed_directory_name
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.reading import ReadRequest
 from minikafka.server.log.segments import LogSegments
 
 if TYPE_CHECKING:
     from uuid import UUID
 
+    from minikafka.runtime.slices import Steps
     from minikafka.server.log.directory import LogDirectory
 
 COPY_STEP_BYTES = 256 << 10
@@ -48,12 +52,20 @@ def create_future_log(
     )
 
 
+def load_next_batches(source: PartitionLog, future: PartitionLog) -> Steps[None]:
+    """Load and verify the batches that `copy_next_batches` will read, so that it does not block."""
+    offset = max(future.log_end_offset, source.log_start_offset)
+    request = ReadRequest(offset, COPY_STEP_BYTES, source.log_end_offset, min_one_batch=True)
+    with suppress(KafkaError):  # The copy handles a changed log, and reports a corrupt one.
+        yield from source.reader.locate(request)
+
+
 def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) -> int:
     """Copy up to about 256 KiB of batches from the log `source` to `future`, its copy in another
     log directory.
 
     Return the number of bytes copied, which is 0 if the copy has caught up. Raises
-    `CorruptRecordError` for a corrupt batch and `OSError` for a disk failure.
+    `CorruptRecordError` or `CorruptLogError` for a corrupt batch, and `OSError` for a disk failure.
     """
     if future.log_end_offset < source.log_start_offset:
         future.truncate_fully_and_start_at(source.log_start_offset)

@@ -146,10 +146,15 @@ def _contradiction(
 
 def _batch_reaching(segments: Sequence[Segment], offset: int) -> Steps[BatchHeader | None]:
     """Return the header of the first batch whose last offset is at least `offset`, if any."""
-    for segment in segments[max(0, index_of_segment(segments, offset)) :]:
+    first = max(0, index_of_segment(segments, offset))
+    for segment in segments[:first]:
+        segment.forget_indexes()  # The checks proceed in offset order.
+    for segment in segments[first:]:
+        if not segment.size:
+            continue
         yield
         try:
-            position, size, _, _ = segment.find(offset) if segment.size else (0, 0, 0, 0)
+            position, size, _, _ = yield from segment.find_in_steps(offset)
             if size:
                 return next(segment.headers(position))[1]
         except CorruptLogError as fault:

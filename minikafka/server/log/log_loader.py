@@ -10,6 +10,7 @@ be rebuilt from the start of the log, instead of being treated as empty.
 """
 
 import logging
+from contextlib import suppress
 
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps, run_to_completion
@@ -22,6 +23,7 @@ from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.recovery import LoadedLog, recover
+from minikafka.server.log.resumption import is_resumable
 from minikafka.server.log.segment import MAX_RELATIVE_OFFSET, Segment
 from minikafka.server.log.segment_files import (
     CLEANED_SUFFIX,
@@ -38,6 +40,7 @@ from minikafka.server.settings.topic import TopicSettings
 _LOG = logging.getLogger("minikafka.log")
 
 _OFFSET_DIGITS = 20
+_HEADERS_PER_STEP = 256
 
 
 def load(
@@ -109,6 +112,10 @@ def load(
         loaded.log_end_offset,
     )
     loaded.leader_epochs.truncate_from_end(loaded.log_end_offset)
+    if is_resumable(segments[-1]):
+        # The first append would otherwise load or even rebuild large indexes without yielding.
+        with suppress(CorruptLogError):  # The damage is logged, and fails the reads that reach it.
+            yield from segments[-1].load_indexes()
     return loaded
 
 
@@ -236,21 +243,21 @@ def _end_offset(segment: Segment, may_have_gaps: bool) -> Steps[int]:
     relative, position = segment.index.lookup(MAX_RELATIVE_OFFSET)
     expected = segment.base_offset + relative if relative >= 0 else -1
     try:
-        return _end_offset_from(segment, position, expected, may_have_gaps)
+        return (yield from _end_offset_from(segment, position, expected, may_have_gaps))
     except NoBatchError as fault:
         if relative < 0 or fault.position > position:
             raise segment.corrupt(fault) from fault
         yield from segment.rebuild_indexes_in_steps(str(fault))
     try:
         position = segment.index.lookup(MAX_RELATIVE_OFFSET)[1]
-        return _end_offset_from(segment, position, -1, may_have_gaps)
+        return (yield from _end_offset_from(segment, position, -1, may_have_gaps))
     except NoBatchError as fault:
         raise segment.corrupt(fault) from fault
 
 
 def _end_offset_from(
     segment: Segment, position: int, expected_last_offset: int, may_have_gaps: bool
-) -> int:
+) -> Steps[int]:
     """Return the segment's end offset by reading the headers from `position` on.
 
     `expected_last_offset` is the last offset that the index records for the batch at `position`.
@@ -260,7 +267,9 @@ def _end_offset_from(
         raise NoBatchError(
             position, f"the index points past the end of the file ({segment.size} bytes)"
         )
-    for at, header in walk_headers(segment.file, position, segment.size):
+    for count, (at, header) in enumerate(walk_headers(segment.file, position, segment.size), 1):
+        if not count % _HEADERS_PER_STEP:  # An index that has lost its end leaves much to read.
+            yield
         is_gap = header.base_offset > end_offset and (at > position or not position)
         if header.base_offset < end_offset or (is_gap and not may_have_gaps):
             raise NoBatchError(at, f"offset {header.base_offset} follows offset {end_offset - 1}")

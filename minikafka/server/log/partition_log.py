@@ -230,16 +230,20 @@ class PartitionLog:
     def producers_after_truncation(self, offset: int) -> Steps[ProducerStates]:
         """Return the producer state that the log would have after a truncation to `offset`.
 
-        The log stays usable between the steps, but the caller must start again if `segments.all`
-        is replaced, and must not append.
+        Run the steps through `reader.consistently`, and do not append between them. They also load
+        the indexes that the truncation needs.
         """
         segments = self.segments
         producers = ProducerStates(self.producers.expiration_ms)
         if offset < segments.base_offsets[0]:
             return producers
+        if offset >= self.log_end_offset:
+            return self.producers
+        segment = segments.at(offset)
+        yield from segment.load_indexes()
+        _, _, base_offset, _ = yield from segment.find_in_steps(offset)
         if not (yield from has_producer_batches(segments.all, offset)):
             return self.producers
-        _, _, base_offset, _ = segments.at(offset).find(offset)
         end_offset = min(offset, base_offset)
         replayed_count = yield from rebuild_producers(
             segments.all,

@@ -244,7 +244,7 @@ class SegmentRecovery:
             return base_offset
         if last.partition_leader_epoch != self._loaded.leader_epochs.at(last.last_offset):
             return base_offset  # Either the batch or the leader epoch checkpoint is damaged.
-        yield from restore_transaction_index(segment, offset, producers.transactions.open)
+        yield from restore_transaction_index(segment, offset, producers)
         self._epoch = last.partition_leader_epoch
         return offset
 

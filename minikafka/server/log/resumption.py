@@ -6,13 +6,14 @@ far as they are consistent with themselves and with the batches that they point 
 batches and their aborted transactions are verified on first use, as after a clean shutdown.
 """
 
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from operator import lt
 
 from minikafka.records.batch import BatchHeader
 from minikafka.runtime.slices import Steps
-from minikafka.server.log.batches import NoBatchError, find_batch, walk_headers
+from minikafka.server.log.batches import NoBatchError, walk_headers
 from minikafka.server.log.indexes import TIME_ENTRY_BYTES, OffsetIndex, TimeEntry, TimeIndex
+from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segment import Segment
 from minikafka.server.log.segment_files import INDEX_SUFFIX, TIME_INDEX_SUFFIX
 from minikafka.server.log.transaction_index import ENTRY_BYTES, decode_aborted
@@ -46,13 +47,13 @@ def restore_indexes(segment: Segment, offset: int, index_interval_bytes: int) ->
     for column in (index.offsets, index.positions, time_index.timestamps, time_index.offsets):
         yield from _require_ascending(column)
     timestamp, relative_offset = time_index.last()
-    if timestamp >= 0 and _timestamp_at(segment, index, relative_offset) != timestamp:
+    if timestamp >= 0 and (yield from _timestamp_at(segment, index, relative_offset)) != timestamp:
         raise NoBatchError(0, "the last time index entry does not match its batch")
-    last_indexed = _timestamp_at(segment, index, index.offsets[-1]) if index else timestamp
+    last_indexed = yield from _timestamp_at(segment, index, index.offsets[-1] if index else 0)
     if last_indexed > timestamp or (may_be_torn and last_indexed < timestamp):
         # The time index may have lost its end, so index the batches after its last entry again.
         index.truncate(relative_offset + 1)
-    segment.reset_indexes(_timestamp_at(segment, index, 0))
+    segment.reset_indexes((yield from _timestamp_at(segment, index, 0)))
     segment.use_indexes(index, time_index)
     segment.largest = TimeEntry(timestamp, segment.base_offset + relative_offset)
     segment.size = index.positions[-1] if index else 0
@@ -67,16 +68,16 @@ def _require_ascending(values: Sequence[int]) -> Steps[None]:
         yield
 
 
-def _timestamp_at(segment: Segment, index: OffsetIndex, relative_offset: int) -> int:
+def _timestamp_at(segment: Segment, index: OffsetIndex, relative_offset: int) -> Steps[int]:
     """Return the timestamp of the batch at an offset, checking the index entry before it."""
     file, base_offset = segment.file, segment.base_offset
     indexed, position = index.lookup(relative_offset)
-    expected = base_offset + indexed if indexed >= 0 else -1
-    position = find_batch(
-        file, base_offset + relative_offset, position, file.size, expected, file.size
-    )[0]
-    for _, header in walk_headers(file, position, file.size):
-        return header.max_timestamp
+    for at, header in walk_headers(file, position, file.size):
+        if at == position and 0 <= indexed != header.last_offset - base_offset:
+            raise NoBatchError(at, "an offset index entry does not match its batch")
+        if header.last_offset >= base_offset + relative_offset:
+            return header.max_timestamp
+        yield
     raise NoBatchError(position, "an index points past the end of the file")
 
 
@@ -97,22 +98,25 @@ def _index_up_to(segment: Segment, offset: int, interval_bytes: int) -> Steps[Ba
 
 
 def restore_transaction_index(
-    segment: Segment, offset: int, open_first_offsets: Container[int]
+    segment: Segment, offset: int, producers: ProducerStates
 ) -> Steps[None]:
     """Cut the entries from the end of a transaction index that were written after `offset`.
 
     Such an entry may be torn, so an entry stays only if it describes a transaction that had ended
-    at `offset`. The file stays even if it becomes empty, so that it is verified on first use.
+    at `offset`. If the log has transactions, the file is left in place or created even without
+    entries. Readers verify only an index that exists, and they thus notice lost entries.
     """
-    if not segment.transaction_index.exists:
+    index = segment.transaction_index
+    if not index.exists and all(each.coordinator_epoch < 0 for each in producers.entries.values()):
         return
-    file = segment.files.disk.open(segment.transaction_index.path)
+    file = segment.files.disk.open(index.path)
+    index.exists = True
     try:
         size, last_offset = 0, segment.base_offset - 1
         while entries := decode_aborted(file.pread(ENTRY_BYTES, size)):
             entry = entries[0]
             is_in_order = max(last_offset, entry.first_offset) < entry.last_offset < offset
-            if not is_in_order or entry.first_offset in open_first_offsets:
+            if not is_in_order or entry.first_offset in producers.transactions.open:
                 break
             size, last_offset = size + ENTRY_BYTES, entry.last_offset
             yield

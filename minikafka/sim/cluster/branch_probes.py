@@ -4,12 +4,14 @@ While a simulation runs, some methods of the production code are wrapped. Each w
 its event from the object's state before the call and from the call's result or exception.
 """
 
+import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import wraps
 from typing import Any, Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.slices import Steps
 from minikafka.server.controller_runtime.liveness import BrokerLiveness
 from minikafka.server.coordinators.runtime import coordinator_loader
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
@@ -25,6 +27,7 @@ from minikafka.server.replication import reading
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.storage import maintenance
 from minikafka.server.replication.storage.full_directories import FullDirectories
+from minikafka.server.replication.storage.log_manager import LogManager
 from minikafka_client.consumer.nearest import NearestReplicas
 
 
@@ -116,18 +119,30 @@ def frequent_snapshots() -> Iterator[None]:
     """Make brokers treat the short simulated logs like large ones inside the `with` block.
 
     They take a snapshot every few batches, write it in steps, and resume there after a crash.
+    Loading logs and rebuilding producer state take time, in which the cluster can change.
     """
     with ExitStack() as stack:
-        for module, name, value in (
+        for owner, name, value in (
             (resumption, "MIN_SEGMENT_BYTES", 1),
             (snapshotter, "DUE_BATCH_COUNT", 2),
             (snapshots, "PRODUCERS_PER_STEP", 2),
             (maintenance, "MAX_BACKLOG_BATCHES", 0),
             (maintenance, "BACKLOG_CHECK_MS", 300),
+            (LogManager, "load", _slowly(LogManager.load)),
+            (partition_log, "rebuild_producers", _slowly(vars(partition_log)["rebuild_producers"])),
         ):
-            stack.callback(setattr, module, name, getattr(module, name))
-            setattr(module, name, value)
+            stack.callback(setattr, owner, name, getattr(owner, name))
+            setattr(owner, name, value)
         yield
+
+
+def _slowly(start: Callable[..., Steps[Any]]) -> Callable[..., Steps[Any]]:
+    def steps(*args: Any, **named: Any) -> Steps[Any]:
+        result = yield from start(*args, **named)
+        yield lambda: asyncio.sleep(0.1)
+        return result
+
+    return steps
 
 
 @contextmanager

@@ -21,6 +21,7 @@ from minikafka.sim.cluster.metadata_changes import MetadataChangeChecker
 from minikafka.sim.cluster.metadata_checker import MetadataChecker
 from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.cluster.partition_checker import PartitionChecker
+from minikafka.sim.cluster.producer_checker import watch_producer_state
 from minikafka.sim.cluster.schedule import Fault
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
@@ -163,6 +164,7 @@ class SimCluster:
                 count_branches(findings.reach),
                 loading_in_chunks(self.parameters.load_bytes),
                 frequent_snapshots() if self.parameters.frequent_snapshots else nullcontext(),
+                watch_producer_state(findings),
                 watch_refused_writes(findings),
                 report_logged_exceptions(partial(findings.violate, NO_EXCEPTION)),
             ):

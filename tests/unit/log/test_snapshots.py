@@ -7,7 +7,7 @@ import pytest
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, settings, stored
 
 from minikafka.runtime.slices import run_to_completion, slices_of
-from minikafka.server.log import batches
+from minikafka.server.log import batches, blocks
 from minikafka.server.log.checkpoints import MetaProperties
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError
@@ -51,7 +51,10 @@ class Node:
         return [int(name[:20]) for name in self.disk.listdir("/d/t-0") if "snapshot" in name]
 
     def damage(self, path, change):
-        self.disk.replace(path, change(self.disk.read_bytes(path)))
+        if change is None:
+            self.disk.unlink(path)
+        else:
+            self.disk.replace(path, change(self.disk.read_bytes(path)))
 
     def crash(self):
         """Recover the log, and return the number of headers that each step has read."""
@@ -100,6 +103,7 @@ def node(monkeypatch):
         return read_header(*arguments)
 
     monkeypatch.setattr(batches, "read_header", counting)
+    monkeypatch.setattr(blocks, "read_header", counting)
     return made
 
 
@@ -111,7 +115,7 @@ async def test_recovery_reads_only_the_batches_after_the_snapshot(node, step_ms)
     node.transact(committed=False)
     before = node.state()
     for _ in range(2):  # The first recovery must keep what the second one needs.
-        assert sum(node.crash()) < 50
+        assert sum(node.crash()) < 100
         assert node.state() == before
 
 
@@ -130,8 +134,9 @@ async def test_recovery_reads_only_the_batches_after_the_snapshot(node, step_ms)
         lambda data: data[: len(data) // 2],
         lambda data: data[:24] + bytes(48) + data[72:],
         lambda data: data + bytes(4099),
+        None,
     ],
-    ids=["empty", "short", "hole", "trailing zeros"],
+    ids=["empty", "short", "hole", "trailing zeros", "missing"],
 )
 async def test_recovery_does_not_depend_on_a_torn_file(node, path, change):
     node.transact(committed=False)
@@ -191,7 +196,7 @@ async def test_a_truncation_below_the_newest_snapshot_uses_the_previous_one(node
     assert node.snapshots() == [COUNT + 10, COUNT + 20]
     assert sum(await node.truncate(COUNT + 15)) < 50
     assert node.log.producers.entries[1].last_sequence == COUNT + 14
-    assert sum(node.crash()) < 50
+    assert sum(node.crash()) < 100
     assert node.log.producers.entries[1].last_sequence == COUNT + 14
 
 
@@ -203,7 +208,7 @@ async def test_a_truncation_without_a_snapshot_takes_short_steps(node):
 
 async def test_an_abandoned_truncation_changes_nothing(node):
     node.write()
-    before, answers = node.state(), iter([True] * 8)
+    before, answers = node.state(), iter([True] * 4)
     await node.truncate(COUNT - 1, lambda: next(answers, False))
     assert node.state() == before
 

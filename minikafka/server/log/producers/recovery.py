@@ -8,7 +8,6 @@ import logging
 from bisect import bisect_left
 from collections.abc import Sequence
 
-from minikafka.records.batch import CONTROL_BIT
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.markers import read_marker
@@ -19,8 +18,6 @@ from minikafka.server.log.segment import Segment
 from minikafka.server.log.segments import index_of_segment
 
 _LOG = logging.getLogger("minikafka.log")
-
-BATCHES_PER_STEP = 100
 
 _INDEX_ENTRIES_BACK = 64
 """The number of index entries to search backwards for a producer's earlier batches.
@@ -59,23 +56,24 @@ def rebuild_producers(
                     "skipping a corrupt part of the log while rebuilding the producer state: %s",
                     fault,
                 )
-            yield
+            if segment is not segments[-1]:
+                segment.forget_indexes()
     return batch_count
 
 
 def _replay(segment: Segment, producers: ProducerStates, start: int, end_offset: int) -> Steps[int]:
-    count = 0
-    for position, header in segment.headers((yield from _position_of(segment, start))):
-        if header.base_offset >= end_offset:
-            break
-        if header.producer_id >= 0 and header.last_offset >= start:
-            is_control = header.attributes & CONTROL_BIT
-            batch = segment.file.pread(header.size_bytes, position) if is_control else b""
-            producers.update(header, header.base_offset, read_marker(header, batch))
-        count += 1
-        if not count % BATCHES_PER_STEP:
-            producers.transactions.forget_all_but_recent()
-            yield
+    count, position = 0, (yield from _position_of(segment, start))
+    while position < segment.size:
+        block = yield from segment.read_block(position)
+        for _, header, batch in block.batches():
+            if header.base_offset >= end_offset:
+                return count
+            if header.producer_id >= 0 and header.last_offset >= start:
+                producers.update(header, header.base_offset, read_marker(header, batch))
+            count += 1
+        position = block.end
+        producers.transactions.forget_all_but_recent()
+        yield
     return count
 
 
@@ -83,9 +81,12 @@ def has_producer_batches(segments: Sequence[Segment], offset: int) -> Steps[bool
     """Return whether any batch from `offset` on has a producer id, or is unreadable."""
     try:
         for segment in segments[max(0, index_of_segment(segments, offset)) :]:
-            for _, header in segment.headers((yield from _position_of(segment, offset))):
-                if header.producer_id >= 0:
+            position = yield from _position_of(segment, offset)
+            while position < segment.size:
+                block = yield from segment.read_block(position)
+                if any(header.producer_id >= 0 for _, header in block.headers):
                     return True
+                position = block.end
                 yield
     except CorruptLogError:
         return True
@@ -95,8 +96,7 @@ def has_producer_batches(segments: Sequence[Segment], offset: int) -> Steps[bool
 def _position_of(segment: Segment, offset: int) -> Steps[int]:
     if offset <= segment.base_offset:
         return 0
-    yield
-    return segment.find(offset)[0]
+    return (yield from segment.find_in_steps(offset))[0]
 
 
 def earlier_batches(segments: Sequence[Segment], producer: ProducerState) -> list[CachedBatch]:

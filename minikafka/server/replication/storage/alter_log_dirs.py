@@ -20,10 +20,13 @@ from typing import TYPE_CHECKING, Protocol
 from minikafka.protocol.errors import KafkaError
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.entropy import random_uuid
+from minikafka.runtime.slices import in_slices
+from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.future_log import (
     COPY_STEP_BYTES,
     copy_next_batches,
     create_future_log,
+    load_next_batches,
     replace_log,
 )
 from minikafka.server.log.partition_log import PartitionLog
@@ -224,7 +227,7 @@ class ReplicaAlterLogDirsManager:
             async with self._copying:
                 await self._copy(future)
                 self._replace(future)
-        except CorruptRecordError as error:
+        except (CorruptRecordError, CorruptLogError) as error:
             _LOG.error(
                 "cancelled the move of %s because its log is corrupt: %s", partition.name, error
             )
@@ -262,7 +265,12 @@ class ReplicaAlterLogDirsManager:
         Return the number of bytes copied.
         """
         copied_bytes = 0
-        while step_bytes := self._copy_step(future):
+        while True:
+            await in_slices(load_next_batches(future.partition.log, future.log))
+            if not (step_bytes := self._copy_step(future)):
+                break
+            if wait := future.log.segments.active.file.write_delay(self, step_bytes):
+                await wait()
             copied_bytes += step_bytes
             now_ms = loop_time_ms()
             self._quota.record(step_bytes, now_ms)

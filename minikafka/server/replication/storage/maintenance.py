@@ -218,8 +218,8 @@ class Maintenance:
 
         def once() -> Steps[None]:
             try:
-                for _ in work():
-                    yield
+                for wait in work():
+                    yield wait
                     if self._is_stopped:
                         return
             except Exception as error:

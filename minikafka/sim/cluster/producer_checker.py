@@ -1,0 +1,56 @@
+"""Checks a log's producer state against its files after each recovery and truncation.
+
+Clients notice a wrong state only if they happen to retry the affected batch.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any, Final
+
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.sim.cluster.findings import Findings
+from minikafka.sim.cluster.log_files import LogReader
+
+_GUARANTEE: Final = "the producer state matches the log"
+
+
+@contextmanager
+def watch_producer_state(findings: Findings) -> Iterator[None]:
+    """While the `with` block runs, check each log that a broker opens or truncates."""
+    add, truncate_to = LogDirectory.add, PartitionLog.truncate_to
+
+    def add_and_check(self: LogDirectory, log: PartitionLog) -> None:
+        add(self, log)
+        _check(log, findings)
+
+    def truncate_and_check(self: PartitionLog, offset: int, producers: Any = None) -> None:
+        truncate_to(self, offset, producers)
+        _check(self, findings)
+
+    directory_class: Any = LogDirectory
+    log_class: Any = PartitionLog
+    directory_class.add, log_class.truncate_to = add_and_check, truncate_and_check
+    try:
+        yield
+    finally:
+        directory_class.add, log_class.truncate_to = add, truncate_to
+
+
+def _check(log: PartitionLog, findings: Findings) -> None:
+    entries = log.producers.entries
+    for entry in entries.values():
+        message = f"{log.directory}: producer {entry.producer_id} has a batch beyond the log end"
+        findings.require(entry.last_offset < log.log_end_offset, _GUARANTEE, message)
+    mount: Any = log._disk
+    reader = LogReader(mount._disk, log.directory)
+    reader.rewind(max(log.log_start_offset, log.segments.active.base_offset))
+    last = {header.producer_id: header for header, _ in reader.below(log.log_end_offset)}
+    for producer_id, header in last.items():
+        if producer_id >= 0 and header.base_sequence >= 0:
+            known = entries[producer_id].last_offset if producer_id in entries else None
+            message = (
+                f"{log.directory}: producer {producer_id} last wrote offset {header.last_offset}, "
+                f"but its state says {known}"
+            )
+            findings.require(known == header.last_offset, _GUARANTEE, message)
