@@ -11,7 +11,7 @@ from minikafka.server.metadata.image import NO_LEADER
 from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.metadata_checker import MetadataChecker
-from minikafka.sim.cluster.parameters import STALLED_DISK, ClusterParameters
+from minikafka.sim.cluster.parameters import STALLED_DISK, ClusterParameters, between
 from minikafka.sim.cluster.schedule import Fault
 from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.disk import CrashTiming
@@ -23,6 +23,7 @@ _CRASH_TIMINGS: Final[tuple[CrashTiming, ...]] = ("before", "within", "after")
 _OPERATIONS_MAX: Final = 60
 _SLOWER: Final = 20
 _ALL_STALL_SHARE: Final = 0.2
+_COLD_READS_SHARE: Final = 1 / 3
 _MANY_BYTES: Final = 1 << 40
 
 Pair = tuple[str, str]
@@ -65,6 +66,12 @@ class FaultInjector:
         self._last_ended_s = 0.0
         self._slow_disks: Counter[BrokerNode] = Counter()
         self.injected: dict[str, int] = {}
+        random = loop.stream("page cache").random
+        if parameters.fault_count and random() < _COLD_READS_SHARE:
+            # Cold reads are not scheduled, but occur throughout the run.
+            for node in nodes.values():
+                node.disk.cache.load_s = between(random, 0.0005, 0.03)
+                node.disk.cache.eviction_share = between(random, 0.02, 0.3)
 
     async def run(self, schedule: list[Fault], start_s: float = 0.0) -> None:
         """Inject the faults of `schedule`, and return when the last fault is over.
