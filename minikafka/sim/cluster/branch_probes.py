@@ -25,6 +25,7 @@ from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.manager import RaftManager
 from minikafka.server.replication import reading
 from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.pending_read import PendingRead
 from minikafka.server.replication.storage import maintenance
 from minikafka.server.replication.storage.full_directories import FullDirectories
 from minikafka.server.replication.storage.log_manager import LogManager
@@ -94,6 +95,7 @@ _PROBES: Final = (
     ),
     _Probe("recovery resumed at a snapshot", recovery, "restore_transaction_index"),
     _Probe("producer state rebuilt for a truncation", partition_log, "rebuild_producers"),
+    _Probe("fetch waited for cold or unverified data", PendingRead, "result"),
     _Probe("disk full", FullDirectories, "add"),
     _Probe("consumer sent to a follower", NearestReplicas, "advise"),
 )

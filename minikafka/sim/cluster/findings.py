@@ -45,6 +45,7 @@ BRANCHES: Final = (
     "producer snapshot written in steps",
     "recovery resumed at a snapshot",
     "producer state rebuilt for a truncation",
+    "fetch waited for cold or unverified data",
     "disk full",
     "controller failed over while a topic was created",
     "topic deleted",

@@ -106,6 +106,20 @@ async def test_lost_abort_is_restored_in_steps(old: OldLog) -> None:
     assert old.mount.stat(FIRST + ".txnindex").size == 2 * ENTRY_BYTES
 
 
+async def test_entry_that_starts_too_early_does_not_hide_committed_records(old: OldLog) -> None:
+    old.write(transactions({512}))
+    old.disk.flip(FIRST + ".txnindex", 16, 4)  # The first offset changes from 1024 to 0.
+    assert (await old.run(old.locate(0, aborted=True))).aborted == []
+
+
+async def test_whole_range_is_prefetched_even_if_it_needs_no_verification(old: OldLog) -> None:
+    old.write(batch() for _ in range(COUNT))
+    old.log.segments.all[0].preexisting_bytes = 0
+    found = await old.run(old.locate(0, 100_000))
+    assert len(found.region().read(0, found.size)) == 100_000
+    assert old.disk.cache.blocking_reads == 0
+
+
 def test_no_flipped_bit_in_a_transaction_index_changes_what_a_consumer_sees(old: OldLog) -> None:
     random = Random(1)
     # Each event is (producer, None) for a record, or (producer, is committed) for a marker.
