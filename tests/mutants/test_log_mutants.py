@@ -8,7 +8,7 @@ from long_runs.flips.run import run
 from mutants.log_mutants import CRASHES, FLIPS, SNAPSHOTS
 
 _SEEDS = {
-    "no CRC check in recovery": 18,
+    "no CRC check in recovery": 59,
     "index entry before append": 12,
     "epoch cache not truncated": 17,
     "producer snapshot kept at a truncation": 10,
