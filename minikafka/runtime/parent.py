@@ -10,7 +10,7 @@ from typing import Final
 
 from minikafka.runtime.system import HANGUP, INTERRUPT_SIGNALS, is_detached, parent_exit_check
 
-_CHECK_INTERVAL_S: Final = 0.25
+_CHECK_INTERVAL_S: Final = 0.2
 
 Parent = Callable[[Callable[[], object]], object]
 """A function that arranges for a callback to run on the event loop when the parent is gone."""

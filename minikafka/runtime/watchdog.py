@@ -183,4 +183,5 @@ def _disk_call(frame: FrameType) -> DiskCall | None:
             return DiskCall(name, path)
         case [LocalDisk(), str(path) | [str(path), *_], *_]:
             return DiskCall(name, path)
-    return None
+        case _:
+            return None
