@@ -8,6 +8,7 @@ from conformance.recordings import golden_logs
 
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequestGroup
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
 from minikafka.server.log.partition_log import PartitionLog
@@ -51,7 +52,7 @@ def loaded(tmp_path: Path) -> GroupCoordinatorShard:
     )
     machine = GroupCoordinatorShard(settings, Random(1), MetadataImage())
     loader = CoordinatorLoader(log, machine)
-    while not loader.load_piece():
+    while not run_to_completion(loader.load_piece()):
         pass
     log.close(clean=False)
     return machine

@@ -40,7 +40,7 @@ def keep_uncommitted_decisions(self: MetadataReplay) -> None:
 
 
 def forget_votes(self: RaftLog, state: ElectionState, version: int, voters: VoterSet) -> None:
-    self._disk.replace(f"{self.directory}/{FILE_NAME}", state.encode(version, voters))
+    self.disk.replace(f"{self.directory}/{FILE_NAME}", state.encode(version, voters))
 
 
 MUTANTS: list[tuple[type, str, Any]] = [

@@ -17,6 +17,7 @@ import pytest
 from simulation.mutant import Mutant, Plant
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.api.partitions import offsets
 from minikafka.server.controller_core.nodes import brokers
 from minikafka.server.controller_core.replicas import alter_partition
@@ -272,7 +273,7 @@ def load_again_after_a_refused_write(patch: pytest.MonkeyPatch) -> None:
     apply = CoordinatorContext._apply
 
     def load(context: CoordinatorContext[Any]) -> None:
-        if not context.load_piece():
+        if not run_to_completion(context.load_piece()):
             context._broker.loop.call_soon(load, context)
 
     def applied(self: CoordinatorContext[Any], decision: Any, now: Any) -> bool:

@@ -93,6 +93,21 @@ def test_a_lagging_node_fetches_in_small_pieces(appended):
     simulate(1, scenario, observers=1)
 
 
+def test_the_leader_does_not_block_on_old_metadata():
+    async def scenario(cluster):
+        await start_and_lose_the_observer(cluster)
+        await grow(cluster, 100, "x" * 1000)
+        await grow(cluster, 60)
+        disk = cluster.leader().disk
+        segment = disk.names.find(f"{METADATA_LOG}/{0:020}.log")
+        disk.cache.evict(segment)
+        await disk.cache.prefetch(segment, len(segment.data) - 15_000, 15_000)
+        await bring_back_the_observer(cluster)
+        assert disk.cache.blocking_reads == 0
+
+    simulate(1, scenario, observers=1)
+
+
 def test_a_node_far_behind_gets_the_snapshot_that_many_batches_triggered(monkeypatch, appended):
     monkeypatch.setattr(raft_leader, "MAX_REPLAYED_RECORDS", 50)
     monkeypatch.setattr(snapshots, "MAX_BATCHES_PER_INTERVAL", 20)

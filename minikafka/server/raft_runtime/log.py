@@ -74,7 +74,7 @@ class RaftLog:
         Raises `StorageError`, `OSError` or `CorruptLogError` on failure.
         """
         self.directory = directory
-        self._disk = disk
+        self.disk = disk
         self._wall_clock = wall_clock
         disk.mkdir(directory, parents=True)
         self._partial_snapshot: DataFile | None = None
@@ -98,7 +98,7 @@ class RaftLog:
         A sole voter cannot get the records back, so it fails to start instead of losing committed
         records.
         """
-        disk, directory = self._disk, self.directory
+        disk, directory = self.disk, self.directory
         committed = read_committed(disk, directory).end_offset
         in_snapshot = 0 if self.initial_snapshot is None else self.initial_snapshot[0]
         keep_below = committed if committed > in_snapshot and is_sole_voter(settings) else 0
@@ -127,7 +127,7 @@ class RaftLog:
 
     def require_free_space(self, size: int) -> None:
         """Raise `KAFKA_STORAGE_ERROR` if the disk lacks space for a batch of `size` bytes."""
-        if self._disk.free_space(self.directory) < size + MIN_FREE_BYTES:
+        if self.disk.free_space(self.directory) < size + MIN_FREE_BYTES:
             text = f"Not enough disk space for the metadata log in {self.directory}."
             _LOG.error("%s", text)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
@@ -147,7 +147,7 @@ class RaftLog:
             end_offset > log.log_start_offset and epoch > log.leader_epochs.latest
         ):
             log.truncate_fully_and_start_at(end_offset)
-        for name in self._disk.listdir(self.directory):
+        for name in self.disk.listdir(self.directory):
             found = parse_snapshot_name(name)
             if found is not None and found[0] == log.log_start_offset:
                 self._base_snapshot = found
@@ -184,7 +184,7 @@ class RaftLog:
     def read_election_state(self) -> ElectionState:
         path = f"{self.directory}/{FILE_NAME}"
         try:
-            return ElectionState.decode(self._disk.read_bytes(path))
+            return ElectionState.decode(self.disk.read_bytes(path))
         except FileNotFoundError:
             return ElectionState()
         except ValueError as error:
@@ -199,9 +199,9 @@ class RaftLog:
         durable.
         """
         path = f"{self.directory}/{FILE_NAME}"
-        if not self._disk.exists(path):
-            self._disk.fsync_dir_now(self.directory.rpartition("/")[0])
-        self._disk.replace_atomically_now(path, state.encode(kraft_version, voters))
+        if not self.disk.exists(path):
+            self.disk.fsync_dir_now(self.directory.rpartition("/")[0])
+        self.disk.replace_atomically_now(path, state.encode(kraft_version, voters))
 
     # -- batches ----------------------------------------------------------------------------------
 
@@ -318,7 +318,7 @@ class RaftLog:
         if chunk.position == 0:
             if self._partial_snapshot is not None:
                 self._partial_snapshot.close()
-            self._partial_snapshot = self._disk.open(path)
+            self._partial_snapshot = self.disk.open(path)
             self._partial_snapshot.truncate(0)
         assert self._partial_snapshot is not None, (
             "the first chunk of a fetched snapshot must be at position 0"
@@ -348,12 +348,12 @@ class RaftLog:
             await part.fsync()
         finally:
             part.close()
-        snapshot = Snapshot.decode(self._disk.read_bytes(part.path))
+        snapshot = Snapshot.decode(self.disk.read_bytes(part.path))
         if not is_needed(snapshot):
-            self._disk.unlink(part.path)
+            self.disk.unlink(part.path)
             return None
-        self._disk.rename(part.path, self.snapshot_path(end_offset, epoch))
-        await self._disk.fsync_dir(self.directory)
+        self.disk.rename(part.path, self.snapshot_path(end_offset, epoch))
+        await self.disk.fsync_dir(self.directory)
         self.log.truncate_fully_and_start_at(end_offset)
         self.latest_snapshot = self._base_snapshot = end_offset, epoch
         _LOG.info("installed the leader's snapshot up to offset %d", end_offset)
@@ -368,7 +368,7 @@ class RaftLog:
         Return None if the snapshot does not exist.
         """
         try:
-            file = self._disk.open(self.snapshot_path(end_offset, epoch), create=False)
+            file = self.disk.open(self.snapshot_path(end_offset, epoch), create=False)
             try:
                 return file.size, file.pread(max_bytes, position)
             finally:

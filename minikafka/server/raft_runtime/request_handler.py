@@ -7,16 +7,19 @@ responses.
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.apis import ApiKey, response_class
-from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
 from minikafka.protocol.messages.fetch_snapshot import (
     FetchSnapshotRequest,
     FetchSnapshotResponse,
     SnapshotId,
 )
+from minikafka.runtime.slices import in_slices
+from minikafka.server.log.reading import ReadRequest
 from minikafka.server.metadata.topic_names import METADATA_TOPIC
 from minikafka.server.raft_core.effects import RecordsResponse, SnapshotResponse
 from minikafka.server.raft_core.events import RequestReceived
@@ -36,6 +39,8 @@ _NODE_ENDPOINTS_SINCE: dict[int, int] = {
     ApiKey.FETCH: 16,
     ApiKey.FETCH_SNAPSHOT: 1,
 }
+_PREFETCH_BYTES = 1 << 20
+_RECENT_RECORDS = 50  # A fetch this close to the log end is answered without a pause.
 _VOTER_CHANGES = (ApiKey.ADD_RAFT_VOTER, ApiKey.REMOVE_RAFT_VOTER, ApiKey.UPDATE_RAFT_VOTER)
 
 
@@ -59,6 +64,9 @@ class RaftRequestHandler:
     async def handle(self, request: Message, version: int) -> Message:
         """Process an election, fetch or voter change request, and return the response."""
         error = self._error(request)
+        if not error:
+            await self._prefetch(request)
+            error = self._error(request)  # The node may have left the quorum meanwhile.
         if error:
             refusal: Any = response_class(request.api_key)()
             refusal.error_code = error
@@ -73,6 +81,22 @@ class RaftRequestHandler:
         if version < _NODE_ENDPOINTS_SINCE.get(request.api_key, 0):
             response.node_endpoints = []
         return response  # type: ignore[no-any-return]
+
+    async def _prefetch(self, request: Message) -> None:
+        """Bring old data into the page cache, because `complete` cannot wait for the disk."""
+        if isinstance(request, FetchRequest):
+            log, offset = self._log.log, request.topics[0].partitions[0].fetch_offset
+            if offset < log.log_end_offset - _RECENT_RECORDS:
+                size = min(max(request.max_bytes, 0), _PREFETCH_BYTES)
+                read = ReadRequest(offset, size, log.log_end_offset, min_one_batch=True)
+                # The state machine checks the offset, and the read in `complete` reports damage.
+                with suppress(KafkaError, OSError):
+                    await in_slices(log.reader.locate(read))
+        elif isinstance(request, FetchSnapshotRequest):
+            wanted = request.topics[0].partitions[0]
+            path = self._log.snapshot_path(wanted.snapshot_id.end_offset, wanted.snapshot_id.epoch)
+            if 0 <= wanted.position < 1 << 31:
+                await self._log.disk.prefetch(path, wanted.position, _PREFETCH_BYTES)
 
     def _error(self, request: Any) -> ErrorCode:
         if self._is_closed:

@@ -16,6 +16,7 @@ from minikafka.protocol.messages.offset_commit import (
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequestGroup
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
@@ -112,7 +113,7 @@ class ShardEnvironment:
     def shard(self) -> CoordinatorContext[GroupCoordinatorShard]:
         """Create a shard and run its first loading step."""
         made = CoordinatorContext("test", self.partition, self.make_shard, self.broker, self.config)
-        made.load_piece()
+        run_to_completion(made.load_piece())
         return made
 
     def make_shard(self) -> GroupCoordinatorShard:

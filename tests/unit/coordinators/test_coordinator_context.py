@@ -19,6 +19,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 from minikafka.records.batch import read_header
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.coordinators.group.records import offset_commit
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.server.coordinators.runtime.partition_writer import build_batches
@@ -46,7 +47,7 @@ async def test_requests_fail_while_a_long_log_is_loading(environment: ShardEnvir
         commit(writer, offset, partitions=100, metadata="x" * 200)
     reader = environment.shard()
     assert fetch(reader).error is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    while not reader.load_piece():
+    while not run_to_completion(reader.load_piece()):
         assert fetch(reader).error is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     assert committed(fetch(reader)) == [39] * 100
 
@@ -62,7 +63,7 @@ async def test_marker_appended_during_loading_is_applied(environment: ShardEnvir
         commit(writer, offset, partitions=100, metadata="x" * 200, group_id="other")
     reader = environment.shard()
     reader.end_transaction(7, committed=True)
-    while not reader.load_piece():
+    while not run_to_completion(reader.load_piece()):
         pass
     assert committed(fetch(reader)) == [5]
 
@@ -139,7 +140,7 @@ async def test_a_large_decision_goes_into_several_batches(environment: ShardEnvi
     shard = environment.shard()
     assert commit(shard, 9, partitions=3000, metadata="x" * 1000).response is not None
     loaded = environment.shard()
-    while not loaded.load_piece():
+    while not run_to_completion(loaded.load_piece()):
         pass
     assert committed(fetch(loaded)) == [9] * 3000
 
@@ -173,7 +174,7 @@ async def test_context_can_run_a_transaction_shard(environment: ShardEnvironment
             environment.broker,
             environment.config,
         )
-        coordinator.load_piece()
+        run_to_completion(coordinator.load_piece())
         waiter = RecordingWaiter()
         coordinator.write(
             waiter,

@@ -147,6 +147,7 @@ async def test_offsets_expire_without_requests(broker: Broker) -> None:
     broker.create_topic()
     commit(broker.environments[0].shard(), 5)
     broker.runtime.start()
+    await broker.loaded()
     end_offset = broker.environments[0].log.log_end_offset
     await broker.clock.advance(HOUR_MS)
     await broker.clock.advance(HOUR_MS)
@@ -176,10 +177,10 @@ async def test_a_short_log_does_not_wait_for_a_long_one(broker: Broker) -> None:
     for offset in range(40):
         commit(long, offset, partitions=100, metadata="x" * 200)
     commit(short, 5)
-    broker.runtime.start()
+    with slices_of():
+        broker.runtime.start()
     long, short = broker.runtime.contexts()
-    for _ in range(3):
-        await asyncio.sleep(0)
+    await eventually(lambda: short.is_active, interval_s=0)
     assert committed(fetch(short)) == [5]
     assert fetch(long).error is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     await broker.loaded()
@@ -223,3 +224,19 @@ async def test_shards_follow_partition_leadership(broker: Broker) -> None:
     environment.lead([ME], epoch=2)
     broker.moved(1)
     assert broker.groups() == [[], []]
+
+
+async def test_a_corrupt_log_does_not_keep_the_others_from_loading(broker: Broker) -> None:
+    broker.create_topic()
+    for environment in broker.environments:
+        commit(environment.shard(), 5)
+    segment = broker.environments[0].log.segments.active
+    last = segment.file.pread(1, segment.size - 1)
+    segment.file.truncate(segment.size - 1)
+    segment.file.append([bytes([last[0] ^ 1])])
+    segment.preexisting_bytes = segment.size
+    broker.runtime.start()
+    await broker.loaded()
+    corrupt, intact = broker.runtime.contexts()
+    assert fetch(corrupt).error is ErrorCode.NOT_COORDINATOR
+    assert committed(fetch(intact)) == [5]

@@ -90,7 +90,8 @@ class GroupCoordinatorShard:
     def waiters(self) -> Iterator[Waiter]:
         """Yield the pending JoinGroup and SyncGroup requests of all groups."""
         for group in self.state.groups.values():
-            yield from group.waiters()
+            if group.members:
+                yield from group.waiters()
 
     # -- time -------------------------------------------------------------------------------------
 

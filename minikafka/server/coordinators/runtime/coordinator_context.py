@@ -137,26 +137,26 @@ class CoordinatorContext(Generic[ShardT]):
         """Whether the partition's log has no records to load."""
         return bool(self.replica.log.log_start_offset == self.replica.log.log_end_offset)
 
-    def load_piece(self) -> bool:
+    def load_piece(self) -> Steps[bool]:
         """Load the next part of the coordinator's log, and return whether loading has finished or
         failed.
 
         Raises OSError if the process is out of file descriptors, in which case the call can be
-        retried.
+        retried. The caller must abandon the steps if the coordinator is closed during a pause.
         """
         if self.unavailable is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
             return True
         assert self._loader is not None, "a loading coordinator must have a loader"
         try:
             self._loader.log = self.replica.log  # It may be in a new log directory.
-            loaded = self._loader.load_piece()
+            loaded = yield from self._loader.load_piece()
         except OSError as error:
             if lacks_descriptors(error):
                 raise
             self.unavailable = ErrorCode.NOT_COORDINATOR
             self._broker.replicas.storage_failed(self.replica, error)
             return True
-        except (CorruptRecordError, ProtocolError) as error:
+        except (CorruptRecordError, ProtocolError, KafkaError) as error:
             self.unavailable = ErrorCode.NOT_COORDINATOR
             logger.error("could not load coordinator partition %s: %s", self.name, error)
             return True

@@ -7,7 +7,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Any
 
-from minikafka.protocol.errors import UnsupportedVersion
+from minikafka.protocol.errors import ErrorCode, KafkaError, UnsupportedVersion
 from minikafka.records.batch import walk
 from minikafka.records.record import decode_records
 from minikafka.server.coordinators.decision import CoordinatorRecord
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from minikafka.records.batch import BatchHeader
     from minikafka.records.record import Record
+    from minikafka.runtime.slices import Steps
     from minikafka.server.coordinators.runtime.interfaces import CoordinatorShard
     from minikafka.server.coordinators.runtime.latest_records import Entry
 
@@ -57,22 +58,25 @@ class CoordinatorLoader:
         self._end_offset = log.log_end_offset
         self._latest = LatestRecords()
 
-    def load_piece(self) -> bool:
+    def load_piece(self) -> Steps[bool]:
         """Read or replay the next part of the coordinator's log, and return whether loading is
         complete.
 
-        Raises OSError, CorruptRecordError, or ProtocolError for a record that cannot be decoded.
+        Raises OSError or KafkaError if the log cannot be read, and CorruptRecordError or
+        ProtocolError for a record that cannot be decoded.
         """
         if not self._is_compacted:
-            return self._read_piece(_REPLAYED_PIECE_BYTES, self._replay_batch)
+            return (yield from self._read_piece(_REPLAYED_PIECE_BYTES, self._replay_batch))
         latest = self._latest
         return (
-            self._read_piece(_PIECE_BYTES, latest.add)
+            (yield from self._read_piece(_PIECE_BYTES, latest.add))
             and latest.sort_some(_SORTED_PIECE_RECORDS)
             and self._replay_piece(latest.take_oldest(_PIECE_RECORDS))
         )
 
-    def _read_piece(self, size_bytes: int, add: Callable[[BatchHeader, bytes], None]) -> bool:
+    def _read_piece(
+        self, size_bytes: int, add: Callable[[BatchHeader, bytes], None]
+    ) -> Steps[bool]:
         """Read about `size_bytes` of the coordinator's log, and pass each record batch to the
         callback `add`.
 
@@ -80,9 +84,14 @@ class CoordinatorLoader:
         """
         if self._offset >= self._end_offset:
             return True
-        found = self.log.read(
-            self._offset, size_bytes, max_offset=self._end_offset, min_one_batch=True
-        )
+        try:
+            found = yield from self.log.reader.read_in_steps(
+                self._offset, size_bytes, max_offset=self._end_offset, min_one_batch=True
+            )
+        except KafkaError as error:
+            if error.code is not ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                raise
+            return False  # The log has moved to another directory, where the next piece reads it.
         if found.region is None:
             # Compaction has removed the remaining records.
             self._offset = self._end_offset

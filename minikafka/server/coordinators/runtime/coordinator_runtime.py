@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.coordinators.runtime.load_queue import LoadQueue
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -30,8 +31,6 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.image import MetadataImage
 
 ShardT = TypeVar("ShardT", bound="CoordinatorShard")
-
-_DESCRIPTOR_WAIT_S = 0.1
 
 
 def java_hash(text: str) -> int:
@@ -59,8 +58,7 @@ def partition_for(key: str, count: int) -> int:
 class CoordinatorRuntime(Generic[ShardT]):
     """Runs a coordinator for each partition of an internal topic that this broker leads.
 
-    The partitions load in turns, so that a short log does not wait for a long one. The function
-    `make_shard` creates the empty state machine of one partition.
+    The function `make_shard` creates the empty state machine of one partition.
     """
 
     __slots__ = (
@@ -86,7 +84,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._broker = broker
         self._config = config
         self._contexts: dict[int, CoordinatorContext[ShardT]] = {}
-        self._loading: deque[CoordinatorContext[ShardT]] = deque()
+        self._loading = LoadQueue(broker.loop)
         self._unloaded: deque[CoordinatorContext[ShardT]] = deque()
         self._is_open = False
 
@@ -225,7 +223,7 @@ class CoordinatorRuntime(Generic[ShardT]):
             context = self._contexts[index] = CoordinatorContext(
                 f"{self.topic}-{index}", replica, self._make_shard, self._broker, self._config
             )
-            self._load(context)
+            self._loading.add(context)
 
     def _unload(self, index: int) -> None:
         context = self._contexts.pop(index, None)
@@ -240,37 +238,6 @@ class CoordinatorRuntime(Generic[ShardT]):
         while self._unloaded and self._is_open:
             yield from self._unloaded[0].free()
             self._unloaded.popleft()
-
-    # -- loading ----------------------------------------------------------------------------------
-
-    def _load(self, context: CoordinatorContext[ShardT]) -> None:
-        """Queue a coordinator's partition for loading. If its log is empty, activate the
-        coordinator immediately instead.
-        """
-        if context.is_empty:
-            context.load_piece()
-            return
-        self._loading.append(context)
-        if len(self._loading) == 1:
-            self._load_piece()
-
-    def _load_piece(self) -> None:
-        """Load the next part of the first coordinator partition in the queue, and schedule the
-        following step on the event loop.
-        """
-        try:
-            loaded = self._loading[0].load_piece()
-        except OSError:
-            self._broker.loop.call_later(_DESCRIPTOR_WAIT_S, self._load_piece)
-        else:
-            self._broker.loop.call_soon(self._continue_loading, loaded)
-
-    def _continue_loading(self, loaded: bool) -> None:
-        context = self._loading.popleft()
-        if not loaded:
-            self._loading.append(context)
-        if self._loading:
-            self._load_piece()
 
     # -- expiration and shutdown ------------------------------------------------------------------
 

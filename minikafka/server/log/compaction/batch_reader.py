@@ -6,8 +6,26 @@ from minikafka.records.batch import HEADER_BYTES, BatchHeader, compute_crc
 from minikafka.records.compression import decompress
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
 from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.batches import NoBatchError
 from minikafka.server.log.segment import Segment
+
+_READ_AHEAD_BYTES = 512 << 10
+_HEADER_SEARCH_BYTES = 4096
+
+
+class ReadAhead:
+    """Keeps the page cache ahead of a walk through a segment's batches."""
+
+    def __init__(self, segment: Segment) -> None:
+        self._segment = segment
+        self._end = 0
+
+    def cover(self, position: int, size: int) -> Steps[None]:
+        """Wait until `size` bytes at `position` and the next batch header are cached."""
+        if position + size + _HEADER_SEARCH_BYTES > self._end:
+            self._end = position + size + _READ_AHEAD_BYTES
+            yield from self._segment.warm(position, self._end - position)
 
 
 def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generator[int, None, bytes]:

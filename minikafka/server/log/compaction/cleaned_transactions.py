@@ -7,21 +7,20 @@ remains, the marker is treated like a tombstone: it gets a delete horizon and is
 time (KIP-534).
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from heapq import heappop, heappush
 
 from minikafka.protocol.types import Buffer
 from minikafka.records.batch import BatchHeader
 from minikafka.server.log.markers import read_marker
-from minikafka.server.log.transaction_index import AbortedTransaction
+from minikafka.server.log.transaction_index import AbortedEntries, AbortedTransaction
 
 
 class CleanedTransactionMetadata:
     """The transactions that are open at the current position of a compaction pass.
 
     `transaction_index` collects the aborted transactions for which a batch was found. These are the
-    entries for the compacted segment's transaction index. The caller resets the list after using
-    it.
+    entries for the compacted segment's transaction index. The caller resets it after using it.
     """
 
     def __init__(self) -> None:
@@ -31,9 +30,9 @@ class CleanedTransactionMetadata:
         self._aborted: dict[int, tuple[AbortedTransaction, bool]] = {}
         # These producers have an open transaction that is not aborted and has at least one batch.
         self._committed: set[int] = set()
-        self.transaction_index: list[AbortedTransaction] = []
+        self.transaction_index = AbortedEntries()
 
-    def add_aborted(self, aborted: Iterable[AbortedTransaction]) -> None:
+    def add_aborted(self, aborted: Iterable[AbortedTransaction]) -> Iterator[None]:
         """Register the aborted transactions that overlap the offsets that compaction will read
         next.
 
@@ -41,6 +40,7 @@ class CleanedTransactionMetadata:
         """
         for entry in aborted:
             heappush(self._ahead, (entry.first_offset, entry))
+            yield
 
     def on_batch_read(self, header: BatchHeader) -> bool:
         """Update the transaction state for a data batch that compaction has read, and return

@@ -5,9 +5,9 @@ It then rewrites the log from the start without the superseded records. It proce
 segments at a time and merges small adjacent segments. The active segment is never modified.
 
 The work is split into steps of less than a millisecond, so that the event loop can serve requests
-in between. Each generator yields the number of bytes that a step read or wrote. Concurrent appends
-are harmless. If segments are truncated or deleted, the pass is abandoned and its unfinished output
-is discarded.
+in between. Each generator yields the number of bytes that a step read or wrote, or a `Wait` for the
+disk. Concurrent appends are harmless. If segments are truncated or deleted, the pass is abandoned
+and its unfinished output is discarded.
 
 The rules match the observed behavior of Kafka 4.3:
 
@@ -30,6 +30,7 @@ from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.varint import MalformedRecordError
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Steps, Wait
 from minikafka.server.log.batches import NoBatchError
 from minikafka.server.log.compaction.batch_filter import (
     Retained,
@@ -37,7 +38,7 @@ from minikafka.server.log.compaction.batch_filter import (
     expiring_marker,
     filter_batch,
 )
-from minikafka.server.log.compaction.batch_reader import read_batch, records_of
+from minikafka.server.log.compaction.batch_reader import ReadAhead, read_batch, records_of
 from minikafka.server.log.compaction.cleaned_transactions import CleanedTransactionMetadata
 from minikafka.server.log.compaction.dirty_range import DirtySpan
 from minikafka.server.log.compaction.offset_map import LiveOffsets, OffsetMap
@@ -47,6 +48,7 @@ from minikafka.server.log.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segment import MAX_RELATIVE_OFFSET, Segment
 from minikafka.server.log.segment_files import CLEANED_SUFFIX
+from minikafka.server.log.transaction_index import AbortedEntries
 from minikafka.server.settings.topic import TopicSettings
 
 GROUP_SEGMENTS_MAX = 16
@@ -57,6 +59,8 @@ Renaming the files of more segments would block the event loop for over 1 ms.
 
 Group = list[tuple[Segment, int]]
 """The segments to merge into one, each paired with the base offset of the following segment."""
+
+Work = Iterator[int | Wait | None]
 
 BYTES_PER_STEP = 1 << 16
 _MALFORMED = (CorruptRecordError, MalformedRecordError, IndexError, struct.error)
@@ -100,11 +104,15 @@ async def compact(
     """
     work = Compaction(disk, log, span, offsets, wall_ms)
 
-    async def walk(steps: Iterator[int]) -> None:
-        for moved_bytes in steps:
-            if pace.is_over(moved_bytes):
+    async def walk(steps: Work) -> None:
+        for step in steps:
+            if callable(step):
+                await step()
+            elif pace.is_over(step or 0):
                 await pace.rest()
-                work.require_unchanged(is_open())
+            else:
+                continue
+            work.require_unchanged(is_open())
 
     try:
         if log.recovery_point < span.end:
@@ -113,7 +121,8 @@ async def compact(
             work.require_unchanged(is_open())
         await walk(work.build_offset_map())
         await walk(work.find_live_offsets())
-        for group in work.groups():
+        await walk(work.form_groups())
+        for group in work.groups:
             await walk(work.rewrite(group))
             cleaned = work.cleaned
             assert cleaned is not None, "compacting a group of segments must produce a new segment"
@@ -147,6 +156,7 @@ class Compaction:
         self._transactions = CleanedTransactionMetadata()
         self._first = log.segments.all[0]
         self._truncation_count = log.segments.truncation_count
+        self.groups: list[Group] = []
         self.cleaned: Segment | None = None
 
     def require_unchanged(self, is_open: bool) -> None:
@@ -162,7 +172,7 @@ class Compaction:
 
     # -- reading the dirty part -------------------------------------------------------------------
 
-    def build_offset_map(self) -> Iterator[int]:
+    def build_offset_map(self) -> Work:
         """Read the uncompacted part of the log and record the newest offset of each key in the
         offset map.
 
@@ -171,9 +181,13 @@ class Compaction:
         """
         span, offsets, log = self._span, self._offsets, self._log
         transactions = CleanedTransactionMetadata()
-        transactions.add_aborted(log.reader.aborted_transactions(span.first_dirty, span.end))
+        aborted = yield from log.reader.aborted_transactions_in_steps(span.first_dirty, span.end)
+        yield from transactions.add_aborted(aborted)
         for segment, next_offset in self._between(span.first_dirty, span.end):
+            ahead = ReadAhead(segment)
+            yield from ahead.cover(0, 0)
             for position, header in segment.headers():
+                yield from ahead.cover(position, header.size_bytes)
                 batch = yield from read_batch(segment, position, header)
                 if header.last_offset < span.first_dirty:
                     continue
@@ -217,15 +231,15 @@ class Compaction:
 
     # -- rewriting segments -----------------------------------------------------------------------
 
-    def groups(self) -> Iterator[Group]:
-        """Yield the groups of adjacent segments that this compaction pass rewrites. Each group is
-        merged into one segment.
+    def form_groups(self) -> Work:
+        """Set `groups` to the groups of adjacent segments that this compaction pass rewrites. Each
+        group is merged into one segment.
         """
         end = min(self._offsets.latest_offset + 1, self._span.end)
         segments = self._between(0, end)
-        yield from group_segments(segments, self._log.settings)
+        self.groups = yield from group_segments(segments, self._log.settings)
 
-    def rewrite(self, group: Group) -> Iterator[int]:
+    def rewrite(self, group: Group) -> Work:
         """Compact a group of segments into one new segment, and store the new segment in
         `self.cleaned`.
 
@@ -238,10 +252,12 @@ class Compaction:
         cleaned = self.cleaned = writer.segment
         last = next((segment for segment, _ in reversed(group) if segment.size), first)
         for segment, end in group:
-            self._transactions.add_aborted(
-                log.reader.aborted_transactions(segment.base_offset, end)
-            )
+            aborted = yield from log.reader.aborted_transactions_in_steps(segment.base_offset, end)
+            yield from self._transactions.add_aborted(aborted)
+            ahead = ReadAhead(segment)
+            yield from ahead.cover(0, 0)
             for position, header in segment.headers():
+                yield from ahead.cover(position, header.size_bytes)
                 try:
                     retained = yield from self._retain(segment, position, header)
                 except _MALFORMED as fault:
@@ -252,8 +268,8 @@ class Compaction:
                 elif is_last or self._is_last_of_producer(header):
                     yield from writer.add(header.last_offset, NO_TIMESTAMP, empty_batch(header))
         yield writer.write()
-        cleaned.transaction_index.replace(self._transactions.transaction_index)
-        self._transactions.transaction_index = []
+        cleaned.transaction_index.store(self._transactions.transaction_index)
+        self._transactions.transaction_index = AbortedEntries()
         cleaned.write_indexes()
 
     def swap(self, group: Group) -> None:
@@ -343,16 +359,19 @@ class Compaction:
 
 def group_segments(
     segments: Sequence[tuple[Segment, int]], settings: TopicSettings
-) -> Iterator[Group]:
-    """Yield groups of adjacent segments that fit into one segment.
+) -> Steps[list[Group]]:
+    """Return groups of adjacent segments that fit into one segment.
 
     `segments` holds (segment, next base offset) pairs. As in Kafka, the grouping uses the sizes
     before compaction, so each later pass can merge more segments.
     """
     index_bytes_max = settings.segment_index_bytes
+    groups: list[Group] = []
     group: Group = []
     size = offset_index_bytes = time_index_bytes = 0
     for segment, next_offset in segments:
+        yield
+        yield from segment.load_indexes()
         offsets = len(segment.index) * OFFSET_ENTRY_BYTES
         times = len(segment.time_index) * TIME_ENTRY_BYTES
         segment.forget_indexes()
@@ -366,12 +385,11 @@ def group_segments(
             or time_index_bytes > index_bytes_max
             or next_offset - 1 - group[0][0].base_offset > MAX_RELATIVE_OFFSET
         ):
-            yield group
+            groups.append(group)
             group = []
             size, offset_index_bytes, time_index_bytes = segment.size, offsets, times
         group.append((segment, next_offset))
-    if group:
-        yield group
+    return [*groups, group] if group else groups
 
 
 class CleanedSegmentWriter:
@@ -389,7 +407,7 @@ class CleanedSegmentWriter:
         self._index_interval_bytes = index_interval_bytes
         self._pending = bytearray()
 
-    def add(self, last_offset: int, timestamp: int, batch: bytes) -> Iterator[int]:
+    def add(self, last_offset: int, timestamp: int, batch: bytes) -> Work:
         """Buffer a record batch for the compacted segment. `timestamp` is the largest timestamp in
         the batch.
 
@@ -399,7 +417,9 @@ class CleanedSegmentWriter:
         for start in range(0, len(batch), BYTES_PER_STEP):
             self._pending += batch[start : start + BYTES_PER_STEP]
             if len(self._pending) >= BYTES_PER_STEP:
-                yield self.write()
+                size = self.write()
+                yield size
+                yield self.segment.file.write_delay(self, size)
 
     def write(self) -> int:
         """Write all buffered data to the segment file and return the number of bytes written."""

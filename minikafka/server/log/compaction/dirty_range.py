@@ -10,6 +10,7 @@ than `min.compaction.lag.ms`. `cleaner_offsets` stores the first dirty offset of
 from collections.abc import Sequence
 from itertools import pairwise
 
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segment import Segment
 from minikafka.server.settings.kinds import LONG_MAX
@@ -33,6 +34,13 @@ class DirtySpan:
         """The fraction of the bytes before `end` that have not been compacted yet, from 0 to 1."""
         total_bytes = self.clean_bytes + self.dirty_bytes
         return self.dirty_bytes / total_bytes if total_bytes else 0.0
+
+
+def load_timestamps(log: PartitionLog, first_dirty: int) -> Steps[None]:
+    """Load the segment timestamps that `dirty_span` needs, so that it does not read the disk."""
+    if log.settings.min_compaction_lag_ms > 0 or log.settings.max_compaction_lag_ms < LONG_MAX:
+        for segment in log.segments.from_offset(first_dirty)[:-1]:
+            yield from segment.load_timestamps_in_steps()
 
 
 def dirty_span(

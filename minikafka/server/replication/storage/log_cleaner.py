@@ -11,17 +11,20 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from functools import partial
 from typing import NamedTuple
 
 from minikafka.records.errors import MissingExtraError, OversizedRecordError
 from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Steps
 from minikafka.runtime.tasks import Scope
 from minikafka.server.log.compaction.dirty_range import (
     DirtySpan,
     dirty_span,
     is_due,
     is_due_once_rolled,
+    load_timestamps,
 )
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
@@ -148,7 +151,14 @@ class LogCleaner:
             if directory is None or partition.retired:
                 continue
             try:
+                for wait in log.reader.consistently(partial(_load_for_check, directory, log)):
+                    await (pace.rest() if wait is None else wait())
+                    if not is_open(directory, log):
+                        return None
                 dirty = self._dirty_span(partition, log, directory, wall_ms)
+            except CorruptLogError as error:
+                self._mark_uncleanable(log, error)
+                continue
             except OSError as error:
                 self._replicas.directory_failed(directory, error)
                 return None
@@ -161,25 +171,15 @@ class LogCleaner:
     ) -> DirtySpan | None:
         """Return the range of a log that needs compaction, or None if compaction is not due.
 
-        This may seal the active segment of an internal topic. For a corrupt log, disable its
-        compaction and return None. Raises `OSError` if the log cannot be read or rolled.
+        This may seal the active segment of an internal topic. Raises `CorruptLogError` or `OSError`
+        if the log cannot be read or rolled.
         """
-        first_dirty, committed = (
-            directory.cleaner_offsets.first_dirty(log),
-            partition.high_watermark,
-        )
-        try:
+        first_dirty = directory.cleaner_offsets.first_dirty(log)
+        committed = partition.high_watermark
+        span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
+        if _may_roll_early(log) and is_due_once_rolled(log, span):
+            log.roll(wall_ms)
             span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
-            if (
-                log.topic in INTERNAL_TOPICS
-                and log.segments.active.size >= INTERNAL_ROLL_BYTES
-                and is_due_once_rolled(log, span)
-            ):
-                log.roll(wall_ms)
-                span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
-        except CorruptLogError as error:
-            self._mark_uncleanable(log, error)
-            return None
         return span if is_due(log, span) else None
 
     async def _clean(self, filthiest: LogToClean, pace: CleanerPace) -> bool:
@@ -242,6 +242,17 @@ class LogCleaner:
             log.partition,
             error,
         )
+
+
+def _may_roll_early(log: PartitionLog) -> bool:
+    return log.topic in INTERNAL_TOPICS and log.segments.active.size >= INTERNAL_ROLL_BYTES
+
+
+def _load_for_check(directory: LogDirectory, log: PartitionLog) -> Steps[None]:
+    """Load what is needed to check whether a log is due for compaction, and to roll it."""
+    yield from load_timestamps(log, directory.cleaner_offsets.first_dirty(log))
+    if _may_roll_early(log):
+        yield from log.segments.active.load_indexes()
 
 
 def is_open(directory: LogDirectory, log: PartitionLog) -> bool:
