@@ -17,7 +17,7 @@ from uuid import uuid4
 
 from bench import RESULTS
 from bench.sdk import consume, latency, produce
-from bench.sdk.workload import PARTITION_COUNT, Workload, make_orders, order_json
+from bench.sdk.workload import PARTITION_COUNT, KeyKind, Workload, make_orders, order_json
 from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.table import text_table
 from minikafka_client import Admin, ClientError, NewTopic
@@ -51,6 +51,11 @@ PRODUCERS = {
 PRODUCERS_OF_UNIQUE_KEYS = {
     "SDK `send`": ClientVariant(produce.send),
     CONFLUENT: ClientVariant(produce.confluent),
+}
+PRODUCERS_OF_UUID_KEYS = {
+    "SDK `send`": ClientVariant(produce.send, goal=2.3),
+    CONFLUENT: ClientVariant(produce.confluent),
+    "SDK `send_many`": ClientVariant(produce.send_many, goal=1.0),
 }
 CONSUMERS = {
     "SDK `async for`": ClientVariant(consume.async_for, goal=1.0),
@@ -115,13 +120,13 @@ async def cpu_rows(
     bootstrap: str,
     rounds: int,
     *,
-    unique_keys: bool = False,
+    keys: KeyKind = "repeated",
 ) -> list[Row]:
     """Measure each client's CPU time per record. The order of the clients rotates every round."""
     names = list(variants)
     costs: dict[str, list[float]] = {name: [] for name in names}
     for number in range(rounds):
-        orders = make_orders(RECORD_COUNT, seed=number, unique_keys=unique_keys)
+        orders = make_orders(RECORD_COUNT, seed=number, keys=keys)
         async with temporary_topic(bootstrap, PARTITION_COUNT) as topic:
             # This write warms up the broker and provides the records that the consumers read.
             await produce.confluent(Workload(bootstrap, topic, orders))
@@ -160,8 +165,9 @@ async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
 PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
     "produce": partial(cpu_rows, "produce", PRODUCERS),
     "unique-keys": partial(
-        cpu_rows, "produce, unique keys", PRODUCERS_OF_UNIQUE_KEYS, unique_keys=True
+        cpu_rows, "produce, unique keys", PRODUCERS_OF_UNIQUE_KEYS, keys="unique"
     ),
+    "uuid-keys": partial(cpu_rows, "produce, UUID keys", PRODUCERS_OF_UUID_KEYS, keys="uuid"),
     "consume": partial(cpu_rows, "consume", CONSUMERS),
     "latency": latency_rows,
 }

@@ -6,7 +6,8 @@ import gc
 import time
 from collections.abc import Iterator
 from random import Random
-from typing import NamedTuple
+from typing import Literal, NamedTuple
+from uuid import UUID
 
 from minikafka.experiments.lab.meters import Stopwatch
 
@@ -15,6 +16,7 @@ CUSTOMER_COUNT = 50_000
 _DISTINCT_VALUES = 4096
 _RECORDS_PER_CHUNK = 500
 
+KeyKind = Literal["repeated", "unique", "uuid"]
 Order = tuple[bytes, bytes, bytes]
 """A record's key, its value, and the value of its "sent" header."""
 
@@ -42,7 +44,7 @@ def order_json(random: Random, size_bytes: float) -> bytes:
     return text + b"{}]}"
 
 
-def make_orders(count: int, *, seed: int, unique_keys: bool) -> list[Order]:
+def make_orders(count: int, *, seed: int, keys: KeyKind) -> list[Order]:
     """Generate records whose value sizes are log-normal, with a median of 300 bytes.
 
     Each key is a separate `bytes` object, as it would be in a real service.
@@ -54,11 +56,17 @@ def make_orders(count: int, *, seed: int, unique_keys: bool) -> list[Order]:
     first = seed * count
     customers = (
         range(first, first + count)
-        if unique_keys
+        if keys == "unique"
         else random.choices(range(CUSTOMER_COUNT), k=count)
     )
+
+    def key(customer: int) -> bytes:
+        if keys == "uuid":
+            return str(UUID(int=random.getrandbits(128), version=4)).encode()
+        return b"customer-%d" % customer
+
     return [
-        (b"customer-%d" % customer, random.choice(values), b"%d" % (now_us + number))
+        (key(customer), random.choice(values), b"%d" % (now_us + number))
         for number, customer in enumerate(customers)
     ]
 

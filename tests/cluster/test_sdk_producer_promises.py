@@ -19,7 +19,7 @@ from minikafka_client import (
     SerializationError,
     W3CTracer,
 )
-from minikafka_client.producer.partitioner import KeyHashes
+from minikafka_client.producer.key_hashes import KeyHashes
 from minikafka_client.serialization.interfaces import SerializationContext, Serializer
 from minikafka_client.serializers import serialize_json, serialize_str
 

@@ -17,6 +17,7 @@ from minikafka.channel.errors import ChannelError
 from minikafka.channel.sasl_channel import SaslChannel
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.types import Buffer, Message
+from minikafka_client.cluster.progress import Progress
 from minikafka_client.observability.metrics import Metrics
 
 R = TypeVar("R", bound=Message)
@@ -137,6 +138,9 @@ class ClientChannel(SaslChannel):
     """A client's connection to a broker. It calls `on_stall` repeatedly while a response is
     overdue.
 
+    A request times out only if the connection transfers nothing for the length of its timeout.
+    The time that it spends behind earlier requests does not count.
+
     After a response with a `throttle_time_ms`, the broker stops reading from the connection for
     that long (KIP-219). The throttle time extends the deadlines of requests, and callers must wait
     for `throttle` to end before they send more.
@@ -146,6 +150,10 @@ class ClientChannel(SaslChannel):
         super().__init__(address, client_id)
         self.on_stall: Callable[[ClientChannel], None] | None = None
         self.throttle = Throttle()
+        self.progress = Progress()
+        self.handshake_s = 0.0
+        """How long it took to open the connection, which is two or three round trips."""
+        self._long_poll_ended_at = 0.0
         self._idle = IdleTimer()
         self._traffic = traffic
         self._stall_timer: asyncio.TimerHandle | None = None
@@ -221,19 +229,38 @@ class ClientChannel(SaslChannel):
         if self._stall_timer is None and self.on_stall is not None:
             self._stall_timer = self._loop.call_later(_STALLED_AFTER_S, self._check_stall)
 
+    def buffer_updated(self, nbytes: int) -> None:
+        self._idle.used_at = self.progress.at = self._loop.time()
+        Channel.buffer_updated(self, nbytes)
+
     def frame_received(self, frame: Buffer) -> None:
         self._traffic.incoming_bytes.value += len(frame)
-        self._idle.used_at = now = self._loop.time()
+        now = self.progress.at
         if self._in_flight and (oldest := self._in_flight[0]).api_key not in _LONG_POLLS:
-            self._traffic.latency.record(now - oldest.sent_at)
+            self._traffic.latency.record(now - max(oldest.sent_at, self._long_poll_ended_at))
+        else:
+            self._long_poll_ended_at = now
         Channel.frame_received(self, frame)
+        # The next request may have a shorter timeout than the one for which the timer was set.
+        if self._in_flight and self._timer and self._timer.when() > (due := self._oldest_due()):
+            self._set_timer(due)
+
+    def _oldest_due(self) -> float:
+        oldest = self._in_flight[0]
+        return oldest.deadline + max(0, self.progress.at - oldest.sent_at)
+
+    def _next_timeout(self) -> tuple[float, int]:
+        self.progress.sample(self._transport, self._loop.time())
+        return self._oldest_due(), self._in_flight[0].api_key
 
     def _check_stall(self) -> None:
         self._stall_timer = None
         if not self._in_flight or self.on_stall is None:
             return
-        readable_at = max(self._in_flight[0].sent_at, self.throttle.until)
-        due_in_s = readable_at + _STALLED_AFTER_S - self._loop.time()
+        now = self._loop.time()
+        self.progress.sample(self._transport, now)
+        silent_since = max(self._in_flight[0].sent_at, self.throttle.until, self.progress.at)
+        due_in_s = silent_since + _STALLED_AFTER_S + self.handshake_s - now
         if due_in_s < 0.002:  # Event loops can fire timers slightly early.
             self.on_stall(self)
             due_in_s = _STALLED_AFTER_S

@@ -7,13 +7,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TypeVar
+from functools import partial
+from typing import Final, TypeVar
 
 from minikafka.channel.backoff import Backoff
 from minikafka.channel.errors import ChannelError, ConnectionLost, RequestTimedOut, UnsupportedApi
+from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, UnencodableMessage, UnsupportedVersion
 from minikafka.protocol.types import Message
 from minikafka.runtime.entropy import random_source
+from minikafka_client.cluster.broker_check import BrokerCheck
 from minikafka_client.cluster.client_channel import ClientChannel
 from minikafka_client.cluster.connections import Connections
 from minikafka_client.cluster.lifetime import Lifetime, check_loop
@@ -34,6 +37,9 @@ from minikafka_client.observability.metrics import Metrics
 R = TypeVar("R", bound=Message)
 T = TypeVar("T")
 
+_STARTUP_HANDSHAKES: Final = 8
+"""The round trips of starting a client take at most as long as opening this many connections."""
+
 
 class Cluster:
     """The connections and the metadata of one client. Call `start` before use and `close` after.
@@ -49,21 +55,44 @@ class Cluster:
         self._lifetime = lifetime = Lifetime()
         self._metadata = metadata = Metadata()
         self._connections = Connections(config, metadata.nodes, lifetime, self.metrics, self.random)
+        ask = partial(self.ask, response_timeout_s=config.request_timeout_s)
         self._updater = MetadataUpdater(
-            config, metadata, self._connections, lifetime, self.random, self.ask
+            config, metadata, self._connections, lifetime, self.random, ask
         )
+        self._check = BrokerCheck(
+            metadata.nodes, self._connections, lifetime, self.random, self._updater.list_brokers
+        )
+        self.spawn_restartable = lifetime.spawn_restartable
+        self.refresh_from = self._updater.refresh_from
         self.scope = lifetime.scope
         self.nodes = metadata.nodes
         self.topics = metadata.topics
         # These methods are bound once because they are called for every batch.
         self.connected = self._connections.connected
+        self.note_activity = self._check.note_activity
         self.note_leader_epoch = metadata.note_leader_epoch
 
     # --- lifecycle
 
     async def start(self, timeout_s: float) -> None:
         """Connect and fetch the list of brokers. Raise Timeout if no broker responds in time."""
-        await self.refresh([], timeout_s)
+        try:
+            await self.refresh([], timeout_s)
+        except Timeout as error:
+            if not self._latency_allowance_s():
+                raise
+            try:
+                await self.refresh([], self._latency_allowance_s())
+            except Timeout:
+                raise error from error.__cause__
+
+    def startup_deadline(self) -> float:
+        """Return the deadline for the requests with which a client continues after `start`."""
+        return self.deadline(self.config.connect_timeout_ms / 1000 + self._latency_allowance_s())
+
+    def _latency_allowance_s(self) -> float:
+        needed_s = _STARTUP_HANDSHAKES * self._connections.reachability.handshake_s
+        return min(needed_s, 3 * self.config.connect_timeout_s)
 
     @property
     def closed(self) -> bool:
@@ -74,6 +103,7 @@ class Cluster:
         if self.closed:
             return
         self._lifetime.closed = True
+        self._check.close()
         self._connections.close()
         try:
             await self.scope.close()
@@ -95,8 +125,9 @@ class Cluster:
     ) -> R:
         """Send one request to broker `node_id`, or to any broker if None, and return the response.
 
-        The request is not retried. The connection is closed if no response arrives within
-        `response_timeout_s`, which defaults to the request timeout.
+        The request is not retried. The connection is closed if it transfers nothing for
+        `response_timeout_s`, which defaults to the request timeout. If `response_timeout_s` is
+        given, a response that is still arriving may take until after `deadline`.
 
         Raises:
             NotConnected: The connection failed.
@@ -105,13 +136,18 @@ class Cluster:
             ConfigError: A value in the request cannot be encoded.
         """
         channel = await self.channel(node_id, self.remaining(deadline))
+        # The check itself sends Metadata requests, which must not keep an idle client busy.
+        if response.api_key != ApiKey.METADATA and not self.config.to_controllers:
+            self.note_activity()
         remaining = self.remaining(deadline)
         api = response.__name__.removesuffix("Response")
         try:
             version = channel.version_of(response.api_key, at_most)
             message = request if isinstance(request, Message) else request(version)
-            async with asyncio.timeout(remaining):
+            async with asyncio.timeout(remaining) as limit:
                 await channel.throttle.wait()
+                if response_timeout_s is not None:
+                    limit.reschedule(None)
                 within_s = min(response_timeout_s or self.config.request_timeout_s, remaining)
                 return await channel.call_version(message, response, version, within_s)
         except (TimeoutError, RequestTimedOut) as error:
@@ -133,7 +169,7 @@ class Cluster:
             needs_hint = is_first and self.config.security.sasl is None
             raise NotConnected(f"{error}{hint if needs_hint else ''}") from error
 
-    async def channel(self, node_id: int | None, timeout_s: float) -> ClientChannel:
+    async def channel(self, node_id: int | None, timeout_s: float | None) -> ClientChannel:
         """Return an open connection to broker `node_id`, or to any broker if `node_id` is None.
 
         Raise NotConnected if connecting fails, and Timeout if it takes longer than `timeout_s`.
@@ -145,13 +181,6 @@ class Cluster:
                 return await self._connections.channel(node_id)
         except TimeoutError:
             raise Timeout(self.explain("timed out while connecting to a broker")) from None
-
-    def open_soon(self, node_id: int) -> asyncio.Task[ClientChannel]:
-        """Start connecting to a broker in a background task, and return that task.
-
-        If a connection attempt to the broker is already in progress, return its task instead.
-        """
-        return self._connections.open_soon(node_id)
 
     # --- deadlines and retries
 
@@ -251,6 +280,7 @@ class Cluster:
                 raise Timeout(self.explain(text, sorted(wanted or ()))) from error
 
         await self.retry(attempt, deadline)
+        self.note_activity()
 
     async def topic(self, name: str, deadline: float, *, create: bool = True) -> TopicInfo:
         """Fetch a topic's metadata, retrying until the topic exists and has partitions.
@@ -269,14 +299,18 @@ class Cluster:
         return await self.retry(attempt, deadline)
 
     def watch(
-        self, topics: Callable[[], Iterable[str] | None], on_change: Callable[[TopicChange], None]
+        self,
+        topics: Callable[[], Iterable[str] | None],
+        on_change: Callable[[TopicChange], None],
+        on_replaced: Callable[[], None] | None = None,
     ) -> None:
         """Keep the metadata of some topics up to date in the background, without creating them.
 
         `topics()` returns their names, or None for all topics. After every refresh, `on_change` is
-        called for each topic that has changed, whether or not it is watched.
+        called for each topic that has changed, whether or not it is watched. `on_replaced` is
+        called when the cluster id changes.
         """
-        self._updater.watch(Watcher(topics, on_change))
+        self._updater.watch(Watcher(topics, on_change, on_replaced))
 
     def refresh_soon(self) -> None:
         """Schedule a background refresh of the metadata of the watched topics.

@@ -17,7 +17,7 @@ from typing import Final
 from minikafka.channel.backoff import Backoff
 from minikafka_client.cluster.client_channel import ClientChannel
 from minikafka_client.cluster.dialer import Dialer
-from minikafka_client.cluster.lifetime import Lifetime, shared_result
+from minikafka_client.cluster.lifetime import Lifetime
 from minikafka_client.cluster.metadata import Node
 from minikafka_client.cluster.reachability import Address, Reachability
 from minikafka_client.config import ClientConfig
@@ -64,6 +64,8 @@ class Connections:
         self._dialer = Dialer(config, lifetime, self.reachability, metrics)
         self._bootstrap = list(config.bootstrap)
         self._channels: dict[int, ClientChannel] = {}
+        self._listed: set[Address] = set()
+        self._prefers_listed = False
         self._opening: dict[int, asyncio.Task[ClientChannel]] = {}
         self._backoffs: dict[int, tuple[Backoff, float]] = {}
         self._loop = asyncio.get_running_loop()
@@ -83,10 +85,12 @@ class Connections:
         opened.
         """
         if node_id is None:
-            return self._least_loaded() or await shared_result(self.open_soon(_ANY))
-        return self.connected(node_id) or await shared_result(self.open_soon(node_id))
+            return self._least_loaded() or await self._lifetime.shared_result(self._open_soon(_ANY))
+        return self.connected(node_id) or await self._lifetime.shared_result(
+            self._open_soon(node_id)
+        )
 
-    def open_soon(self, node_id: int) -> asyncio.Task[ClientChannel]:
+    def _open_soon(self, node_id: int) -> asyncio.Task[ClientChannel]:
         """Start connecting to a broker in a background task, and return that task.
 
         If a connection attempt to the broker is already in progress, return its task instead.
@@ -97,6 +101,11 @@ class Connections:
             opening = self._open_any() if node_id == _ANY else self._open(node_id)
             task = self._opening[node_id] = self._lifetime.spawn(opening, f"connect to {node_id}")
         return task
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether a request is in flight that only one particular broker can answer."""
+        return not all(each.awaits_only_lookups for each in self._channels.values())
 
     def throttles(self) -> list[str]:
         """Return a message for each broker that is currently throttling this client."""
@@ -115,12 +124,20 @@ class Connections:
             if key != _ANY and (node is None or (node.host, node.port) != channel.address):
                 del self._channels[key]
                 channel.close("the broker has left the cluster or changed its address")
+        earlier, self._listed = self._listed, {(n.host, n.port) for n in self._nodes.values()}
+        if earlier - self._listed:
+            # Any bootstrap address may lead to the broker that has left, whose metadata is stale.
+            self._prefers_listed = True
+            spare = self.connected(_ANY)
+            if spare and spare.address not in self._listed and spare.awaits_only_lookups:
+                spare.close("the broker may have left the cluster")
 
     def rebootstrap(self) -> None:
         """Close all broker connections, and move the first bootstrap address to the end of the
         list.
         """
         self._bootstrap.append(self._bootstrap.pop(0))
+        self._prefers_listed = False
         self._close_channels()
 
     def close(self) -> None:
@@ -174,7 +191,8 @@ class Connections:
     async def _open_any(self) -> ClientChannel:
         connected = [channel.address for channel in self._by_load()]
         known = [(node.host, node.port) for node in self._nodes.values()]
-        addresses = dict.fromkeys((*connected, *self._bootstrap, *known))
+        preferred = known if self._prefers_listed else []
+        addresses = dict.fromkeys((*connected, *preferred, *self._bootstrap, *known))
         untried = sorted(addresses, key=self.reachability.is_down)
         winner: asyncio.Future[ClientChannel] = self._loop.create_future()
         attempts: list[asyncio.Task[None]] = []

@@ -84,7 +84,8 @@ class Dialer:
         )
         failures: list[ConnectFailed] = []
         for index, ip in enumerate(ips):
-            left_s = deadline - now()
+            began = now()
+            left_s = deadline - began
             share_s = round(max(left_s / (len(ips) - index), min(left_s / 2, _MIN_SHARE_S), 0), 2)
             try:
                 channel = await connect(new_channel, address, share_s, SOFTWARE, tls, ip=ip)
@@ -92,6 +93,8 @@ class Dialer:
                 failures.append(error)
             else:
                 self._last_ips[address] = ip
+                channel.handshake_s = now() - began
+                self._reachability.note_handshake(address, channel.handshake_s)
                 return channel
         # An error from an address that has a listener is more informative than a refused
         # connection.
@@ -113,7 +116,7 @@ class Dialer:
         channel.begin_session(renew_after_s)
 
     def _renew_soon(self, channel: ClientChannel, busy_s: float) -> None:
-        self._lifetime.spawn(self._renew(channel, busy_s), "re-authenticate")
+        self._lifetime.spawn_restartable(partial(self._renew, channel, busy_s), "re-authenticate")
 
     async def _renew(self, channel: ClientChannel, busy_s: float) -> None:
         try:
@@ -132,7 +135,7 @@ class Dialer:
         """
         if address not in self._probed and not self._lifetime.closed:
             self._probed.add(address)
-            self._lifetime.spawn(self._probe(address, label), "probe")
+            self._lifetime.spawn_restartable(partial(self._probe, address, label), "probe")
 
     async def _probe(self, address: Address, label: str) -> None:
         self._reachability.trying(address, label)

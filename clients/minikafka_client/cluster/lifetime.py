@@ -4,14 +4,18 @@ import asyncio
 import logging
 from collections.abc import Callable, Coroutine
 from contextvars import copy_context
-from typing import Any, TypeVar
+from functools import partial
+from typing import Any, Final, TypeVar
 
 from minikafka.runtime.tasks import Scope
-from minikafka_client.errors import ClientError, Closed
+from minikafka_client.errors import ClientError, Closed, NotConnected
 
 T = TypeVar("T")
 
 logger = logging.getLogger("minikafka_client")
+
+_RESTART_AFTER_S: Final = 0.1
+"""The delay before a cancelled task restarts. If the program is exiting, its loop stops first."""
 
 
 class Lifetime:
@@ -30,6 +34,29 @@ class Lifetime:
             coroutine.close()
             raise Closed("the client is closed")
         return self.scope.spawn(coroutine, name)
+
+    def spawn_restartable(self, work: Callable[[], Coroutine[Any, Any, None]], name: str) -> None:
+        """Run `work()` in the background, and again if the application cancels all tasks.
+
+        Do nothing if the client is closed.
+        """
+        if not self.closed:
+            start = partial(self.spawn_restartable, work, name)
+            spawn_essential(self.scope, lambda _: self.restart_later(start), work(), name)
+
+    def restart_later(self, start: Callable[[], None]) -> None:
+        """Schedule `start`, which replaces a cancelled task, unless the client is closed."""
+        if not self.closed:
+            asyncio.get_running_loop().call_later(_RESTART_AFTER_S, start)
+
+    async def shared_result(self, task: asyncio.Task[T]) -> T:
+        """Wait like `shared_result`, but let the caller retry if the client is still open."""
+        try:
+            return await shared_result(task)
+        except Closed:
+            if self.closed:
+                raise
+            raise NotConnected(f"the task {task.get_name()} was cancelled") from None
 
 
 def spawn_essential(

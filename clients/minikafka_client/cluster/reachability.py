@@ -37,12 +37,24 @@ class Reachability:
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._outages: dict[Address, _Outage] = {}
+        self._handshakes_s: dict[Address, float] = {}
+
+    @property
+    def handshake_s(self) -> float:
+        """How long it takes to open a connection to the most distant broker, or 0 if unknown."""
+        return max(self._handshakes_s.values(), default=0)
+
+    def note_handshake(self, address: Address, duration_s: float) -> None:
+        """Record how long a connection took to open, so that a distant broker gets more time."""
+        self._handshakes_s[address] = duration_s
 
     def trying(self, address: Address, label: str) -> None:
         """Record the start of a connection attempt. `label` identifies the address in messages."""
         self._forget_old()
         if address not in self._outages:
-            timer = self._loop.call_later(_WARN_AFTER_S, self._warn, address)
+            # Authentication can take twice as long as the handshake that precedes it.
+            usual_s = 3 * self._handshakes_s.get(address, self.handshake_s)
+            timer = self._loop.call_later(_WARN_AFTER_S + usual_s, self._warn, address)
             self._outages[address] = _Outage(label, timer)
         self._outages[address].tried_at = self._loop.time()
 

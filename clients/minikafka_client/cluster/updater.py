@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from functools import partial
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -25,7 +26,7 @@ from minikafka.protocol.messages.metadata import (
     MetadataResponseBroker,
 )
 from minikafka_client.cluster.connections import Connections
-from minikafka_client.cluster.lifetime import Lifetime, shared_result
+from minikafka_client.cluster.lifetime import Lifetime, spawn_essential
 from minikafka_client.cluster.metadata import PROPAGATION_S, Metadata, TopicChange
 from minikafka_client.cluster.versions import Request
 from minikafka_client.config import ClientConfig
@@ -53,10 +54,12 @@ class Watcher(NamedTuple):
     """A subscriber to metadata changes.
 
     `topics()` returns the names of the topics to watch, or None to watch all topics.
+    `on_replaced` is called when the cluster id changes.
     """
 
     topics: Callable[[], Iterable[str] | None]
     on_change: Callable[[TopicChange], None]
+    on_replaced: Callable[[], None] | None = None
 
 
 class MetadataUpdater:
@@ -94,10 +97,19 @@ class MetadataUpdater:
         """
         key = (topics, create)
         task = self._requests.get(key)
-        if task is None:
+        if task is None or task.done():
             task = self._lifetime.spawn(self._fetch_shared(topics, create, deadline), "metadata")
             self._requests[key] = task
-        await shared_result(task)
+        await self._lifetime.shared_result(task)
+
+    async def refresh_from(self, node_id: int) -> None:
+        """Fetch the metadata of the watched topics from one broker, or raise ClientError."""
+        deadline = self._loop.time() + self._config.request_timeout_s
+        await self._fetch_from(node_id, self._watched(), deadline)
+
+    async def list_brokers(self, node_id: int) -> None:
+        """Try to fetch only the list of brokers from one broker."""
+        await self._try_fetch_from(node_id, frozenset())
 
     def watch(self, watcher: Watcher) -> None:
         """Register a subscriber to metadata changes, and keep the metadata of its topics up to
@@ -123,7 +135,10 @@ class MetadataUpdater:
     def _ensure_running(self, work: Callable[[], Coroutine[None, None, None]]) -> None:
         task = self._background.get(work.__name__)
         if (task is None or task.done()) and not self._lifetime.closed:
-            self._background[work.__name__] = self._lifetime.spawn(work(), "metadata")
+            restart = partial(self._lifetime.restart_later, partial(self._ensure_running, work))
+            self._background[work.__name__] = spawn_essential(
+                self._lifetime.scope, lambda _: restart(), work(), "metadata"
+            )
 
     async def _fetch_shared(self, topics: Topics, create: bool, deadline: float) -> None:
         try:
@@ -182,6 +197,9 @@ class MetadataUpdater:
                 metadata.cluster_id,
                 response.cluster_id,
             )
+            for watcher in self._watchers:
+                if watcher.on_replaced is not None:
+                    watcher.on_replaced()
         changes = metadata.update(response, self._loop.time(), all_topics=all_topics)
         for change in changes:
             for watcher in self._watchers:

@@ -7,25 +7,25 @@ end of that iteration. Batches therefore form even without a linger time.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterable
 from typing import Final
 
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import key_and_value
 from minikafka.runtime.clock import WallClock
 from minikafka_client.cluster import Cluster, TopicInfo
-from minikafka_client.cluster.lifetime import check_loop
 from minikafka_client.errors import ConfigError
 from minikafka_client.producer.batch import ProducerBatch
 from minikafka_client.producer.config import ProducerConfig
 from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.incomplete_batches import IncompleteBatches
+from minikafka_client.producer.key_hashes import KeyHashes
 from minikafka_client.producer.partition_queue import PartitionQueue
 from minikafka_client.producer.partitioner import (
-    KeyHashes,
+    StickyPartitioner,
     available_partitions,
     custom_partition,
     no_such_partition,
-    other_partition,
 )
 from minikafka_client.producer.record import RECORD_OVERHEAD_BYTES
 from minikafka_client.producer.sender import Sender
@@ -44,15 +44,14 @@ class TopicQueues:
     """The producer's batch queues for one topic, by partition number.
 
     The queues are kept when the metadata expires, because they hold the sequence numbers.
-    `partition_count` is 0 while the metadata must be fetched. `sticky` is the current partition for
-    records without a key.
+    `partition_count` is 0 while the metadata must be fetched.
     """
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.queues: dict[int, PartitionQueue] = {}
         self.partition_count = 0
-        self.sticky = -1
+        self.sticky = StickyPartitioner(self.queues)
         self.last_used = 0.0
         self.listed_until = 0.0
         """The event loop time until which `send` trusts the partition numbers that
@@ -97,7 +96,6 @@ class RecordAccumulator:
         iteration ends.
         """
         if self.iteration_ms is None:
-            check_loop(self._loop)
             self.iteration_ms = self._clock.now_ms()
             self._bytes_before_iteration = self._incomplete.size_bytes
             self._loop.call_soon(self._end_iteration)
@@ -145,8 +143,11 @@ class RecordAccumulator:
             elif key is not None:
                 chosen = self._key_hashes[key] % topic.partition_count
         size = RECORD_OVERHEAD_BYTES + len(payload)
-        queue = topic.queues.get(topic.sticky if chosen is None else chosen)
-        batch = queue.unsent[-1] if queue is not None and queue.unsent else None
+        if chosen is None:
+            batch = topic.sticky.batch
+        else:
+            queue = topic.queues.get(chosen)
+            batch = queue.unsent[-1] if queue is not None and queue.unsent else None
         if batch is None or batch.size_bytes + size > batch.limit_bytes:
             if size > _REQUEST_MAX_BYTES and size > self._config.buffer_bytes:
                 raise ConfigError(
@@ -155,11 +156,11 @@ class RecordAccumulator:
                 )
             if deadline is None:
                 self._incomplete.check_not_full()
-            if queue is not None:
-                queue.close_last()
-            if chosen is None:
-                chosen = topic.sticky = self._next_sticky(topic)
-            batch = self._new_batch(topic, chosen)
+            if batch is not None:
+                batch.limit_bytes = 0
+            batch = (
+                self._next_sticky(topic, size) if chosen is None else self._new_batch(topic, chosen)
+            )
         if deadline is not None and deadline < batch.deadline:
             batch.deadline = deadline
             self._incomplete.add(batch)
@@ -167,6 +168,11 @@ class RecordAccumulator:
             batch.pinned = True
         self._incomplete.size_bytes += size
         return batch.append(timestamp_ms, payload)
+
+    def expect_keys(self, keys: Iterable[bytes | None]) -> None:
+        """Hash the keys of many records that are about to be appended."""
+        if self._partitioner is None:
+            self._key_hashes.preload(keys)
 
     def append_accepted(
         self,
@@ -201,12 +207,19 @@ class RecordAccumulator:
             for queue in topic.queues.values():
                 queue.close_last()
 
-    def _next_sticky(self, topic: TopicQueues) -> int:
-        if topic.partition_count == 1:
-            return 0
-        available = available_partitions(self._cluster.topics[topic.name])
-        candidates = available or list(range(topic.partition_count))
-        return other_partition(self._cluster.random, candidates, topic.sticky)
+    def _next_sticky(self, topic: TopicQueues, size_bytes: int) -> ProducerBatch:
+        """Choose the next batch for records without a key, with room for `size_bytes`."""
+        partition = 0
+        if topic.partition_count > 1:
+            available = available_partitions(self._cluster.topics[topic.name])
+            candidates = available or list(range(topic.partition_count))
+            partition = topic.sticky.next_partition(self._cluster.random, candidates)
+        queue = topic.queues.get(partition)
+        batch = queue.unsent[-1] if queue is not None and queue.unsent else None
+        if batch is None or batch.size_bytes + size_bytes > batch.limit_bytes:
+            batch = self._new_batch(topic, partition)
+        topic.sticky.stick_to(batch)
+        return batch
 
     def _new_batch(self, topic: TopicQueues, partition: int) -> ProducerBatch:
         queue = topic.queues.get(partition)
@@ -249,8 +262,8 @@ class RecordAccumulator:
             topic.last_used = self._loop.time()
         topic.partition_count = len(info.partitions)
         available = set(available_partitions(info))
-        if available and topic.sticky not in available:
-            topic.sticky = -1
+        if available and topic.sticky.batch and topic.sticky.batch.partition not in available:
+            topic.sticky.batch = None
         for queue in list(topic.queues.values()):
             if queue.partition in info.partitions:
                 queue.topic_id = info.topic_id

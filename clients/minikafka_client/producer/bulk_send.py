@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby, repeat
 from operator import attrgetter
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from minikafka.records.builder import NO_HEADERS, encode_headers, encode_payload
 from minikafka.runtime.tasks import yield_to_loop
@@ -24,6 +24,8 @@ from minikafka_client.producer.record import (
     check_headers,
     check_partition,
 )
+
+_Record: TypeAlias = tuple[bytes | None, bytes | None]
 
 _CHUNK_RECORDS: Final = 4096
 """The number of records after which `send_many` yields to the event loop."""
@@ -108,7 +110,7 @@ class BulkSend:
         Without a serializer, raise TypeError for an item that is neither bytes-like nor None.
         """
         if self._pipeline.serializer is None:
-            return [check_bytes(each, field) for each in column]
+            return [each if type(each) is bytes else check_bytes(each, field) for each in column]
         return list(column)
 
     async def _append_all(self, keys: list[Any], values: list[Any], deadline: float) -> None:
@@ -118,14 +120,19 @@ class BulkSend:
                 await yield_to_loop()
             topic = await self._ready_topic(deadline)
             chunk = keys[start : start + _CHUNK_RECORDS], values[start : start + _CHUNK_RECORDS]
-            records: Iterable[tuple[bytes | None, bytes | None]] = zip(*chunk, strict=True)
+            records: Iterator[_Record] = zip(*chunk, strict=True)
+            encoded_keys = chunk[0]
             if pipeline.serializer is not None:
-                records = list(map(pipeline.serializer.serialize, repeat(self._topic), *chunk))
-            for key, value in records:
+                encoded = list(map(pipeline.serializer.serialize, repeat(self._topic), *chunk))
+                records, encoded_keys = iter(encoded), [key for key, _ in encoded]
+            if self._partition is None:
+                pipeline.accumulator.expect_keys(encoded_keys)
+            left_count = len(encoded_keys)
+            while left_count:
                 while not pipeline.incomplete.has_free_space:
                     await pipeline.sender.without_linger(pipeline.incomplete.wait_for_free_space)
                     topic = await self._ready_topic(deadline)
-                self._append(topic, key, value)
+                left_count -= self._append(topic, records)
 
     async def _ready_topic(self, deadline: float) -> TopicQueues:
         """Wait for the topic's metadata, then check that the producer still accepts records."""
@@ -137,17 +144,23 @@ class BulkSend:
         self._pipeline.check_accepting()
         return topic
 
-    def _append(self, topic: TopicQueues, key: bytes | None, value: bytes | None) -> None:
-        accumulator = self._pipeline.accumulator
-        now_ms = accumulator.iteration_ms or accumulator.join_iteration()
-        payload = encode_payload(key, value, self._headers)
-        delivery = accumulator.append(topic, self._partition, now_ms, key, payload)
-        batch, index = delivery.batch, delivery.index
-        span = self._last_spans.get(batch.partition)
-        if span is None or span.batch is not batch or span.start + span.record_count != index:
-            span = self._last_spans[batch.partition] = _Span(batch, index, 0)
-            self._spans.append(span)
-        span.record_count += 1
+    def _append(self, topic: TopicQueues, records: Iterator[_Record]) -> int:
+        """Append records until the buffer has no free space, and return how many were appended."""
+        accumulator, incomplete = self._pipeline.accumulator, self._pipeline.incomplete
+        now_ms, count = accumulator.join_iteration(), 0
+        for key, value in records:
+            payload = encode_payload(key, value, self._headers)
+            delivery = accumulator.append(topic, self._partition, now_ms, key, payload)
+            batch, index = delivery.batch, delivery.index
+            span = self._last_spans.get(batch.partition)
+            if span is None or span.batch is not batch or span.start + span.record_count != index:
+                span = self._last_spans[batch.partition] = _Span(batch, index, 0)
+                self._spans.append(span)
+            span.record_count += 1
+            count += 1
+            if not incomplete.has_free_space:
+                break
+        return count
 
     def _collect_completed(self) -> None:
         """Collect the results of the batches that have completed.

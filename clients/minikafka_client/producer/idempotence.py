@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Final, Protocol
 
 from minikafka.protocol.messages.init_producer_id import (
@@ -53,39 +53,58 @@ class Idempotence:
         self._incomplete = incomplete
         self._enabled = enabled
         self._producer = ProducerIdAndEpoch()
-        self._renewal: asyncio.Task[None] | None = None
+        self._is_renewing = False
+        self._replacement_count = 0
+        self._issued_after = 0
+        """The number of replacements that were known when the producer id was requested."""
 
     async def start(self, deadline: float) -> None:
         """Obtain a producer id from any broker if idempotence is on. May raise ClientError."""
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
 
         async def attempt() -> None:
+            replacement_count = self._replacement_count
             response = await self._cluster.ask(None, request, InitProducerIdResponse, deadline)
             if response.error_code:
                 raise BrokerError(response.error_code, "InitProducerId")
             self._producer = ProducerIdAndEpoch(response.producer_id, response.producer_epoch)
+            self._issued_after = replacement_count
 
         if self._enabled:
             await self._cluster.retry(attempt, deadline)
+
+    def note_replaced(self, queues: Iterable[PartitionQueue]) -> None:
+        """Use a new producer id for partitions that may now belong to another cluster.
+
+        That cluster can issue the current id to another producer. It would then mistake our batches
+        for that producer's retries, and acknowledge them without writing them.
+        """
+        self._replacement_count += 1
+        for queue in queues:
+            queue.log_replaced = True
 
     def admit(self, queue: PartitionQueue, wake: Callable[[], None]) -> bool:
         """Return whether a partition's next batch may be sent now.
 
         If the partition's sequence numbers must restart, give it a higher producer epoch. Brokers
         track epochs per partition, so the other partitions keep their current epoch. If the epochs
-        are exhausted, request a new producer id, return False, and call `wake` when that request
-        has finished.
+        are exhausted or the id may be another cluster's, request a new producer id, return False,
+        and call `wake` when that request has finished.
         """
         if not self._enabled:
             queue.has_gap = False
             return True
-        if queue.producer.producer_id >= 0 and not queue.needs_new_epoch:
+        if queue.producer.producer_id >= 0 and not (queue.needs_new_epoch or queue.log_replaced):
             return True
+        if queue.in_flight:
+            return False
+        is_exhausted = queue.producer == self._producer and self._producer.epoch == _MAX_EPOCH
+        if is_exhausted or self._issued_after < self._replacement_count:
+            if not self._is_renewing:
+                self._is_renewing = True
+                self._cluster.spawn_restartable(partial(self._renew, wake), "new producer id")
+            return False
         if queue.producer == self._producer:
-            if self._producer.epoch == _MAX_EPOCH:
-                if self._renewal is None:
-                    self._renewal = self._cluster.scope.spawn(self._renew(wake), "new producer id")
-                return False
             self._producer = self._producer._replace(epoch=self._producer.epoch + 1)
         queue.restart(self._producer)
         return True
@@ -96,5 +115,5 @@ class Idempotence:
         except ClientError as error:
             if not error.retriable:
                 self._incomplete.fail_all(error)
-        self._renewal = None
+        self._is_renewing = False
         wake()

@@ -52,6 +52,8 @@ class PartitionQueue:
         self.has_gap = False
         self.sequence_rejected = False
         """Whether the broker has rejected the sequence number of the oldest incomplete batch."""
+        self.log_replaced = False
+        """Whether the topic or the cluster was replaced since the queue got its producer id."""
         self._pipelining = False
         self._next_sequence = 0
         self._batch_count = 0
@@ -146,7 +148,8 @@ class PartitionQueue:
         """Switch to a new producer id or epoch, and restart the sequence numbers at 0."""
         assert not self.in_flight, "sequence numbers must not restart while a batch is in flight"
         self.producer = producer
-        self.has_gap = self.sequence_rejected = False
+        self._pipelining &= not self.log_replaced
+        self.has_gap = self.sequence_rejected = self.log_replaced = False
         self._next_sequence = 0
         for batch in self.retries:
             batch.sequence, batch.encoded = NO_SEQUENCE, b""

@@ -1,19 +1,20 @@
 """Chooses the partition of a record.
 
 A key's partition is `murmur2(key) & 0x7fffffff` modulo the number of partitions, as in the Java
-client. Records without a key go to one partition until a batch is full, and then to another
-(KIP-480).
+client. Records without a key go to one partition until its batch is full or sent (KIP-480), and
+are spread evenly by bytes (KIP-794).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from random import Random
-from struct import Struct
 from typing import Final, TypeAlias
 
 from minikafka_client.cluster import TopicInfo
 from minikafka_client.errors import ConfigError
+from minikafka_client.producer.batch import ProducerBatch
+from minikafka_client.producer.partition_queue import PartitionQueue
 from minikafka_client.producer.record import check_partition
 
 Partitioner: TypeAlias = Callable[[bytes | None, list[int], list[int]], int]
@@ -21,50 +22,45 @@ Partitioner: TypeAlias = Callable[[bytes | None, list[int], list[int]], int]
 partitions that have a leader, and returns a partition number. aiokafka uses the same signature.
 """
 
-_SEED: Final = 0x9747B28C
-_M: Final = 0x5BD1E995
-_MASK: Final = 0xFFFFFFFF
-_words: Final = Struct("<I").iter_unpack
-_CACHED_KEYS: Final = 1 << 16
-_CACHED_KEY_MAX_BYTES: Final = 64
+_COMPARED_PARTITIONS: Final = 16
+"""The size of the random sample from which the next partition of a large topic is chosen."""
 
 
-def murmur2(data: bytes) -> int:
-    """Return the unsigned 32-bit murmur2 hash of `data`, with Kafka's seed."""
-    length = len(data)
-    h = _SEED ^ length
-    whole = length & ~3
-    for (word,) in _words(data[:whole]):
-        k = word * _M & _MASK
-        h = (h * _M ^ (k ^ k >> 24) * _M) & _MASK
-    if whole < length:
-        h = (h ^ int.from_bytes(data[whole:], "little")) * _M & _MASK
-    h = (h ^ h >> 13) * _M & _MASK
-    return h ^ h >> 15
+class StickyPartitioner:
+    """Spreads a topic's records without a key. They go into `batch` for as long as it has room.
 
-
-class KeyHashes(dict[bytes, int]):
-    """A cache of key hashes. `hashes[key] % partition_count` is the partition of a key.
-
-    Hashing is the most expensive step of `send` and keys tend to repeat, so the hashes of short
-    keys are cached in at most 11 MiB (ADR 27).
+    A slow broker's batches stay open longer and grow larger. If the partitions simply took turns,
+    that broker would get most of the records (ADR 69).
     """
 
-    def __missing__(self, key: bytes) -> int:
-        hashed = murmur2(key) & 0x7FFFFFFF
-        if len(key) <= _CACHED_KEY_MAX_BYTES:
-            if len(self) >= _CACHED_KEYS:
-                self.clear()
-            self[key] = hashed
-        return hashed
+    def __init__(self, queues: Mapping[int, PartitionQueue]) -> None:
+        self.batch: ProducerBatch | None = None
+        self._queues = queues
+        self._initial_bytes = 0
+        self._received_bytes: dict[int, int] = {}
+        self._floor_bytes = 0
+        """The least that any partition counts as having received. Without it, a new or recovered
+        partition would get all records until it had caught up.
+        """
 
+    def next_partition(self, random: Random, available: list[int]) -> int:
+        """Choose the partition with the fewest waiting batches, and then with the fewest bytes."""
+        if self.batch is not None:
+            added_bytes = self.batch.size_bytes - self._initial_bytes
+            self._received_bytes[self.batch.partition] = self._floor_bytes + added_bytes
+            self.batch = None
+        compared = random.sample(available, min(len(available), _COMPARED_PARTITIONS))
+        chosen = min(compared, key=self._load)
+        _, self._floor_bytes = self._load(chosen)
+        return chosen
 
-def other_partition(random: Random, available: list[int], current: int) -> int:
-    """Return a random available partition, different from `current` if possible."""
-    choice = available[int(random.random() * len(available))]
-    if choice == current and len(available) > 1:
-        choice = available[(available.index(choice) + 1) % len(available)]
-    return choice
+    def stick_to(self, batch: ProducerBatch) -> None:
+        self.batch, self._initial_bytes = batch, batch.size_bytes
+
+    def _load(self, partition: int) -> tuple[int, int]:
+        queue = self._queues.get(partition)
+        waiting = 0 if queue is None else len(queue.unsent) + len(queue.retries)
+        return waiting, max(self._received_bytes.get(partition, 0), self._floor_bytes)
 
 
 def available_partitions(topic: TopicInfo) -> list[int]:

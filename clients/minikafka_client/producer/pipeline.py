@@ -13,6 +13,7 @@ from minikafka.records.builder import NO_HEADERS, encode_headers, encode_payload
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.cluster import Cluster, TopicInfo
 from minikafka_client.cluster.lifetime import check_loop
+from minikafka_client.cluster.metadata import TopicChange
 from minikafka_client.errors import BufferFull, ClientError, Closed, ConfigError, Timeout
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.group_coordinator import OffsetAndEpoch
@@ -73,6 +74,23 @@ class Pipeline:
     def _on_metadata(self, topic: TopicInfo) -> None:
         self.accumulator.update(topic)
 
+    def _on_change(self, change: TopicChange) -> None:
+        # Container images have a fixed cluster id, so only topic ids reveal their replacement.
+        if change.recreated:
+            self._on_replaced(change.name)
+        elif change.deleted and isinstance(self._admission, Idempotence):
+            self._admission.note_replaced(())
+        self._on_metadata(change.info)
+
+    def _on_replaced(self, name: str | None = None) -> None:
+        """Handle the replacement of a topic, or by default of the whole cluster.
+
+        Transactions need nothing, because a coordinator commits only for an id that it has issued.
+        """
+        if isinstance(self._admission, Idempotence):
+            topics = [t for t in self.accumulator.topics.values() if name in (None, t.name)]
+            self._admission.note_replaced(q for topic in topics for q in topic.queues.values())
+
     def deadline(self, timeout_ms: float | None) -> float:
         """Return the event loop time that is `timeout_ms` from now.
 
@@ -87,16 +105,15 @@ class Pipeline:
         connections.
         """
         cluster = self.cluster
-        deadline = self.deadline(cluster.config.connect_timeout_ms)
         try:
             await cluster.start(cluster.config.connect_timeout_s)
-            await self._admission.start(deadline)
+            await self._admission.start(cluster.startup_deadline())
             if self._closed is not None:
                 raise Closed("the producer was closed while it was starting")
         except BaseException:
             await cluster.close()
             raise
-        cluster.watch(self.accumulator.topics_in_use, lambda change: self._on_metadata(change.info))
+        cluster.watch(self.accumulator.topics_in_use, self._on_change, self._on_replaced)
         self.is_open = True
 
     async def close(self, deadline: float) -> None:
@@ -146,6 +163,7 @@ class Pipeline:
         """
         if not self.is_open:
             raise Closed("the producer is closed")
+        check_loop(self.loop)
         if self._transactions is not None:
             self._transactions.check_open()
 
@@ -164,6 +182,8 @@ class Pipeline:
         """
         if not self.is_open or self._transactions is not None:
             self.check_accepting()
+        elif asyncio._get_running_loop() is not self.loop:
+            check_loop(self.loop)
         encoded_headers = encode_headers(check_headers(headers)) if headers else NO_HEADERS
         if partition is not None and (type(partition) is not int or partition < 0):
             partition = check_partition(partition)

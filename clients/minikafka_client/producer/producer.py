@@ -57,7 +57,7 @@ class Producer(Generic[K, V]):
         buffer_bytes: The limit on the size of all unacknowledged records, 32 MiB by default. `send`
             raises BufferFull when it is reached.
         max_request_bytes: The size limit of a Produce request. A record that does not fit fails
-            with `MESSAGE_TOO_LARGE`. By default a request holds up to 8 MiB, or one larger batch.
+            with `MESSAGE_TOO_LARGE`. By default a request holds up to 1 MiB, or one larger batch.
         compression: `"gzip"`, `"snappy"`, `"lz4"` or `"zstd"`. By default batches are not
             compressed. Codecs other than gzip may need an optional package.
         max_in_flight: The maximum number of unanswered Produce requests per broker. Without

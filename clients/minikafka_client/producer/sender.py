@@ -1,20 +1,20 @@
 """Sends batches to the leaders of their partitions.
 
 There is no sender task. Instead, `drain` runs after each event loop iteration in which records
-arrived, after each response, and when a linger time or a backoff ends. Tasks are used only to
-connect and to fetch metadata.
+arrived, after each response, and when a linger time or a backoff ends. Only `Leaders` uses
+tasks, to connect and to fetch metadata.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, TypeAlias
 
 from minikafka.channel.channel import Channel
-from minikafka.channel.errors import ChannelError, ConnectionLost, UnsupportedApi
+from minikafka.channel.errors import ChannelError, ConnectionLost, RequestTimedOut, UnsupportedApi
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.codec import decoder, encode_parts
 from minikafka.protocol.errors import ErrorCode
@@ -26,6 +26,7 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.protocol.types import Buffer
 from minikafka.records.batch import TRANSACTIONAL_BIT
+from minikafka.runtime.slices import slice_clock_ns
 from minikafka_client.cluster import Cluster, TopicInfo
 from minikafka_client.cluster.client_channel import ClientChannel
 from minikafka_client.errors import BrokerError, ClientError, NotConnected
@@ -33,13 +34,14 @@ from minikafka_client.producer.batch import ProducerBatch
 from minikafka_client.producer.config import ProducerConfig
 from minikafka_client.producer.idempotence import Admission
 from minikafka_client.producer.incomplete_batches import IncompleteBatches
+from minikafka_client.producer.leaders import Leaders
 from minikafka_client.producer.partition_queue import PartitionQueue
 from minikafka_client.producer.response_handler import ResponseHandler
 
 _Batches: TypeAlias = dict[tuple[str, int], tuple[PartitionQueue, ProducerBatch]]
 """The batches of one Produce request, each with its partition's queue, by (topic, partition)."""
 
-_REQUEST_MAX_BYTES: Final = 8 << 20
+_REQUEST_MAX_BYTES: Final = 1 << 20
 """The size limit of a Produce request if `max_request_bytes` is not set. A request with a single
 batch may exceed the limit.
 """
@@ -59,6 +61,10 @@ the client closes the connection.
 """
 _UNCONFIRMED_MAX_BYTES: Final = 1 << 20
 _TIMER_SLACK_S: Final = 0.001
+_COMPRESSION_SLICE_NS: Final = 10_000_000
+"""The time spent on compression after which the sender lets the application's tasks run."""
+_SLOW_UPLOAD_BYTES: Final = 32 * 1024
+"""The size from which a request may have timed out just because the link is slow."""
 
 
 class Sender:
@@ -83,8 +89,8 @@ class Sender:
         self._config = config
         self._incomplete = incomplete
         self._admission = admission
-        self._on_metadata = on_metadata
-        self._responses = ResponseHandler(cluster, incomplete, self._refresh_soon)
+        self._leaders = Leaders(cluster, incomplete, self.queues, self.drain, on_metadata)
+        self._responses = ResponseHandler(cluster, incomplete, self._leaders.refresh_soon)
         self._attributes = config.codec | (TRANSACTIONAL_BIT if config.transactional_id else 0)
         self._loop = asyncio.get_running_loop()
         self._timeout_s = cluster.config.request_timeout_s
@@ -97,9 +103,8 @@ class Sender:
         self._flush_count = 0
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due = 0.0
-        self._connecting: set[int] = set()
-        self._stale_topics: dict[str, None] = {}
-        self._refresh: asyncio.Task[None] | None = None
+        self._compression_ns = 0
+        self._longer_timeouts_s: dict[int, float] = {}
 
     # --- when to send
 
@@ -137,6 +142,8 @@ class Sender:
         requests: dict[int, _Batches] = {}
         sizes: dict[int, int] = {}
         for queue in list(self.queues):
+            if self._compression_ns >= _COMPRESSION_SLICE_NS:
+                break
             batch = queue.peek()
             if batch is None:
                 del self.queues[queue]
@@ -149,13 +156,28 @@ class Sender:
             if is_full or not self._is_ready(queue, batch, leader):
                 continue
             queue.take(leader)
-            batch.encoded = batch.encoded or batch.encode(self._attributes, queue.producer)
+            batch.encoded = batch.encoded or self._encode(queue, batch)
             sizes[leader] = size + len(batch.encoded)
             requests.setdefault(leader, {})[queue.topic, queue.partition] = (queue, batch)
             del self.queues[queue]
             if queue.unsent or queue.retries:
                 self.queues[queue] = None
         return requests
+
+    def _encode(self, queue: PartitionQueue, batch: ProducerBatch) -> bytes:
+        if not self._config.codec:
+            return batch.encode(self._attributes, queue.producer)
+        began_ns = slice_clock_ns()
+        encoded = batch.encode(self._attributes, queue.producer)
+        self._compression_ns += abs(slice_clock_ns() - began_ns)
+        if self._compression_ns >= _COMPRESSION_SLICE_NS:
+            # Unlike `call_soon`, a timer lets other tasks take several steps in the meantime.
+            self._loop.call_later(_TIMER_SLACK_S, self._resume_compression)
+        return encoded
+
+    def _resume_compression(self) -> None:
+        self._compression_ns = 0
+        self.drain()
 
     def _is_ready(self, queue: PartitionQueue, batch: ProducerBatch, leader: int) -> bool:
         """Return whether a partition's next batch can be sent to its leader now.
@@ -174,9 +196,9 @@ class Sender:
         if due and due > self._loop.time():
             self._drain_at(due)
         elif leader < 0:
-            self._refresh_soon(queue.topic)
-        elif (channel := self._cluster.connected(leader)) is None:
-            self._connect(leader)
+            self._leaders.refresh_soon(queue.topic)
+        elif (channel := self._leaders.channel(leader)) is None:
+            return False
         elif channel.throttle.until and channel.throttle.until > self._loop.time():
             self._drain_at(channel.throttle.until)
         else:
@@ -212,10 +234,12 @@ class Sender:
         if limit is not None and self._header_bytes + sum(map(len, body)) > limit:
             self._send_separately(leader, batches)
             return
+        self._cluster.note_activity()
         if self._config.acks:
             self._in_flight[leader] += 1
             deliver = partial(self._on_response, channel, leader, version, batches)
-            channel.submit(ApiKey.PRODUCE, version, body, self._timeout_s, deliver)
+            timeout_s = self._longer_timeouts_s.get(leader, self._timeout_s)
+            channel.submit(ApiKey.PRODUCE, version, body, timeout_s, deliver)
             return
         channel.submit(ApiKey.PRODUCE, version, body, self._timeout_s, None)
         for queue, batch in batches.values():
@@ -276,8 +300,23 @@ class Sender:
                             self.queues[queue] = None
         self._in_flight[leader] -= 1
         if batches:
+            if isinstance(failure, RequestTimedOut):
+                self._allow_more_time(leader, batches)
             self._unanswered(batches, _no_response(batches, failure))
+        elif not self._incomplete.size_bytes:
+            self._longer_timeouts_s.clear()
         self.drain()
+
+    def _allow_more_time(self, leader: int, batches: _Batches) -> None:
+        """Raise a broker's timeout after a large request timed out, until the backlog is gone.
+
+        A proxy or tunnel that buffers a request hides its progress, so every retry with the same
+        timeout could fail in the same way.
+        """
+        if _size_bytes(batches) >= _SLOW_UPLOAD_BYTES:
+            doubled_s = 2 * self._longer_timeouts_s.get(leader, self._timeout_s)
+            limit_s = max(self._timeout_s, self._config.delivery_timeout_ms / 2000)
+            self._longer_timeouts_s[leader] = min(doubled_s, limit_s)
 
     def _unanswered(self, batches: _Batches, error: ClientError) -> None:
         for queue, batch in batches.values():
@@ -313,61 +352,14 @@ class Sender:
             if (channel := self._cluster.connected(leader)) is not None:
                 await self._confirm(leader, channel).wait()
 
-    # --- finding leaders
 
-    def _connect(self, leader: int) -> None:
-        if leader not in self._connecting:
-            self._connecting.add(leader)
-            self._cluster.open_soon(leader).add_done_callback(partial(self._on_connect, leader))
-
-    def _on_connect(self, leader: int, attempt: asyncio.Task[ClientChannel]) -> None:
-        self._connecting.remove(leader)
-        if attempt.cancelled() or self._cluster.closed:
-            return
-        error = attempt.exception()
-        waiting = [q for q in self.queues if self._cluster.leader(q.topic, q.partition) == leader]
-        # The queues may have moved to another leader during the attempt.
-        if error is None or not waiting:
-            self.drain()
-            return
-        for queue in waiting:
-            self._refresh_soon(queue.topic)
-        self._fail_if_permanent(waiting, error)
-
-    def _refresh_soon(self, topic: str) -> None:
-        self._stale_topics[topic] = None
-        if self._refresh is None and not self._cluster.closed:
-            self._refresh = self._cluster.scope.spawn(self._refresh_stale_topics(), "find leaders")
-
-    async def _refresh_stale_topics(self) -> None:
-        """Refresh metadata with backoff for as long as some batches have no reachable leader."""
-        backoff = self._cluster.backoff()
-        while self._stale_topics:
-            await asyncio.sleep(backoff.next_delay_s())
-            stale, self._stale_topics = self._stale_topics, {}
-            try:
-                await self._cluster.refresh(stale, self._timeout_s)
-            except ClientError as error:
-                self._fail_if_permanent([q for q in self.queues if q.topic in stale], error)
-            else:
-                for info in filter(None, map(self._cluster.topics.get, stale)):
-                    self._on_metadata(info)
-                    if info.error_code:
-                        waiting = [queue for queue in self.queues if queue.topic == info.name]
-                        self._fail_if_permanent(waiting, BrokerError(info.error_code, info.name))
-            self.drain()
-        self._refresh = None
-
-    def _fail_if_permanent(self, queues: Iterable[PartitionQueue], error: BaseException) -> None:
-        if isinstance(error, ClientError) and not error.retriable:
-            for queue in queues:
-                for batch in (*queue.retries, *queue.unsent):
-                    self._incomplete.complete(batch, error)
+def _size_bytes(batches: _Batches) -> int:
+    return sum(len(batch.encoded) for _, batch in batches.values())
 
 
 def _no_response(batches: _Batches, failure: ChannelError | None) -> NotConnected:
     text = str(failure or "the partition is missing from the Produce response")
-    size = sum(len(batch.encoded) for _, batch in batches.values())
+    size = _size_bytes(batches)
     if isinstance(failure, ConnectionLost) and size >= _LARGE_REQUEST_BYTES:
         text += f" (if the broker rejects requests of {size} bytes, set max_request_bytes)"
     return NotConnected(text)

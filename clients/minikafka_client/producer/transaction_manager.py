@@ -22,6 +22,7 @@ from weakref import WeakKeyDictionary
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.lifetime import spawn_essential
 from minikafka_client.errors import (
     BrokerError,
     ClientError,
@@ -317,8 +318,15 @@ class TransactionManager:
             return True
         if transaction.adding is None:
             adding = self._add_partitions(transaction, wake)
-            transaction.adding = self._cluster.scope.spawn(adding, "add partitions")
+            on_cancelled = partial(self._adding_cancelled, transaction)
+            transaction.adding = spawn_essential(
+                self._cluster.scope, on_cancelled, adding, "add partitions"
+            )
         return False
+
+    def _adding_cancelled(self, transaction: _Transaction, name: str) -> None:
+        if transaction.state in (_State.OPEN, _State.FLUSHING):
+            self.fail(ClientError(f"the producer's task '{name}' was cancelled"))
 
     async def _add_partitions(self, transaction: _Transaction, wake: Callable[[], None]) -> None:
         async def attempt(deadline: float) -> None:
@@ -354,7 +362,7 @@ class TransactionManager:
             self._start_abort(transaction, transaction.failure)
         else:
             transaction.state = _State.COMMITTING
-            self._cluster.scope.spawn(self._end(transaction), "commit")
+            self._end_soon(transaction, "commit")
 
     def _start_abort(self, transaction: _Transaction, cause: ClientError) -> None:
         if transaction.state in (_State.OPEN, _State.FLUSHING):
@@ -362,7 +370,15 @@ class TransactionManager:
             outstanding = self._incomplete.size_bytes or transaction.offsets_in_flight
             transaction.clean = transaction.failure is None and not outstanding
             self.fail(cause)
-            self._cluster.scope.spawn(self._end(transaction), "abort")
+            self._end_soon(transaction, "abort")
+
+    def _end_soon(self, transaction: _Transaction, name: str) -> None:
+        def on_cancelled(name: str) -> None:
+            text = f"the producer's task '{name}' was cancelled: close this producer"
+            self._fatal = self._fatal or ClientError(text)
+            transaction.ended.set()
+
+        spawn_essential(self._cluster.scope, on_cancelled, self._end(transaction), name)
 
     async def _end(self, transaction: _Transaction) -> None:
         if transaction.adding is not None:

@@ -4,6 +4,7 @@ import errno
 import mmap
 import os
 import signal
+import socket
 import sys
 from collections.abc import Callable
 from contextlib import suppress
@@ -13,6 +14,7 @@ assert sys.platform != "win32", "this module is not for Windows"
 
 import fcntl
 import resource
+import termios
 
 # -- files --------------------------------------------------------------------------------------
 
@@ -250,3 +252,18 @@ def parent_exit_check() -> Callable[[], bool]:
     """Return a function that reports whether the current parent of this process has exited."""
     parent = os.getppid()
     return lambda: os.getppid() != parent
+
+
+# -- sockets ------------------------------------------------------------------------------------
+
+_SO_NWRITE: Final = 0x1024
+"""macOS's value, which the module `socket` lacks."""
+
+
+def unacknowledged_bytes(sock: socket.socket) -> int:
+    """Return how many bytes are in the kernel's send buffer of a TCP socket, or 0 if unknown."""
+    with suppress(OSError, ValueError):
+        if sys.platform == "darwin":
+            return sock.getsockopt(socket.SOL_SOCKET, _SO_NWRITE)
+        return int.from_bytes(fcntl.ioctl(sock.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+    return 0

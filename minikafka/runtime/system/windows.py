@@ -8,6 +8,7 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -279,3 +280,11 @@ def _runs_any(process: int, programs: Sequence[str]) -> bool:
             if os.path.samefile(image.value, program):
                 return True
     return False
+
+
+# -- sockets ------------------------------------------------------------------------------------
+
+
+def unacknowledged_bytes(sock: socket.socket) -> int:
+    """Return 0, because Python cannot query a socket's send buffer on Windows."""
+    return 0

@@ -3,9 +3,9 @@
 from random import Random
 
 import pytest
-from aiokafka.partitioner import DefaultPartitioner  # type: ignore[import-untyped]  # it has none
+from aiokafka import partitioner  # type: ignore[import-untyped]  # it has none
 
-from minikafka_client.producer.partitioner import KeyHashes, murmur2, other_partition
+from minikafka_client.producer.key_hashes import KeyHashes, murmur2
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ def test_murmur2_matches_the_java_client(key: bytes, signed: int) -> None:
 def test_cached_and_uncached_keys_get_aiokafkas_partition() -> None:
     random, hashes, partitions = Random(0), KeyHashes(), list(range(12))
     keys = [random.randbytes(length) for length in range(140) for _ in range(5)]
-    expected = [DefaultPartitioner()(key, partitions, partitions) for key in keys]
+    expected = [partitioner.DefaultPartitioner()(key, partitions, partitions) for key in keys]
     assert [hashes[key] % 12 for key in keys * 2] == expected * 2
 
 
@@ -38,7 +38,10 @@ def test_hash_cache_is_bounded_and_skips_long_keys() -> None:
     assert max(map(len, hashes)) == 5
 
 
-def test_other_partition_differs_from_the_current_one_if_possible() -> None:
-    random = Random(1)
-    assert all(other_partition(random, [0, 1, 2], 1) != 1 for _ in range(50))
-    assert other_partition(random, [4], 4) == 4
+def test_keys_that_are_hashed_together_or_are_long_get_aiokafkas_hash() -> None:
+    random, hashes = Random(1), KeyHashes()
+    lengths = [*range(70)] * 8 + [36] * 600 + [*range(1020, 1032)]
+    keys = [*map(random.randbytes, lengths), *(b"\xff" * length for length in lengths)]
+    hashes.preload([None, *keys])
+    assert len(hashes) > 1000
+    assert [hashes[key] for key in keys] == [partitioner.murmur2(key) & 0x7FFFFFFF for key in keys]
