@@ -273,17 +273,12 @@ class Channel(FrameReceiver):
         self._timer = None
         if not self._in_flight:
             return
-        deadline, api_key = self._next_timeout()
-        if deadline <= self._loop.time() + _TIMER_SLACK_S:
-            name = ApiKey(api_key).name
+        earliest = min(self._in_flight, key=lambda request: request.deadline)
+        if earliest.deadline <= self._loop.time() + _TIMER_SLACK_S:
+            name = ApiKey(earliest.api_key).name
             self._end(RequestTimedOut(f"{_host_port(self.address)}: no answer to {name} in time"))
         else:
-            self._set_timer(deadline)
-
-    def _next_timeout(self) -> tuple[float, int]:
-        """Return the time at which a request in flight next times out, and that request's API."""
-        earliest = min(self._in_flight, key=lambda request: request.deadline)
-        return earliest.deadline, earliest.api_key
+            self._set_timer(earliest.deadline)
 
     def _end(self, reason: ChannelError) -> None:
         if self.closed is not None:

@@ -242,16 +242,20 @@ class ClientChannel(SaslChannel):
             self._long_poll_ended_at = now
         Channel.frame_received(self, frame)
         # The next request may have a shorter timeout than the one for which the timer was set.
-        if self._in_flight and self._timer and self._timer.when() > (due := self._oldest_due()):
-            self._set_timer(due)
+        if self._in_flight and self._timer is not None:
+            due = self.progress.postponed(self._in_flight[0].deadline, self._in_flight[0].sent_at)
+            if due < self._timer.when():
+                self._set_timer(due)
 
-    def _oldest_due(self) -> float:
-        oldest = self._in_flight[0]
-        return oldest.deadline + max(0, self.progress.at - oldest.sent_at)
-
-    def _next_timeout(self) -> tuple[float, int]:
-        self.progress.sample(self._transport, self._loop.time())
-        return self._oldest_due(), self._in_flight[0].api_key
+    def _fail_if_overdue(self) -> None:
+        if self._in_flight:
+            now, oldest = self._loop.time(), self._in_flight[0]
+            self.progress.sample(self._transport, now)
+            due = self.progress.postponed(oldest.deadline, oldest.sent_at)
+            if due > now + _TIMER_SLACK_S:
+                self._set_timer(due)
+                return
+        super()._fail_if_overdue()
 
     def _check_stall(self) -> None:
         self._stall_timer = None

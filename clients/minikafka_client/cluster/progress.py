@@ -16,6 +16,10 @@ class Progress:
         self.at = 0.0
         self._unsent_bytes = 0
 
+    def postponed(self, deadline: float, sent_at: float) -> float:
+        """Return a request's deadline as if its timeout had started at the latest progress."""
+        return deadline + max(0, self.at - sent_at)
+
     def sample(self, transport: asyncio.Transport, now: float) -> None:
         """Note progress if fewer bytes are waiting to be sent than at the previous call."""
         if transport.is_closing():
