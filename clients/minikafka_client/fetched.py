@@ -6,19 +6,25 @@ values, and `records()` decodes all fields. bench/sdk/consume.py measures both.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Iterator
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from minikafka.records.batch import HEADER_BYTES, BatchHeader
 from minikafka.records.compression import decompress
-from minikafka.records.errors import CorruptRecordError, MissingExtraError
-from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, Headers, decode_records_as
+from minikafka.records.errors import CorruptRecordError, DecompressionLimitError, MissingExtraError
+from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, Headers, decode_body_as
 from minikafka_client.errors import ClientError, ConfigError, CorruptData
 from minikafka_client.options.renamed import accepts_old_keyword
 from minikafka_client.serialization.records import K, V
 from minikafka_client.value_decoder import decode_values
 
 T = TypeVar("T")
+
+_SMALL_BYTES: Final = 8 << 20
+_SMALL_COUNT: Final = 100_000
+_RECORD_OVERHEAD_BYTES: Final = 250
+"""The approximate memory that a decoded record needs in addition to its contents."""
 
 
 class TopicPartition(NamedTuple):
@@ -66,6 +72,13 @@ class ConsumerRecord(NamedTuple, Generic[K, V]):
     key: K | None
     value: V | None
     headers: Headers
+
+
+class DecodedBatch(NamedTuple):
+    """The records of a batch, and the average memory that one of them occupies."""
+
+    records: list[ConsumerRecord[Any, Any]]
+    record_bytes: int
 
 
 class FetchedBatch(Generic[K, V]):
@@ -194,9 +207,14 @@ class FetchedBatch(Generic[K, V]):
         """
         if self._records is not None:
             return iter(self._records)
+        return iter(self._decode(DECOMPRESSED_LIMIT_BYTES).records)
+
+    def _decode(self, limit_bytes: int) -> DecodedBatch:
+        header = self._header
         try:
-            records: list[ConsumerRecord[Any, Any]] = decode_records_as(
-                ConsumerRecord, (self.topic, self.partition), self._data
+            body = decompress(header.codec, self._data[HEADER_BYTES:], limit_bytes)
+            records: list[ConsumerRecord[Any, Any]] = decode_body_as(
+                ConsumerRecord, (self.topic, self.partition), body, header
             )
         except (CorruptRecordError, MissingExtraError) as error:
             raise self._unreadable(error) from error
@@ -204,7 +222,9 @@ class FetchedBatch(Generic[K, V]):
             records = [
                 each for each in records if self.first_offset <= each.offset < self.next_offset
             ]
-        return iter(records)
+        return DecodedBatch(
+            records, _RECORD_OVERHEAD_BYTES + len(body) // (header.record_count or 1)
+        )
 
     def _is_whole(self) -> bool:
         return self.next_offset - self.first_offset > self._header.last_offset_delta
@@ -215,3 +235,25 @@ class FetchedBatch(Generic[K, V]):
 
     def __repr__(self) -> str:
         return f"<batch {self.topic}-{self.partition} from {self.first_offset}>"
+
+
+def decode_if_small(batch: FetchedBatch) -> DecodedBatch | None:
+    """Decode a batch, or return None if it is so large that this would block the event loop."""
+    if batch._header.record_count > _SMALL_COUNT:
+        return None
+    try:
+        return batch._decode(_SMALL_BYTES)
+    except CorruptData as error:
+        if isinstance(error.__cause__, DecompressionLimitError):
+            return None
+        raise
+
+
+async def decode_in_thread(batch: FetchedBatch) -> DecodedBatch:
+    return await asyncio.to_thread(batch._decode, DECOMPRESSED_LIMIT_BYTES)
+
+
+def detach(batch: FetchedBatch) -> None:
+    """Copy a batch's bytes, so that it no longer keeps its whole Fetch response in memory."""
+    if memoryview(batch._data.obj).nbytes > batch.size_bytes:
+        batch._data = memoryview(bytes(batch._data))

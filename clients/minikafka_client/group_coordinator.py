@@ -155,7 +155,7 @@ class GroupCoordinator(Coordinator):
                 partitions, deadline, stable=require_stable
             )
             raise_worst(failures.values())
-            return offsets
+            return {partition: each.offset for partition, each in offsets.items()}
 
         return await self._cluster.retry(attempt, deadline)
 
@@ -204,7 +204,7 @@ class GroupCoordinator(Coordinator):
 
     async def fetch_offsets(
         self, partitions: list[TopicPartition] | None, deadline: float, *, stable: bool = True
-    ) -> tuple[dict[TopicPartition, int], Failures]:
+    ) -> tuple[dict[TopicPartition, OffsetAndEpoch], Failures]:
         """Send one OffsetFetch request and return the committed offsets and the errors by
         partition.
 
@@ -223,7 +223,9 @@ class GroupCoordinator(Coordinator):
                 if each.error_code:
                     failures[topic_partition] = self._failure(each.error_code, topic_partition)
                 elif each.committed_offset >= 0:
-                    offsets[topic_partition] = each.committed_offset
+                    offsets[topic_partition] = OffsetAndEpoch(
+                        each.committed_offset, each.committed_leader_epoch
+                    )
                     self._cluster.note_leader_epoch(*topic_partition, each.committed_leader_epoch)
         return offsets, failures
 

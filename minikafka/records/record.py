@@ -67,20 +67,6 @@ def decode_records(
     (`DecompressionLimitError` for `limit_bytes`). Raises `MissingExtraError` if the codec's package
     is not installed.
     """
-    return decode_records_as(Record, (), batch, limit_bytes, limit_count)
-
-
-def decode_records_as(
-    kind: type[R],
-    prefix: tuple[object, ...],
-    batch: Buffer,
-    limit_bytes: int = DECOMPRESSED_LIMIT_BYTES,
-    limit_count: int | None = None,
-) -> list[R]:
-    """Decode a batch like `decode_records`, but return named tuples of type `kind`.
-
-    Each tuple contains the values in `prefix`, followed by the fields of `Record`.
-    """
     if len(batch) < HEADER_BYTES:
         raise CorruptRecordError("the batch is shorter than a batch header")
     header = read_header(batch)
@@ -89,6 +75,20 @@ def decode_records_as(
     body = memoryview(batch)[HEADER_BYTES:]
     codec = header.attributes & CODEC_MASK
     data = bytes(body) if codec == Codec.NONE else decompress(codec, body, limit_bytes)
+    return decode_body_as(Record, (), data, header, limit_count)
+
+
+def decode_body_as(
+    kind: type[R],
+    prefix: tuple[object, ...],
+    data: bytes,
+    header: BatchHeader,
+    limit_count: int | None = None,
+) -> list[R]:
+    """Decode the decompressed body of a batch into named tuples of type `kind`.
+
+    Each tuple contains the values in `prefix`, followed by the fields of `Record`.
+    """
     if header.record_count < 0:
         raise CorruptRecordError("malformed record: negative number of records")
     try:

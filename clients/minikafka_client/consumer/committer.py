@@ -27,6 +27,7 @@ logger = logging.getLogger(__name__)
 _TOPIC_IS_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 _REBALANCING: Final = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.STALE_MEMBER_EPOCH)
 _NO_MEMBER: Final = (ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID)
+_COMMITS_PER_RENEWAL: Final = 4
 _UNKNOWN_TOPIC_ATTEMPTS: Final = 3
 """The number of attempts to commit an offset of a topic that the group coordinator does not know.
 The coordinator may learn of a new topic slightly later than the leaders of its partitions do.
@@ -198,9 +199,37 @@ class OffsetCommitter:
 
     async def run(self) -> None:
         """Commit the consumer's offsets periodically for as long as auto commit is on."""
+        count = 0
         while self._interval_ms is not None:
             await asyncio.sleep(self._interval_ms / 1000)
             await self.auto_commit(self._cluster.deadline(self._cluster.config.request_timeout_s))
+            count += 1
+            if count % _COMMITS_PER_RENEWAL == 0 and not self._is_member:
+                try:
+                    await self._renew(
+                        self._cluster.deadline(self._cluster.config.request_timeout_s)
+                    )
+                except ClientError as error:
+                    logger.info("the committed offsets could not be renewed: %s", error)
+
+    async def _renew(self, deadline: float) -> None:
+        """Commit unchanged offsets again, because they expire in a group without members (KIP-211).
+
+        An offset that another client has changed in the meantime is left alone.
+        """
+        assigned, leases = self._subscriptions.assigned, self._subscriptions.leases
+        if not (known := [each for each, state in assigned.items() if state.committed >= 0]):
+            return
+        stored, failures = await self.coordinator.fetch_offsets(known, deadline)
+        pending = {
+            each: PendingOffset.of(state.committed, state)
+            for each in known
+            if each not in failures and (state := assigned.get(each)) is not None
+            if 0 <= state.committed == leases.finished_offset(state)
+            if each not in stored or stored[each].offset == state.committed
+        }
+        if self._interval_ms is not None and not self._commit_lock.locked():
+            await self.commit(pending, deadline)
 
     async def auto_commit(self, deadline: float) -> None:
         """Commit the offsets of the processed records if auto commit is on.

@@ -33,7 +33,7 @@ def buffer_records(
     aborted = None
     if read_committed and data.aborted_transactions:
         aborted = AbortedTransactions(data.aborted_transactions)
-    count = 0
+    count, state.shares_response = 0, True
     try:
         for at, header in walk(view):
             raw = view[at : at + header.size_bytes]
@@ -46,7 +46,7 @@ def buffer_records(
             first, end = state.fetch_offset, header.next_offset
             if end <= first:
                 continue
-            state.fetch_offset, state.fetched_epoch = end, header.partition_leader_epoch
+            state.advance(end, header.partition_leader_epoch)
             if not hidden and header.record_count:  # Compaction can leave empty batches.
                 batch: FetchedBatch = FetchedBatch(state.topic_partition, raw, header, first, end)
                 state.batches.append(batch)

@@ -22,6 +22,7 @@ from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.consumer.runtime import ConsumerRuntime
 from minikafka_client.consumer.settings import (
     ISOLATION_LEVELS,
+    MAX_BUFFERED_BYTES,
     RESETS,
     STARTS,
     ConsumerSettings,
@@ -77,6 +78,8 @@ class Consumer(Generic[K, V]):
         fetch_max_bytes: The size limit of one Fetch response, 50 MiB by default.
         partition_max_bytes: The size limit for one partition in a Fetch response, 1 MiB by default.
             Up to 1.5 times this amount is buffered per partition.
+        max_buffered_bytes: The limit on prefetched data for all partitions together, 64 MiB by
+            default. It applies separately to paused partitions and to decoded records.
         check_crcs: Whether to verify the checksum of each batch.
         client_rack: The consumer's rack. If the brokers are configured for it, the consumer reads
             from a replica in this rack (KIP-392).
@@ -127,6 +130,7 @@ class Consumer(Generic[K, V]):
         fetch_min_bytes: int = 1,
         fetch_max_bytes: int = 50 << 20,
         partition_max_bytes: int = 1 << 20,
+        max_buffered_bytes: int = MAX_BUFFERED_BYTES,
         check_crcs: bool = True,
         client_rack: str | None = None,
         group: str | None = None,
@@ -154,6 +158,7 @@ class Consumer(Generic[K, V]):
                 min_bytes=fetch_min_bytes,
                 max_bytes=fetch_max_bytes,
                 partition_max_bytes=partition_max_bytes,
+                max_buffered_bytes=max_buffered_bytes,
                 isolation_level=one_of("isolation_level", isolation_level, ISOLATION_LEVELS),
                 check_crcs=is_enabled(check_crcs),
                 reset_to=one_of("on_out_of_range", on_out_of_range or start, RESETS),
@@ -245,7 +250,8 @@ class Consumer(Generic[K, V]):
 
         Args:
             timeout_ms: End the iteration when no record has arrived for this long. By default it
-                waits indefinitely.
+                waits indefinitely. The time that a new consumer needs to join its group does not
+                count, up to `api_timeout_ms`.
 
         Returns:
             An async iterator of records.

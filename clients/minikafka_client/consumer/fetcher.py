@@ -1,8 +1,8 @@
 """Keeps one Fetch request in flight to each broker, and fills the partitions' buffers.
 
-A partition is fetched again when less than half of `partition_max_bytes` is buffered, so a consumer
-that stops reading buffers at most 1.5 times that amount. A failing partition backs off without
-delaying the others.
+A partition is fetched again when less than half of `partition_max_bytes` is buffered. The brokers
+have equal shares of `max_buffered_bytes`, so a slow broker cannot use up the space of the others. A
+failing partition backs off without delaying the others.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from minikafka_client.consumer.completed_fetch import buffer_records
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.nearest import NO_NODE, NearestReplicas
 from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
+from minikafka_client.consumer.paused import PausedPartitions
 from minikafka_client.consumer.settings import READ_COMMITTED, FetchSettings
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import BrokerError, ClientError, OffsetOutOfRange
@@ -57,6 +58,7 @@ class _RequestedPartition(NamedTuple):
     state: PartitionState
     version: int
     offset: int
+    leader_epoch: int
 
     @property
     def is_current(self) -> bool:
@@ -79,6 +81,7 @@ class Fetcher:
         self._errors = errors
         self._now = asyncio.get_running_loop().time
         self._nearest = NearestReplicas(cluster.config.metadata_max_age_ms / 1000, self._now)
+        self._paused = PausedPartitions(settings)
         self._in_flight: set[int] = set()
         self._answered_at: dict[int, float] = {}
         self._fetches = cluster.metrics.counter("fetch-total")
@@ -91,10 +94,14 @@ class Fetcher:
         """
         while True:
             now = self._now()
+            self._paused.review(self._subscriptions.assigned.values(), now)
             by_node, wake_at = self._fetchable(now)
             for node_id, states in by_node.items():
                 if node_id not in self._in_flight:
-                    wake_at = min(wake_at, self._start_fetch(scope, node_id, states, now))
+                    space_bytes = self._space_bytes(states, len(by_node))
+                    if space_bytes:
+                        due_at = self._start_fetch(scope, node_id, states, space_bytes, now)
+                        wake_at = min(wake_at, due_at)
             await self._subscriptions.fetch_due.wait(max(wake_at - now, 0.001))
 
     def _fetchable(self, now: float) -> tuple[dict[int, list[PartitionState]], float]:
@@ -106,21 +113,38 @@ class Fetcher:
         by_node: dict[int, list[PartitionState]] = {}
         wake_at = now + _RECHECK_INTERVAL_S
         for state in self._subscriptions.assigned.values():
+            state.awaits_space = False
             if state.paused or state.held or state.error or state.fetch_offset < 0:
                 continue
             if state.retry_at <= now:
                 leader = self._cluster.leader(*state.topic_partition)
                 if leader >= 0:
                     nearest = self._nearest.of(state.topic_partition)
-                    node_id = nearest if nearest in self._cluster.nodes else leader
+                    is_usable = nearest in self._cluster.nodes and not self._is_unvalidated(state)
+                    node_id = nearest if is_usable else leader
                     by_node.setdefault(node_id, []).append(state)
                     continue
                 self._back_off(state, "the partition has no leader")
             wake_at = min(wake_at, state.retry_at)
         return by_node, wake_at
 
+    def _is_unvalidated(self, state: PartitionState) -> bool:
+        """Return whether a new leader has yet to confirm the partition's position (KIP-320)."""
+        epoch = self._cluster.leader_epoch(*state.topic_partition)
+        return 0 <= state.fetched_epoch < epoch and state.validated_epoch != epoch
+
+    def _space_bytes(self, states: list[PartitionState], broker_count: int) -> int:
+        """Return how much one broker may send, or 0 until half of its share is free."""
+        share_bytes = max(1, self._settings.max_buffered_bytes // broker_count)
+        used_bytes = sum(state.buffered_bytes for state in states)
+        if 2 * used_bytes <= share_bytes:
+            return share_bytes - used_bytes
+        for state in states:
+            state.awaits_space = True
+        return 0
+
     def _start_fetch(
-        self, scope: Scope, node_id: int, states: list[PartitionState], now: float
+        self, scope: Scope, node_id: int, states: list[PartitionState], space_bytes: int, now: float
     ) -> float:
         """Send a Fetch request to one broker for those of its partitions whose buffers are running
         low.
@@ -144,17 +168,24 @@ class Fetcher:
             # The broker fills `max_bytes` in request order (KIP-74), so the least recently served
             # go first.
             wanted.sort(key=lambda state: state.served_by_fetch)
+            epoch_of = self._cluster.leader_epoch
             asked = [
-                _RequestedPartition(state, state.version, state.fetch_offset) for state in wanted
+                _RequestedPartition(
+                    state, state.version, state.fetch_offset, epoch_of(*state.topic_partition)
+                )
+                for state in wanted
             ]
-            request = self._request(node_id, wanted, wait_ms)
+            wait_ms = min(wait_ms, self._paused.max_wait_ms)
+            request = self._request(node_id, wanted, wait_ms, space_bytes)
             self._in_flight.add(node_id)
             for state in wanted:
                 state.response_due = now + wait_ms / 1000
             scope.spawn(self._fetch(node_id, request, asked), f"fetch from broker {node_id}")
         return now + _RECHECK_INTERVAL_S
 
-    def _request(self, node_id: int, states: list[PartitionState], wait_ms: int) -> FetchRequest:
+    def _request(
+        self, node_id: int, states: list[PartitionState], wait_ms: int, space_bytes: int
+    ) -> FetchRequest:
         cluster, settings = self._cluster, self._settings
         topics: dict[str, FetchTopic] = {}
         for state in states:
@@ -170,16 +201,19 @@ class Fetcher:
                 current_leader_epoch=epoch,
                 fetch_offset=state.fetch_offset,
                 last_fetched_epoch=state.fetched_epoch if validate else UNKNOWN,
-                partition_max_bytes=settings.partition_max_bytes,
+                partition_max_bytes=self._paused.partition_max_bytes,
             )
             topics[name].partitions.append(partition)
         return FetchRequest(
             max_wait_ms=wait_ms,
             min_bytes=settings.min_bytes,
-            max_bytes=settings.max_bytes,
+            max_bytes=min(settings.max_bytes, max(space_bytes, settings.min_bytes)),
             isolation_level=settings.isolation_level,
             topics=list(topics.values()),
-            rack_id=settings.rack,
+            # A leader that redirects the consumer to a follower does not validate the position.
+            rack_id=""
+            if settings.rack and any(map(self._is_unvalidated, states))
+            else settings.rack,
         )
 
     async def _fetch(
@@ -210,16 +244,16 @@ class Fetcher:
             self._in_flight.remove(node_id)
             self._answered_at[node_id] = self._now()
             self._subscriptions.fetch_due.set()
-        current: dict[tuple[str, int], PartitionState] = {
-            each.state.topic_partition: each.state for each in asked if each.is_current
+        current: dict[tuple[str, int], _RequestedPartition] = {
+            each.state.topic_partition: each for each in asked if each.is_current
         }
         for topic in response.responses:
             name = topic.topic or names.get(topic.topic_id, "")
             for data in topic.partitions:
-                if (state := current.get((name, data.partition_index))) is not None:
-                    self._receive(state, data)
+                if (requested := current.get((name, data.partition_index))) is not None:
+                    self._receive(requested.state, data, requested.leader_epoch)
 
-    def _receive(self, state: PartitionState, data: PartitionData) -> None:
+    def _receive(self, state: PartitionState, data: PartitionData, leader_epoch: int) -> None:
         if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             # A follower may only be lagging, so the leader is tried before the position is reset.
             if not self._nearest.forget(state.topic_partition):
@@ -235,15 +269,20 @@ class Fetcher:
                 state.error = BrokerError(code, _where(state))
             self._back_off(state, code.name)
         elif data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0:
-            offset = min(data.diverging_epoch.end_offset, state.fetch_offset)
-            self._handle_offset_not_in_log(
-                state, offset, "was truncated by an unclean leader election"
-            )
+            end_offset, epoch = data.diverging_epoch.end_offset, data.diverging_epoch.epoch
+            if end_offset >= state.fetch_offset == state.committed == state.position:
+                # As in Java, a committed offset is valid unless its epoch ends before it.
+                state.begin_at(state.fetch_offset)
+            else:
+                offset = min(end_offset, state.fetch_offset)
+                reason = "was truncated by an unclean leader election"
+                self._handle_offset_not_in_log(state, offset, reason, epoch)
         elif data.preferred_read_replica in self._cluster.nodes:
             self._nearest.advise(state.topic_partition, data.preferred_read_replica)
         elif data.preferred_read_replica != NO_NODE:
             self._back_off(state, "the partition's preferred read replica is not a known broker")
         else:
+            state.validated_epoch = leader_epoch
             self._buffer(state, data)
         if state.error is not None:
             self._subscriptions.enqueue(state)
@@ -263,7 +302,9 @@ class Fetcher:
             self._cluster.note_leader_epoch(*state.topic_partition, state.fetched_epoch)
             self._subscriptions.enqueue(state)
 
-    def _handle_offset_not_in_log(self, state: PartitionState, offset: int, reason: str) -> None:
+    def _handle_offset_not_in_log(
+        self, state: PartitionState, offset: int, reason: str, epoch: int = UNKNOWN
+    ) -> None:
         """Handle a partition whose fetch offset is out of range or was truncated from the log.
 
         If records are still buffered, only back off, so that they are delivered first. Otherwise,
@@ -284,6 +325,7 @@ class Fetcher:
             logger.warning("%s %s: continuing at %s", _where(state), reason, target)
             state.reset_to = reset_to
             self._subscriptions.seek(state, offset)
+            state.begin_at(offset, epoch)
 
     def _back_off(self, state: PartitionState, failure: str) -> None:
         """Delay a partition's next fetch after a failure, and request a metadata refresh."""

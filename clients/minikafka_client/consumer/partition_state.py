@@ -20,9 +20,16 @@ from typing import Final
 from uuid import UUID
 
 from minikafka_client.errors import ClientError
-from minikafka_client.fetched import ConsumerRecord, FetchedBatch, TopicPartition
+from minikafka_client.fetched import (
+    ConsumerRecord,
+    DecodedBatch,
+    FetchedBatch,
+    TopicPartition,
+    detach,
+)
 
 UNKNOWN: Final = -1
+_EPOCHS_AT_MOST: Final = 256
 
 
 @dataclass(slots=True, eq=False)
@@ -41,6 +48,8 @@ class PartitionState:
     """
     initial_offset: int = UNKNOWN
     """The offset at which this consumer started reading the partition."""
+    start_time_ms: int | None = None
+    """When the consumer started, if it could not look up the end of the log at that time."""
     topic_id: UUID | None = None
     version: int = 0
     """The number of seeks in this partition so far. The consumer uses it to ignore Fetch responses
@@ -48,8 +57,10 @@ class PartitionState:
     """
 
     fetch_offset: int = UNKNOWN
-    fetched_epoch: int = UNKNOWN
-    """The leader epoch of the most recently fetched record batch."""
+    epochs: list[tuple[int, int]] = field(default_factory=list)
+    """The first known offset of each leader epoch up to the fetch offset, and that epoch."""
+    validated_epoch: int = UNKNOWN
+    """The epoch of the last leader that has confirmed the fetch offset."""
     end_offset: int = UNKNOWN
     """The high watermark, or the last stable offset with `read_committed`."""
     high_watermark: int = UNKNOWN
@@ -64,12 +75,17 @@ class PartitionState:
 
     batches: deque[FetchedBatch] = field(default_factory=deque)
     buffered_bytes: int = 0
+    awaits_space: bool = False
+    """Whether the partition is not fetched because the consumer's buffers are full."""
+    shares_response: bool = False
+    """Whether buffered batches may refer to the memory of a whole Fetch response."""
     current: FetchedBatch | None = None
     """The record batch that was most recently taken from the partition's fetch buffer."""
     records: deque[ConsumerRecord] = field(default_factory=deque)
     """The decoded records of the current batch that have not been returned to the application
     yet.
     """
+    record_bytes: int = 0
     is_preparing: bool = False
     """Whether the deserializers are still fetching the schemas that the decoded records need."""
     error: ClientError | None = None
@@ -78,6 +94,8 @@ class PartitionState:
     """
 
     paused: bool = False
+    paused_at: float | None = None
+    """The event loop time since which the fetcher has found the partition paused."""
     held: bool = False
     """Whether the partition's records are withheld from the application during a rebalance. This is
     the case until `on_assigned` returns, and while the partition is being revoked.
@@ -111,12 +129,27 @@ class PartitionState:
         position = self.position
         return None if min(position, self.end_offset) < 0 else max(0, self.end_offset - position)
 
+    @property
+    def decoded_bytes(self) -> int:
+        return len(self.records) * self.record_bytes
+
+    @property
+    def fetched_epoch(self) -> int:
+        """The leader epoch of the record before the fetch offset, or UNKNOWN."""
+        return self.epochs[-1][1] if self.epochs else UNKNOWN
+
     def epoch_before(self, offset: int) -> int:
         """Return the leader epoch to commit with `offset` (KIP-320), or UNKNOWN."""
-        batch = self.current
-        if batch is not None and batch.first_offset < offset <= self.position:
-            return batch.leader_epoch
-        return UNKNOWN
+        if offset > self.fetch_offset:
+            return UNKNOWN
+        return next((epoch for first, epoch in reversed(self.epochs) if first < offset), UNKNOWN)
+
+    def advance(self, offset: int, epoch: int) -> None:
+        """Move the fetch offset to the end of a batch that was written in leader epoch `epoch`."""
+        if not self.epochs or self.epochs[-1][1] != epoch:
+            self.epochs.append((self.fetch_offset, epoch))
+            del self.epochs[:-_EPOCHS_AT_MOST]
+        self.fetch_offset = offset
 
     def seek(self, offset: int) -> None:
         """Discard the partition's buffered records, and set its position to `offset`.
@@ -126,14 +159,18 @@ class PartitionState:
         """
         self.version += 1
         self.awaits_committed = False
-        self.current = None
+        self.current = self.start_time_ms = None
         self.commit_floor = UNKNOWN
         self.refetch_from(offset)
         self.begin_at(offset)
 
-    def begin_at(self, offset: int) -> None:
-        """Set the position of a partition whose buffer is empty."""
-        self.fetch_offset = offset
+    def begin_at(self, offset: int, epoch: int = UNKNOWN) -> None:
+        """Set the position of a partition whose buffer is empty.
+
+        If `epoch`, the leader epoch of the preceding record, is given, the position is validated.
+        """
+        self.fetch_offset, self.validated_epoch = offset, UNKNOWN
+        self.epochs = [(offset - 1, epoch)]
         if self.initial_offset < 0 or not self.was_read:
             self.initial_offset = offset
 
@@ -145,42 +182,52 @@ class PartitionState:
         self.records.clear()
         self.batches.clear()
         self.buffered_bytes = 0
-        self.fetch_offset, self.fetched_epoch = offset, UNKNOWN
+        self.fetch_offset = offset
+        self.epochs = [each for each in self.epochs if each[0] < offset]
         self.error = None
         self.retry_at = 0.0
+
+    def fail(self, error: ClientError) -> None:
+        """Raise `error` in place of the buffered records, and fetch them again afterwards."""
+        self.refetch_from(self.position)
+        self.error = error
+
+    def release_responses(self) -> None:
+        """Copy the buffered batches out of their responses, because they may stay for long."""
+        if self.shares_response:
+            self.shares_response = False
+            for batch in (self.current, *self.batches):
+                if batch is not None:
+                    detach(batch)
 
     def take_batch(self) -> FetchedBatch:
         """Remove the first record batch, or its unread remainder, from the fetch buffer and return
         it.
         """
-        self._close_batch()
+        self.keep_decoded(0)
         self.current = batch = self.batches.popleft()
         self.buffered_bytes -= batch.size_bytes
         return batch
 
-    def open_batch(self) -> None:
-        """Take the first batch from the partition's fetch buffer and decode it into `records`.
-
-        If decoding fails, store the error and fetch the batch again instead of skipping it.
-        """
-        batch = self.take_batch()
-        try:
-            # Use a new deque, because a loop that still holds the old one has a lease on the old
-            # batch.
-            self.records = deque(batch.records())
-        except ClientError as error:
-            self.refetch_from(batch.first_offset)
-            self.error = error
+    def open_batch(self, decoded: DecodedBatch) -> None:
+        """Replace the first batch of the fetch buffer with its decoded records."""
+        self.take_batch()
+        # Use a new deque, because a loop that still holds the old one has a lease on the old batch.
+        self.records, self.record_bytes = deque(decoded.records), decoded.record_bytes
 
     def put_back(self, batch: FetchedBatch) -> None:
         """Put a record batch back into the partition's fetch buffer, in offset order."""
-        self._close_batch()
+        self.keep_decoded(0)
         insort(self.batches, batch, key=lambda each: each.first_offset)
         self.buffered_bytes += batch.size_bytes
 
-    def _close_batch(self) -> None:
-        if self.records:
-            assert self.current is not None, "decoded records must belong to the current batch"
-            self.batches.appendleft(self.current.rest_from(self.position))
-            self.buffered_bytes += self.current.size_bytes
-            self.records.clear()
+    def keep_decoded(self, count: int) -> None:
+        """Keep `count` decoded records, and return the others to the buffer in encoded form."""
+        if len(self.records) > count:
+            batch, cut = self.current, self.records[count].offset
+            assert batch is not None, "decoded records must belong to the current batch"
+            self.batches.appendleft(batch.rest_from(cut))
+            self.buffered_bytes += batch.size_bytes
+            self.current = batch.part(batch.first_offset, cut)
+            for _ in range(len(self.records) - count):
+                self.records.pop()

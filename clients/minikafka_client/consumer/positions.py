@@ -73,7 +73,7 @@ class PositionResolver:
 
         def apply_found() -> None:
             for state in _still_wanted(versions):
-                if state.topic_partition in found:
+                if state.topic_partition in found and state.start_time_ms is None:
                     state.begin_at(found[state.topic_partition].offset)
             # Wake the fetcher only now, so that all partitions of a leader join its first fetch,
             # which may be a long poll.
@@ -88,13 +88,41 @@ class PositionResolver:
                 for state in _still_wanted(versions)
                 if not state.awaits_committed
             }
-            await ask_leaders(cluster, asked, found, deadline, self._isolation_level, apply_found)
+            try:
+                await ask_leaders(
+                    cluster, asked, found, deadline, self._isolation_level, apply_found
+                )
+            except ClientError as error:
+                failures |= dict.fromkeys(asked, error)
+            await self._apply_start_times(versions, found, deadline)
             raise_worst(failures.values())
         except ClientError:
             cluster.refresh_soon()
             raise
         finally:
             apply_found()
+
+    async def _apply_start_times(
+        self,
+        versions: dict[PartitionState, int],
+        ends: dict[TopicPartition, FoundOffset],
+        deadline: float,
+    ) -> None:
+        """Move partitions that were unreachable at startup to the first record written since then.
+
+        A partition without such a record starts at its offset in `ends`.
+        """
+        asked = {
+            state.topic_partition: state.start_time_ms
+            for state in _still_wanted(versions)
+            if state.start_time_ms is not None and state.topic_partition in ends
+        }
+        found: dict[TopicPartition, FoundOffset] = {}
+        await ask_leaders(self._cluster, asked, found, deadline, self._isolation_level)
+        for state in _still_wanted(versions):
+            if (first := found.get(state.topic_partition)) is not None:
+                end = ends[state.topic_partition].offset
+                state.begin_at(first.offset if 0 <= first.offset < end else end)
 
     async def _apply_committed(
         self, versions: dict[PartitionState, int], deadline: float
@@ -113,8 +141,9 @@ class PositionResolver:
         for state in _still_wanted(versions):
             if state.awaits_committed and state.topic_partition not in failures:
                 state.awaits_committed = False
-                state.committed = committed.get(state.topic_partition, UNKNOWN)
-                state.begin_at(committed.get(state.topic_partition, state.initial_offset))
+                offset, epoch = committed.get(state.topic_partition, (UNKNOWN, UNKNOWN))
+                state.committed = offset
+                state.begin_at(state.initial_offset if offset == UNKNOWN else offset, epoch)
         return failures
 
 

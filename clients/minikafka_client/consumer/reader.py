@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import AsyncIterator, Callable, Coroutine
-from typing import Any, Final
+from functools import partial
+from typing import Any
 
 from minikafka.runtime.tasks import call_in_loop
 from minikafka_client.callbacks import call_hook
 from minikafka_client.cluster.lifetime import check_loop
+from minikafka_client.consumer.decoder import Decoder
 from minikafka_client.consumer.error_queue import ErrorQueue
+from minikafka_client.consumer.iteration import JoinWatch, ReadIterator
 from minikafka_client.consumer.leases import Lease
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.consumer.settings import ConsumerSettings
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.consumer.time_slice import TimeSlice
-from minikafka_client.errors import ClientError, Closed, DeserializationError
+from minikafka_client.errors import Closed, DeserializationError
 from minikafka_client.fetched import ConsumerRecord, FetchedBatch
 from minikafka_client.serialization.records import RecordDeserializer
-
-_STEPS_PER_BATCH: Final = 16
 
 
 class Reader:
@@ -36,18 +38,19 @@ class Reader:
         settings: ConsumerSettings,
         retry_backoff_s: float,
         spawn: Callable[[Coroutine[Any, Any, None], str], object],
+        joining: JoinWatch,
     ) -> None:
-        self._spawn = spawn
+        self.joining = joining
+        self._decoder = Decoder(subscriptions, settings, spawn)
         self._subscriptions = subscriptions
-        self._leases = subscriptions.leases
+        self.leases = subscriptions.leases
         self._errors = errors
-        self._deserializer = settings.deserializer
+        self.deserializer = settings.deserializer
         self._on_unreadable = settings.on_deserialization_error
-        self._refill_below_bytes = settings.fetch.refill_below_bytes
         self._retry_backoff_s = retry_backoff_s
         self._loop = asyncio.get_running_loop()
         self._now = self._loop.time
-        self._slice = TimeSlice()
+        self.time_slice = TimeSlice()
         self._is_stopped = False
         self._is_closed = False
         self._has_raised_fatal = False
@@ -58,75 +61,53 @@ class Reader:
         This method is thread-safe.
         """
         self._is_stopped = True
+        self.joining.stop()
         call_in_loop(self._loop, self._subscriptions.changed)
 
     def close(self) -> None:
         """Stop all `async for` loops over the consumer, and make later reads raise Closed."""
         self._is_closed = True
+        self.joining.warn()
         self.stop()
 
-    async def records(self, timeout_ms: float | None) -> AsyncIterator[ConsumerRecord[Any, Any]]:
-        """Yield the consumed records one at a time, as documented in `Consumer.records`.
-
-        The inner loop is performance-critical. It is measured by bench/sdk/consume.py.
-        """
+    def records(self, timeout_ms: float | None) -> AsyncIterator[ConsumerRecord[Any, Any]]:
         self._check_open()
-        leases, deserializer, time_slice = self._leases, self._deserializer, self._slice
-        while (state := await self._next(self._deadline(timeout_ms), decoded=True)) is not None:
-            records = state.records
-            lease = leases.grant(state, state.position, 1, self._now())
-            steps = max(1, min(time_slice.steps_left, len(records)))
-            time_slice.steps_left -= steps
-            try:
-                for _ in range(steps):
-                    record = records.popleft()
-                    lease.offset = record.offset
-                    yield record if deserializer is None else _deserialize(deserializer, record)
-                    if lease.interrupted or not records:
-                        break
-            except DeserializationError as error:
-                await self._skip_unreadable(lease, error)
-            except GeneratorExit:
-                leases.leave_loop(lease)
-                raise
-            leases.finish(lease)
+        return _Records(self, timeout_ms)
 
-    async def batches(self, timeout_ms: float | None) -> AsyncIterator[FetchedBatch[Any, Any]]:
+    def batches(self, timeout_ms: float | None) -> AsyncIterator[FetchedBatch[Any, Any]]:
         self._check_open()
-        while (taken := await self._next_batch(timeout_ms)) is not None:
-            lease, batch = taken
-            try:
-                yield batch
-            except GeneratorExit:
-                self._leases.leave_loop(lease)
-                raise
-            self._leases.finish(lease)
+        return _Batches(self, timeout_ms)
+
+    async def lease_record(self, timeout_ms: float | None) -> Lease | None:
+        """Wait for a decoded record and lease it. The caller must take it from the buffer."""
+        state = await self._next(self._deadline(timeout_ms), decoded=True)
+        return None if state is None else self.leases.grant(state, state.position, 1, self._now())
 
     async def next_batch(self, timeout_ms: float | None) -> FetchedBatch[Any, Any] | None:
-        taken = await self._next_batch(timeout_ms)
+        taken = await self.lease_batch(timeout_ms)
         if taken is None:
             self._check_open()
             return None
         return taken[1]
 
-    async def _next_batch(
+    async def lease_batch(
         self, timeout_ms: float | None
     ) -> tuple[Lease, FetchedBatch[Any, Any]] | None:
-        deserializer, deadline = self._deserializer, self._deadline(timeout_ms)
+        deserializer, deadline = self.deserializer, self._deadline(timeout_ms)
         while (state := await self._next(deadline, decoded=deserializer is not None)) is not None:
-            self._slice.steps_left -= _STEPS_PER_BATCH
+            self.time_slice.steps_left -= 1
             if deserializer is None:
                 batch = state.take_batch()
-                self._refill(state)
+                self._subscriptions.note_taken(state)
             else:
                 try:
                     batch = _deserialize_batch(deserializer, state)
                 except DeserializationError as error:
-                    lease = self._leases.grant(state, error.offset, 1, self._now())
-                    await self._skip_unreadable(lease, error)
+                    lease = self.leases.grant(state, error.offset, 1, self._now())
+                    await self.skip_unreadable(lease, error)
                     continue
             first = batch.first_offset
-            return self._leases.grant(state, first, batch.next_offset - first, self._now()), batch
+            return self.leases.grant(state, first, batch.next_offset - first, self._now()), batch
         return None
 
     async def _next(self, deadline: float | None, *, decoded: bool) -> PartitionState | None:
@@ -136,9 +117,9 @@ class Reader:
         from the buffer, so a cancelled read loses none.
         """
         check_loop(self._loop)
-        self._leases.finish_previous()
-        if self._slice.steps_left <= 0 or self._is_stopped:
-            await self._slice.renew()
+        self.leases.finish_previous()
+        if self.time_slice.is_over or self._is_stopped:
+            await self.time_slice.renew()
         # Sleep so that an application that logs the error and reads again does not spin.
         if self._has_raised_fatal:
             left_s = self._retry_backoff_s if deadline is None else deadline - self._now()
@@ -147,8 +128,10 @@ class Reader:
         while not self._is_stopped:
             state = self._poll(decoded)
             if state is not None or expired:
+                self.joining.note_read(has_timed_out=state is None)
                 return state
-            expired = not await self._wait(deadline)
+            # A batch that is being decoded has arrived in time.
+            expired = not await self._wait(None if self._decoder.is_in_thread else deadline)
         return None
 
     def _poll(self, decoded: bool) -> PartitionState | None:
@@ -163,12 +146,8 @@ class Reader:
             if state.records or (state.batches and not decoded):
                 return state
             if state.batches:
-                state.open_batch()
-                deserializer = self._deserializer
-                if deserializer is not None and deserializer.needs_preparation:
-                    state.is_preparing = True
-                    self._spawn(self._prepare(deserializer, state), "deserializer")
-                self._refill(state)
+                if not self._decoder.open_batch(state):
+                    break
             elif (error := state.error) is not None:
                 state.error = None
                 state.retry_at = self._now() + self._retry_backoff_s
@@ -187,26 +166,10 @@ class Reader:
         except TimeoutError:
             return False
         finally:
-            self._slice.restart(self._now())
+            self.time_slice.restart()
         return True
 
-    async def _prepare(self, deserializer: RecordDeserializer, state: PartitionState) -> None:
-        """Let the deserializers fetch the schemas for a partition's decoded records.
-
-        This runs as a separate task, so it survives short read timeouts and delays no other
-        partition.
-        """
-        records = state.records
-        try:
-            await deserializer.prepare(state.topic_partition.topic, records)
-        except ClientError as error:
-            if records:  # If `records` is empty, a seek has discarded them.
-                state.refetch_from(state.position)
-                state.error = error
-        state.is_preparing = False
-        self._subscriptions.readable.set()
-
-    async def _skip_unreadable(self, lease: Lease, error: DeserializationError) -> None:
+    async def skip_unreadable(self, lease: Lease, error: DeserializationError) -> None:
         if self._on_unreadable is None:
             lease.unreadable = lease.loop_left = True
             raise error
@@ -214,14 +177,8 @@ class Reader:
             await call_hook(self._on_unreadable, error)
         except BaseException:
             # The hook may have failed to save the record, so the record is delivered again.
-            self._leases.give_back(lease)
+            self.leases.give_back(lease)
             raise
-
-    def _refill(self, state: PartitionState) -> None:
-        """Wake the fetcher if the partition's buffer has just dropped below the refill level."""
-        assert state.current is not None, "a batch must have been taken from the buffer"
-        if 0 < self._refill_below_bytes - state.buffered_bytes <= state.current.size_bytes:
-            self._subscriptions.fetch_due.set()
 
     def _deadline(self, timeout_ms: float | None) -> float | None:
         return None if timeout_ms is None else self._now() + timeout_ms / 1000
@@ -229,6 +186,74 @@ class Reader:
     def _check_open(self) -> None:
         if self._is_closed:
             raise Closed("the consumer is closed")
+
+
+class _Records(ReadIterator[ConsumerRecord[Any, Any]]):
+    """The iterator of `Consumer.records`, which uses one lease for consecutive records."""
+
+    def __init__(self, reader: Reader, timeout_ms: float | None) -> None:
+        super().__init__(reader.joining, timeout_ms)
+        self._reader = reader
+        self._deserializer = reader.deserializer
+        self._now_ns, self._ends_ns = reader.time_slice.now_ns, 0
+        self._lease: Lease | None = None
+        self._records: deque[ConsumerRecord] = deque()
+        self._spare_count = 0
+        """How many of the decoded records must wait for the next time slice."""
+
+    async def __anext__(self) -> ConsumerRecord[Any, Any]:
+        # This method is performance-critical. It is measured by bench/sdk/consume.py.
+        while True:
+            lease = self._lease
+            if (
+                lease is None
+                or lease.interrupted
+                or len(self._records) <= self._spare_count
+                or self._now_ns() > self._ends_ns
+            ):
+                lease = await self._renew_lease()
+            record = self._records.popleft()
+            lease.offset = record.offset
+            if self._deserializer is None:
+                return record
+            try:
+                return _deserialize(self._deserializer, record)
+            except DeserializationError as error:
+                lease.interrupted = True
+                await self._reader.skip_unreadable(lease, error)
+
+    async def aclose(self) -> None:
+        self._lease = None
+        await super().aclose()
+
+    async def _renew_lease(self) -> Lease:
+        reader = self._reader
+        if self._lease is not None:
+            reader.leases.finish(self._lease)
+            self._lease = None
+        self._lease = lease = await self._wait_for(reader.lease_record)
+        self._records, self._ends_ns = lease.state.records, reader.time_slice.ends_ns
+        steps = max(1, min(reader.time_slice.steps_left, len(self._records)))
+        reader.time_slice.steps_left -= steps
+        self._spare_count = len(self._records) - steps
+        self._on_exit.append(partial(reader.leases.leave_loop, lease))
+        return lease
+
+
+class _Batches(ReadIterator[FetchedBatch[Any, Any]]):
+    def __init__(self, reader: Reader, timeout_ms: float | None) -> None:
+        super().__init__(reader.joining, timeout_ms)
+        self._reader = reader
+        self._lease: Lease | None = None
+
+    async def __anext__(self) -> FetchedBatch[Any, Any]:
+        leases = self._reader.leases
+        if self._lease is not None and not self._has_ended:
+            leases.finish(self._lease)
+            self._lease = None
+        self._lease, batch = await self._wait_for(self._reader.lease_batch)
+        self._on_exit.append(partial(leases.leave_loop, self._lease))
+        return batch
 
 
 def _deserialize(deserializer: RecordDeserializer, raw: ConsumerRecord) -> ConsumerRecord[Any, Any]:

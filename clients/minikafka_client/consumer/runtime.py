@@ -23,13 +23,14 @@ from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.fetcher import Fetcher
 from minikafka_client.consumer.group_member import GroupMember
 from minikafka_client.consumer.handover import DRAIN_SHARE, PartitionHandover
+from minikafka_client.consumer.iteration import JoinWatch
 from minikafka_client.consumer.positions import PositionResolver
 from minikafka_client.consumer.reader import Reader
 from minikafka_client.consumer.settings import ConsumerSettings
 from minikafka_client.consumer.stalls import StallWatch
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.consumer.topics import TopicTracker
-from minikafka_client.errors import ClientError, Closed, ConfigError, Timeout
+from minikafka_client.errors import ClientError, Closed, ConfigError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.group_coordinator import GroupCoordinator
 from minikafka_client.offsets import LATEST
@@ -43,10 +44,6 @@ _REVIEWS_PER_REFRESH: Final = 5
 The refreshes are needed because Fetch responses do not show that partitions were added or that an
 unresponsive leader was replaced.
 """
-_END_OFFSETS_TIMEOUT_S: Final = 2.0
-"""How long `Consumer.start` waits for the end offsets of the partitions. The limit keeps an offline
-partition from preventing the consumer from starting.
-"""
 
 
 class ConsumerRuntime:
@@ -54,12 +51,20 @@ class ConsumerRuntime:
 
     def __init__(self, cluster: Cluster, settings: ConsumerSettings) -> None:
         self.cluster = cluster
-        self.subscriptions = subscriptions = SubscriptionState()
+        self.subscriptions = subscriptions = SubscriptionState(settings.fetch.refill_below_bytes)
         self.errors = errors = ErrorQueue(subscriptions.changed)
         self._scope = Scope("minikafka-consumer", self._task_failed, copy_context())
         self._spawn = partial(spawn_essential, self._scope, self._task_cancelled)
+        joining = JoinWatch(
+            settings.group_id, self._is_joining, self._lacks_partitions, cluster.deadline()
+        )
         self.reader = Reader(
-            subscriptions, errors, settings, cluster.config.retry_backoff_ms / 1000, self._spawn
+            subscriptions,
+            errors,
+            settings,
+            cluster.config.retry_backoff_ms / 1000,
+            self._spawn,
+            joining,
         )
         self.stall_watch = StallWatch(cluster)
         self._settings = settings
@@ -95,39 +100,34 @@ class ConsumerRuntime:
         """Whether the calling code runs inside a rebalance hook."""
         return self._member is not None and self._member.handover.hooks.is_caller
 
+    def _lacks_partitions(self) -> bool:
+        return self._settings.is_member and not self.subscriptions.assigned
+
+    def _is_joining(self) -> bool:
+        if not (self._lacks_partitions() and self._topics.subscribed()):
+            return False
+        coordinator = self.committer.coordinator
+        return coordinator.generation <= 0 or coordinator.is_joining
+
     async def start(self) -> None:
         cluster, settings = self.cluster, self._settings
         connect_s = cluster.config.connect_timeout_s
-        deadline = cluster.deadline(connect_s if settings.is_member else None)
         try:
+            # Each step has its own time limit, because each takes several round trips.
             await cluster.start(connect_s)
-            await self._topics.start(deadline)
+            await self._topics.start(cluster.deadline(connect_s if settings.is_member else None))
+            if settings.start == LATEST:
+                await self._topics.look_up_end_offsets(
+                    cluster.deadline(min(connect_s, cluster.config.api_timeout_ms / 1000))
+                )
             self._topics.update()
             cluster.watch(self._watched_topics, lambda _: self._update_due.set())
-            if settings.start == LATEST:
-                await self._resolve_end_offsets(
-                    min(deadline, cluster.deadline(_END_OFFSETS_TIMEOUT_S))
-                )
             if self._closing is not None:
                 raise Closed("the consumer was closed while it was starting")
             self._spawn_tasks()
         except BaseException:
             await self._disconnect()
             raise
-
-    async def _resolve_end_offsets(self, deadline: float) -> None:
-        if self._settings.is_member:
-            await self._topics.look_up_end_offsets(deadline)
-            return
-        try:
-            await self.positions.resolve(self.subscriptions.assigned.values(), deadline)
-        except Timeout as error:
-            logger.warning(
-                "some end offsets are unknown; the consumer will start at the end of those "
-                "partitions once "
-                "they are reachable: %s",
-                error,
-            )
 
     def _spawn_tasks(self) -> None:
         cluster, settings, scope = self.cluster, self._settings, self._scope

@@ -16,6 +16,7 @@ from minikafka_client.serialization.records import RecordDeserializer
 
 T = TypeVar("T")
 
+MAX_BUFFERED_BYTES: Final = 64 << 20
 READ_UNCOMMITTED: Final = 0
 READ_COMMITTED: Final = 1
 ISOLATION_LEVELS: Final = {"read_uncommitted": READ_UNCOMMITTED, "read_committed": READ_COMMITTED}
@@ -30,6 +31,7 @@ class FetchSettings(NamedTuple):
     min_bytes: int
     max_bytes: int
     partition_max_bytes: int
+    max_buffered_bytes: int
     isolation_level: int
     check_crcs: bool
     reset_to: int | None
@@ -77,6 +79,7 @@ class ConsumerSettings(NamedTuple):
         at_least("fetch_min_bytes", self.fetch.min_bytes, 0)
         at_least("fetch_max_bytes", self.fetch.max_bytes, 1)
         at_least("partition_max_bytes", self.fetch.partition_max_bytes, 1)
+        at_least("max_buffered_bytes", self.fetch.max_buffered_bytes, 1)
         at_least("auto_commit_ms", self.auto_commit_ms or 0, 0)
         at_least("drain_timeout_ms", self.drain_timeout_ms or 0, 0)
         for name in ("on_assigned", "on_revoked", "on_lost", "on_deserialization_error"):

@@ -79,7 +79,7 @@ def _obstacle(state: PartitionState, now: float) -> tuple[str, bool] | None:
             "partition's records",
             False,
         )
-    if state.paused or state.records or state.batches:
+    if state.paused or state.awaits_space or state.records or state.batches:
         return None
     if state.fetch_offset < 0:
         return "the start offset cannot be looked up", True

@@ -18,7 +18,8 @@ class SubscriptionState:
     It also wakes the tasks that are waiting for these partitions to change.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, refill_below_bytes: int) -> None:
+        self._refill_below_bytes = refill_below_bytes
         self.assigned: dict[TopicPartition, PartitionState] = {}
         self.leases = Leases(self._put_back)
         self.readable = asyncio.Event()
@@ -83,6 +84,8 @@ class SubscriptionState:
         """Pause or resume the delivery of records from partitions. Buffered records are kept."""
         for state in states:
             state.paused = paused
+            if not paused:
+                state.paused_at = None
         self.changed()
 
     def set_held(self, states: Iterable[PartitionState], held: bool) -> None:
@@ -118,7 +121,17 @@ class SubscriptionState:
                 break
         for state in drained:
             del self._ready[state]
+            state.current = None  # The batch would keep its whole Fetch response in memory.
         return found
+
+    def note_taken(self, state: PartitionState) -> None:
+        """Wake the fetcher if taking a batch has made room for another fetch."""
+        assert state.current is not None, "a batch must have been taken from the buffer"
+        has_run_low = (
+            0 < self._refill_below_bytes - state.buffered_bytes <= state.current.size_bytes
+        )
+        if has_run_low or (state.awaits_space and not state.batches):
+            self.fetch_due.set()
 
     def _put_back(self, state: PartitionState, batch: FetchedBatch) -> None:
         state.put_back(batch)

@@ -1,46 +1,75 @@
-"""Makes a task that reads from a consumer yield to the event loop, even if records never run
-out.
-"""
+"""Keeps the application's record processing from starving heartbeats, commits and signals."""
 
 import asyncio
 from typing import Final
 
+from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.tasks import yield_to_loop
 
-_TIME_SLICE_S: Final = 0.02
+_SLICE_NS: Final = 20_000_000
 _STEPS_AT_MOST: Final = 512
 _CATCH_UP_S: Final = 0.002
+"""The pause after the event loop was blocked. A heartbeat needs several loop iterations."""
 
 
 class TimeSlice:
     """Limits how long a task may read from a consumer before it must yield to the event loop.
 
-    An application that never awaits anything else would otherwise delay heartbeats, commits and
-    signal handlers. The clock of uvloop does not advance within an event loop iteration. The limit
-    is therefore a number of steps, where returning one record is one step, and that number adapts
-    to how long the previous steps took.
+    It reads the wall clock, because the clock of uvloop does not advance within an iteration.
+    Tests and the simulation stop that clock too, so it also counts records and batches as steps.
     """
 
     def __init__(self) -> None:
-        self.steps_left = self._steps = 1
-        self._began = 0.0
+        self.now_ns = WALL_TIME_NS.get()
+        self.restart()
 
-    def restart(self, now: float) -> None:
-        """Reset the number of records that may be read before the next yield to the event loop."""
-        self.steps_left, self._began = self._steps, now
+    @property
+    def is_over(self) -> bool:
+        return self.steps_left <= 0 or self.now_ns() > self.ends_ns
+
+    def restart(self) -> None:
+        self.steps_left, self.ends_ns = _STEPS_AT_MOST, self.now_ns() + _SLICE_NS
 
     async def renew(self) -> None:
-        """Yield to the event loop, and decide how many records may be read before the next yield.
-
-        The number grows if the previous records were processed quickly, and shrinks otherwise.
-        """
-        now = asyncio.get_running_loop().time
+        """Yield to the event loop, and begin a new slice."""
+        is_overdrawn = self.now_ns() > self.ends_ns + _SLICE_NS
         await yield_to_loop()
-        used_s = now() - self._began
-        if used_s <= _TIME_SLICE_S:
-            self._steps = min(2 * self._steps, _STEPS_AT_MOST)
-        else:
-            self._steps = max(1, int(self._steps * _TIME_SLICE_S / used_s))
-            if used_s > 2 * _TIME_SLICE_S:
-                await asyncio.sleep(_CATCH_UP_S)  # A heartbeat needs several event loop iterations.
-        self.restart(now())
+        # Restarting before the pause lets reads with a very short timeout make progress.
+        self.restart()
+        if is_overdrawn:
+            await asyncio.sleep(_CATCH_UP_S)
+
+
+class HandlerGate:
+    """Briefly delays a service's next handler calls when earlier ones have blocked the event loop.
+
+    An async handler can block in any of its steps, so the gate does not time the calls. It sets a
+    timer instead, and closes if that timer is late.
+    """
+
+    def __init__(self) -> None:
+        self._open = asyncio.Event()
+        self._open.set()
+        self._late_at_ns: int | None = None
+
+    async def enter(self) -> None:
+        """Wait until the next handler may be called."""
+        self._close_if_late()
+        while not self._open.is_set():
+            await self._open.wait()
+            self._close_if_late()
+        if self._late_at_ns is None:
+            self._late_at_ns = WALL_TIME_NS.get()() + 3 * _SLICE_NS
+            asyncio.get_running_loop().call_later(_SLICE_NS / 1e9, self._timer_fired)
+
+    def _timer_fired(self) -> None:
+        self._close_if_late()
+        self._late_at_ns = None
+
+    def _close_if_late(self) -> None:
+        late_at_ns = self._late_at_ns
+        if late_at_ns is not None and self._open.is_set() and WALL_TIME_NS.get()() > late_at_ns:
+            self._open.clear()
+            # The pause begins in the next iteration, because other handlers may block in this one.
+            loop = asyncio.get_running_loop()
+            loop.call_soon(loop.call_later, 2 * _CATCH_UP_S, self._open.set)

@@ -12,13 +12,14 @@ from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.types import ZERO_UUID
+from minikafka.runtime.clock import WallClock
 from minikafka_client.cluster import Cluster, TopicInfo
 from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
 from minikafka_client.consumer.settings import ConsumerSettings
 from minikafka_client.consumer.subscription_state import SubscriptionState
-from minikafka_client.errors import BrokerError, ClientError
+from minikafka_client.errors import BrokerError
 from minikafka_client.fetched import TopicPartition, describe
-from minikafka_client.offsets import EARLIEST, LATEST, FoundOffset, ask_leaders
+from minikafka_client.offsets import EARLIEST, LATEST, FoundOffset, try_list_offsets
 
 logger = logging.getLogger(__name__)
 
@@ -43,6 +44,7 @@ class TopicTracker:
         self._hidden_topics: set[str] = set()
         # The offsets that `start="latest"` uses in the next assignment.
         self._latest: dict[TopicPartition, int] = {}
+        self._start_times_ms: dict[TopicPartition, int] = {}
 
     @property
     def needs_all_topics(self) -> bool:
@@ -128,23 +130,26 @@ class TopicTracker:
                     await cluster.topic(topic, deadline)
 
     async def look_up_end_offsets(self, deadline: float) -> None:
-        """Look up the end offsets at which a new group member may start reading its partitions.
+        """Look up the end offsets at which a consumer with `start="latest"` begins.
 
-        A failed lookup is only logged.
+        An unreachable partition must not keep the consumer from starting, so it will be searched by
+        timestamp later. Raise a non-retriable error only if the consumer is not a group member.
         """
-        asked = dict.fromkeys(self._partitions(), LATEST)
-        isolation_level = self._settings.fetch.isolation_level
-        found: dict[TopicPartition, FoundOffset] = {}
-        try:
-            await ask_leaders(self._cluster, asked, found, deadline, isolation_level)
-        except ClientError as error:
-            logger.info(
-                "some end offsets are unknown; the consumer will start at the end of those "
-                "partitions when "
-                "they are assigned: %s",
-                error,
+        cluster, settings, partitions = self._cluster, self._settings, self._partitions()
+        asked = {each: LATEST for each in partitions if cluster.leader(*each) >= 0}
+        found = await try_list_offsets(cluster, asked, deadline, settings.fetch.isolation_level)
+        for topic_partition, result in found.items():
+            if isinstance(result, FoundOffset):
+                self._latest[topic_partition] = result.offset
+            elif not (result.retriable or settings.is_member):
+                raise result
+        if unknown := [each for each in partitions if each not in self._latest]:
+            self._start_times_ms = dict.fromkeys(unknown, WallClock().now_ms())
+            logger.warning(
+                "the end offsets of %s are unknown; unless an offset is committed, the consumer "
+                "will start at the first record with a timestamp from now on",
+                describe(unknown),
             )
-        self._latest = {topic_partition: each.offset for topic_partition, each in found.items()}
 
     def note_revoked(self, state: PartitionState) -> None:
         """Remember how far a revoked partition was processed, if the consumer has `start="latest"`.
@@ -162,7 +167,7 @@ class TopicTracker:
             self._subscriptions.add(state)
         if states:
             # By the next rebalance, other members will have read past these offsets.
-            self._latest = {}
+            self._latest, self._start_times_ms = {}, {}
         return states
 
     def assign_manually(self, offsets: Mapping[TopicPartition, int | None]) -> None:
@@ -234,6 +239,9 @@ class TopicTracker:
             state.reset_to = EARLIEST
         else:
             state.initial_offset = self._latest.get(topic_partition, UNKNOWN)
+            state.start_time_ms = self._start_times_ms.get(topic_partition)
+            if not state.awaits_committed:
+                state.begin_at(state.initial_offset)
         return state
 
     def _partitions(self) -> list[TopicPartition]:

@@ -51,7 +51,7 @@ class BlockedPartitions:
             text = (
                 "{}-{} is blocked at offset {}: ".format(*job.record[:3])
                 + "the records after that one have reached the limit of max_pending records or "
-                "8 MiB, and " + (job.obstacle or "its handler is still running")
+                "their memory limit, and " + (job.obstacle or "its handler is still running")
             )
             if job not in self._logged:
                 self._logged.add(job)

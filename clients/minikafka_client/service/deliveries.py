@@ -22,11 +22,7 @@ _RELEASES_AT_MOST: Final = 4096
 _SINGLE_READS: Final = 32
 """For how many reads a worker asks for one record after it has started or has met a suspect."""
 
-_OUTAGE_AFTER_FAILURES: Final = 5
 _STRETCH: Final = 10
-_PROBE_INTERVAL_S: Final = 2.0
-_PROBES_AT_MOST: Final = 8
-_RETRIES_AT_LEAST: Final = 32
 
 
 @dataclass(frozen=True)
@@ -143,53 +139,7 @@ class Isolation:
         return [stage for stage in (*stages, Stage(others, False)) if stage.records]
 
 
-class Outage:
-    """Detects an outage, in which the handler fails for every record, and slows the service down
-    until the handler succeeds again.
-    """
-
-    def __init__(self, retry: Retry) -> None:
-        self._longest_s = min(retry.backoff_max_ms, _STRETCH**2 * retry.backoff_ms) / 1000
-        self._rest_s = min(retry.backoff_max_ms, _STRETCH * retry.backoff_ms) / 1000
-        self._failed: set[Hashable] = set()
-        self._failure_count = 0
-        self._since = self._rests_until = 0.0
-
-    @property
-    def is_on(self) -> bool:
-        """Whether there is an outage: several consecutive handler calls have failed, for at least
-        two different records.
-        """
-        return self._failure_count >= _OUTAGE_AFTER_FAILURES and len(self._failed) > 1
-
-    def note_success(self) -> None:
-        self._failed.clear()
-        self._failure_count = 0
-
-    def note_failure(self, record: ShareRecord, now: float, *, is_only_attempt: bool) -> None:
-        if not self.is_on:
-            self._failed.add(record[:3])
-            self._failure_count += 1
-            self._since = now
-        if is_only_attempt:  # Such a record has no backoff that could slow the service down.
-            self._rests_until = now + self._rest_s
-
-    def backoff_s(self, usual_s: float, now: float) -> float:
-        """Return the retry backoff of a failed record during an outage. The longer the outage has
-        lasted, the longer the backoff is, up to a limit.
-        """
-        return max(usual_s, min(self._longest_s, max(_STRETCH * usual_s, now - self._since)))
-
-    def capacity(self, concurrency: int, now: float) -> int:
-        """Return how many records the service may hold, including those that are waiting for a
-        retry.
-
-        While the handler fails for every record, the limit drops to `concurrency`, so that failed
-        records are not replaced by new ones. The limit then rises by one every two seconds, up to a
-        maximum, so that a series of bad records cannot keep the service from trying others.
-        """
-        if not self.is_on:
-            return concurrency + max(concurrency, _RETRIES_AT_LEAST)
-        if now < self._rests_until:
-            return 0
-        return concurrency + min(_PROBES_AT_MOST, int((now - self._since) / _PROBE_INTERVAL_S))
+def stretched_backoff_s(retry: Retry, usual_s: float, slowed_for_s: float) -> float:
+    """Return a record's backoff during a slowdown, which grows with the slowdown up to a limit."""
+    longest_s = min(retry.backoff_max_ms, _STRETCH**2 * retry.backoff_ms) / 1000
+    return max(usual_s, min(longest_s, max(_STRETCH * usual_s, slowed_for_s)))

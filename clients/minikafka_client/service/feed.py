@@ -12,6 +12,7 @@ from typing import Any, Final, get_args
 from minikafka_client.callbacks import call_hook, check_hook
 from minikafka_client.config import at_least
 from minikafka_client.consumer import Consumer, RebalanceHook
+from minikafka_client.consumer.settings import MAX_BUFFERED_BYTES
 from minikafka_client.errors import (
     AuthenticationError,
     AuthorizationError,
@@ -22,13 +23,19 @@ from minikafka_client.errors import (
 )
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.service.scheduler import Scheduler
-from minikafka_client.service.window import Order, PartitionWindow
+from minikafka_client.service.window import Order, PartitionWindow, PendingTotals
 
 logger = logging.getLogger(__name__)
 
 _COORDINATOR_TIMEOUT_MS: Final = 3_000
 _PROBE_INTERVAL_S: Final = 3.0
 _RESUME_BELOW_FILL: Final = 0.5
+_READ_AHEAD_PARTITIONS: Final = 16
+"""How many partitions a service fills while its handlers are busy. If it took a few records from
+each of many partitions, the consumer would have to discard the rest and fetch it again.
+"""
+_READ_INTERVAL_S: Final = 1.0
+"""The longest time between two reads, which is how the service learns of the consumer's errors."""
 
 
 @dataclass(frozen=True)
@@ -74,6 +81,8 @@ class Feed:
         self.consumer = make_consumer(
             **{**options, **hooks}, auto_commit_ms=None, drain_timeout_ms=0
         )
+        self._totals = PendingTotals(options.get("max_buffered_bytes", MAX_BUFFERED_BYTES))
+        self._paused: set[PartitionWindow] = set()
         self._rebalance_timeout_ms: float = options["rebalance_timeout_ms"]
 
     @property
@@ -102,6 +111,12 @@ class Feed:
                     if window.fill >= 1:
                         window.paused = True
                         self.consumer.pause(window.topic_partition)
+                        self._paused.add(window)
+                    has_enough = (
+                        self._totals.is_tight or len(self._paused) >= _READ_AHEAD_PARTITIONS
+                    )
+                    if has_enough and self._scheduler.is_saturated:
+                        await self._scheduler.wait_for_demand(_READ_INTERVAL_S)
                 return
             except ClientError as error:
                 if not is_transient(error) or self.consumer.failure is not None:
@@ -114,6 +129,7 @@ class Feed:
         """
         if window.paused and window.fill <= _RESUME_BELOW_FILL:
             window.paused = False
+            self._paused.discard(window)
             if window.topic_partition in self.consumer.assignment:
                 self.consumer.resume(window.topic_partition)
 
@@ -217,7 +233,7 @@ class Feed:
         settings = self._settings
         for topic_partition in partitions:
             self.windows[topic_partition] = PartitionWindow(
-                topic_partition, settings.order, settings.max_pending
+                topic_partition, settings.order, settings.max_pending, self._totals
             )
 
     async def _revoked(self, partitions: list[TopicPartition]) -> None:
@@ -230,13 +246,19 @@ class Feed:
             await self._commit_finally(windows)
         finally:
             for topic_partition in partitions:
-                del self.windows[topic_partition]
+                self._remove(topic_partition)
 
     async def _lost(self, partitions: list[TopicPartition]) -> None:
         await self._scheduler.drain(
-            [self.windows.pop(topic_partition) for topic_partition in partitions], 0
+            [self._remove(topic_partition) for topic_partition in partitions], 0
         )
         await self._call(self._hooks["on_lost"] or self._hooks["on_revoked"], partitions)
+
+    def _remove(self, topic_partition: TopicPartition) -> PartitionWindow:
+        window = self.windows.pop(topic_partition)
+        window.close()
+        self._paused.discard(window)
+        return window
 
     async def _call(self, hook: RebalanceHook | None, partitions: list[TopicPartition]) -> None:
         if hook is not None:

@@ -14,11 +14,11 @@ from dataclasses import dataclass, field
 from typing import Any, Final, TypeAlias
 
 from minikafka.channel.backoff import Backoff
-from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.callbacks import NeverRuns, check_hook, complete_call
 from minikafka_client.config import at_least, parse_bootstrap
+from minikafka_client.consumer.time_slice import HandlerGate
 from minikafka_client.errors import (
     ClientError,
     ConfigError,
@@ -31,6 +31,7 @@ from minikafka_client.observability.metrics import Metrics
 from minikafka_client.observability.tracing import Tracer, records_spans
 from minikafka_client.serialization.records import K, RecordDeserializer, V
 from minikafka_client.service.dead_letters import DeadLetters, leaves
+from minikafka_client.service.outages import LastAttempts
 from minikafka_client.service.work import Work
 
 logger = logging.getLogger(__name__)
@@ -40,11 +41,7 @@ Handler: TypeAlias = Callable[[ConsumerRecord[K, V]], Awaitable[object] | None]
 function returns.
 """
 
-_LONG_CALL_S: Final = 0.02
-_CATCH_UP_S: Final = 0.005
-"""How long the service pauses after a synchronous handler has blocked the event loop. The pause
-lets the consumer send a heartbeat, which takes several event loop iterations.
-"""
+_TIMER_RESOLUTION_S: Final = 0.001
 
 
 @dataclass(frozen=True)
@@ -57,6 +54,9 @@ class Retry:
         backoff_ms: The delay before the first retry. It doubles with each retry, with jitter.
         backoff_max_ms: The upper limit of the delay.
         give_up_on: The exception types that are never retried, even inside an ExceptionGroup.
+        outage_ms: The length of an outage that a record's attempts must outlast. While the handler
+            succeeds for no other record, the last two attempts are spread over this time. Defaults
+            to 0, but a service that is given no `retry` uses 10,000.
 
     Raises:
         ConfigError: A number is out of range.
@@ -66,10 +66,12 @@ class Retry:
     backoff_ms: float = 100
     backoff_max_ms: float = 10_000
     give_up_on: tuple[type[Exception], ...] = ()
+    outage_ms: float = 0
 
     def __post_init__(self) -> None:
         if self.attempts is not None:
             at_least("attempts", self.attempts, 1)
+        at_least("outage_ms", self.outage_ms, 0)
         at_least("backoff_ms", self.backoff_ms, 0)
         at_least("backoff_max_ms", self.backoff_max_ms, self.backoff_ms)
 
@@ -125,8 +127,8 @@ class RecordProcessor:
         if self.timeout_ms is not None:
             at_least("handler_timeout_ms", self.timeout_ms, 1)
         self._random = random_source()
-        self._caught_up = asyncio.Event()
-        self._caught_up.set()
+        self._gate = HandlerGate()
+        self._last_attempts = LastAttempts(retry.outage_ms / 1000)
         self._handled = self.metrics.counter("records-handled-total")
         self._retried = self.metrics.counter("handler-retry-total")
         self._dead = self.metrics.counter("dead-letter-total")
@@ -159,6 +161,15 @@ class RecordProcessor:
             return self._back_off(job, str(error))
         return None
 
+    def postponement_s(self, job: Work) -> float:
+        """Return how much longer a retry must wait after its backoff, in case there is an outage.
+
+        The result may drop to 0 whenever the handler succeeds for another record.
+        """
+        wait_s = self._last_attempts.wait_s(job.record[:3], job.attempts, self.retry.attempts)
+        left_s = job.failed_at + wait_s - asyncio.get_running_loop().time()
+        return left_s if job.failure is None and left_s > _TIMER_RESOLUTION_S else 0.0
+
     def _back_off(self, job: Work, reason: str) -> float:
         retry = self.retry
         job.backoff = job.backoff or Backoff(self._random, retry.backoff_ms, retry.backoff_max_ms)
@@ -180,16 +191,23 @@ class RecordProcessor:
                     await deserializer.prepare(record.topic, [record])
                 key, value = deserializer.deserialize(record)
                 record = record._replace(key=key, value=value)
+            await self._gate.enter()
             job.attempts += 1
+            began = self._last_attempts.note_call()
             await self._call_handler(job, record)
+            self._last_attempts.note_success(began)
         except DeserializationError as error:
             job.failure = error
             with contextlib.suppress(DeserializationError), self._span(job, job.record):
                 raise  # Raise inside the span so that the tracer records the error.
         except HandlerError as error:
             if self.retry.allows(job.attempts, error.__cause__):
+                job.failed_at = asyncio.get_running_loop().time()
+                self._last_attempts.note_failure(record[:3], began)
                 raise
             job.failure = error
+        if job.attempts > 1:
+            self._last_attempts.forget(record[:3])
 
     @contextlib.contextmanager
     def _traced(
@@ -206,8 +224,6 @@ class RecordProcessor:
         return contextlib.nullcontext() if tracer is None else self._traced(tracer, job, record)
 
     async def _call_handler(self, job: Work, record: ConsumerRecord[Any, Any]) -> None:
-        while not self._caught_up.is_set():
-            await self._caught_up.wait()
         now = asyncio.get_running_loop().time
         began = now()
         if self.timeout_ms is not None:
@@ -235,26 +251,12 @@ class RecordProcessor:
         timeout = asyncio.timeout(self.timeout_ms and self.timeout_ms / 1000)
         try:
             async with timeout:
-                await complete_call(self._call(record))
+                await complete_call(self.handler(record))
         except asyncio.CancelledError:
             if not timeout.expired():
                 raise
         if timeout.expired():
             raise TimeoutError(f"the handler took more than {self.timeout_ms:g} ms")
-
-    def _call(self, record: ConsumerRecord[Any, Any]) -> object:
-        """Call the application's record handler, and briefly delay later calls if it blocks for
-        long.
-
-        Slow synchronous handlers that ran back to back would prevent heartbeats and commits.
-        """
-        began = real_time_s()
-        try:
-            return self.handler(record)
-        finally:
-            if real_time_s() - began > _LONG_CALL_S:
-                self._caught_up.clear()
-                asyncio.get_running_loop().call_later(_CATCH_UP_S, self._caught_up.set)
 
     async def _give_up(self, job: Work, failure: ClientError) -> None:
         # If the application is cancelling all its tasks, the record is not at fault. Yielding lets

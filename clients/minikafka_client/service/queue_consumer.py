@@ -6,7 +6,8 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Iterable, Mapping
-from typing import Final
+from dataclasses import replace
+from typing import Any, Final
 
 from minikafka.protocol.messages.fetch import (
     FetchPartition,
@@ -23,6 +24,7 @@ from minikafka_client.fetched import TopicPartition, by_topic
 from minikafka_client.offsets import LATEST, FoundOffset, try_list_offsets
 from minikafka_client.share import ShareConsumer
 from minikafka_client.share.group_configs import DELIVERY_LIMIT
+from minikafka_client.share.settings import DeliveryPolicy
 
 logger = logging.getLogger(__name__)
 
@@ -51,9 +53,14 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
     config_refusal: AuthorizationError | None = None
     _isolation_level = 0
 
+    def __init__(
+        self, bootstrap: str | list[str], *topics: str, policy: DeliveryPolicy, **options: Any
+    ) -> None:
+        super().__init__(bootstrap, *topics, **options)
+        self._settings = replace(self._settings, policy=policy)
+
     async def start(self) -> None:
         await super().start()
-        self._open.worker.is_for_service = True
         await self.refresh_configs()
         await self._check_codecs()
 
@@ -68,16 +75,6 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
             self.limit = int(configs[DELIVERY_LIMIT]) if DELIVERY_LIMIT in configs else None
             self.window = int(configs.get(_WINDOW, _DEFAULT_WINDOW))
             self._isolation_level = int(configs.get(_ISOLATION) == "read_committed")
-
-    def prepare_read(self, *, is_single: bool, reserved_delivery: float) -> None:
-        """Configure the next fetches.
-
-        With `is_single`, each fetch acquires only one record. `reserved_delivery` is the delivery
-        count at which the service writes a record to the dead-letter topic. A record with that
-        count is returned even if the service still holds an earlier delivery of it.
-        """
-        worker = self._open.worker
-        worker.fetches_singly, worker.holdings.last_delivery = is_single, reserved_delivery
 
     def empty_since(self, since: float) -> set[TopicPartition]:
         """Return the partitions whose latest fetch returned no records and ended at or after the

@@ -19,7 +19,8 @@ from minikafka.channel.backoff import Backoff
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.tasks import Scope
 from minikafka_client.errors import ClientError, DeserializationError, HandlerError, is_transient
-from minikafka_client.service.deliveries import DeliveryBudget, Isolation, Outage
+from minikafka_client.service.deliveries import DeliveryBudget, Isolation, stretched_backoff_s
+from minikafka_client.service.outages import Slowdown
 from minikafka_client.service.processor import RecordProcessor
 from minikafka_client.service.queue_consumer import QueueConsumer
 from minikafka_client.service.work import Work
@@ -33,6 +34,8 @@ _FINAL_TIMEOUT_S: Final = 2.0
 """How long a stopping service waits for its last fetch, and for each last dead letter."""
 _COMMIT_TIMEOUT_MS: Final = 5000
 _OUTAGE_RECHECK_S: Final = 0.1
+_PROBES_AT_MOST: Final = 8
+_RETRIES_AT_LEAST: Final = 32
 
 
 class UnfinishedDeliveries(ClientError):
@@ -62,17 +65,17 @@ class QueueWorkers:
     """Runs the handler for the records of a share group, and tracks the records in progress.
 
     A record that is waiting for a retry does not count towards `concurrency`, except while the
-    handler is failing for every record.
+    handler is failing for every record. The class is also its consumer's `DeliveryPolicy`.
     """
 
     def __init__(
         self,
-        consumer: QueueConsumer,
+        make_consumer: Callable[..., QueueConsumer],
         processor: RecordProcessor,
         concurrency: int,
         on_failure: Callable[[str, BaseException], None],
     ) -> None:
-        self._consumer = consumer
+        self.consumer = make_consumer(policy=self)
         self._processor = processor
         self._retry = processor.retry
         self._concurrency = concurrency
@@ -81,7 +84,8 @@ class QueueWorkers:
         self._scope = Scope("minikafka-service", on_failure)
         self._random = random_source()
         self._isolation = Isolation()
-        self._outage = Outage(processor.retry)
+        self._slowdown = Slowdown()
+        self._rests_until = -inf
         self._jobs: dict[_Job, None] = {}
         self._backing_off: set[_Job] = set()
         self._is_reading = self._has_given_up = False
@@ -103,13 +107,21 @@ class QueueWorkers:
         """
         return next((job.refusal for job in [*self._jobs] if job.refusal), None)
 
+    @property
+    def fetches_singly(self) -> bool:
+        return self._isolation.reads_singly(self._budget)
+
+    @property
+    def reserved_delivery(self) -> float:
+        return self._budget.limit if self._budget.has_dead_letters else inf
+
     def follow_limit(self) -> None:
         """Recompute the number of handler attempts per record from the share group's current
         delivery limit.
         """
         has_dead_letters = self._processor.dead_letters is not None
         self._budget = DeliveryBudget.of(
-            self._consumer.limit, self._retry, has_dead_letters=has_dead_letters
+            self.consumer.limit, self._retry, has_dead_letters=has_dead_letters
         )
         self._processor.retry = replace(self._retry, attempts=self._budget.attempts)
 
@@ -136,16 +148,13 @@ class QueueWorkers:
     async def _next_records(self) -> list[ShareRecord]:
         while True:
             while (free := self._free_count()) <= 0:
-                await self._wait(self._changed, _OUTAGE_RECHECK_S if self._outage.is_on else None)
-            budget = self._budget
-            self._consumer.prepare_read(
-                is_single=self._isolation.reads_singly(budget),
-                reserved_delivery=budget.limit if budget.has_dead_letters else inf,
-            )
+                await self._wait(
+                    self._changed, _OUTAGE_RECHECK_S if self._slowdown.is_active else None
+                )
             try:
-                return await self._consumer.next_batch(max_records=free)
+                return await self.consumer.next_batch(max_records=free)
             except ClientError as error:
-                if not is_transient(error) or self._consumer.failure is not None:
+                if not is_transient(error) or self.consumer.failure is not None:
                     raise
                 logger.warning("continuing to read after a retriable error: %s", error)
 
@@ -154,7 +163,14 @@ class QueueWorkers:
         free = self._concurrency - held + len(self._backing_off)
         if self._draining.is_set():
             return free
-        return min(free, self._outage.capacity(self._concurrency, _now()) - held)
+        limit = self._concurrency
+        if not self._slowdown.is_active:
+            return min(free, limit + max(limit, _RETRIES_AT_LEAST) - held)
+        if _now() < self._rests_until:
+            return 0
+        return min(
+            free, self._slowdown.allowance(held, limit, _now()), limit + _PROBES_AT_MOST - held
+        )
 
     def _keeps(self, record: ShareRecord) -> bool:
         """Return whether the service should process an acquired record. If not, release the record.
@@ -166,11 +182,13 @@ class QueueWorkers:
         if isinstance(record, UnreadableRecord) and not (
             budget.has_dead_letters and budget.is_last(record)
         ):
-            self._consumer.release(record)
+            self.consumer.release(record)
             return False
         return True
 
     async def _start(self, records: list[ShareRecord]) -> None:
+        if len(self._jobs) >= self._concurrency:
+            self._slowdown.note_start(_now())
         stages = [
             ([_Job(record=record) for record in stage.records], stage.is_exclusive)
             for stage in self._isolation.plan(records, self._budget)
@@ -197,7 +215,7 @@ class QueueWorkers:
         lost if the next handler crashes the process.
         """
         with contextlib.suppress(ClientError):  # The consumer logs failed acknowledgements.
-            await self._consumer.commit(_COMMIT_TIMEOUT_MS)
+            await self.consumer.commit(_COMMIT_TIMEOUT_MS)
 
     @staticmethod
     async def _wait(event: asyncio.Event, timeout_s: float | None = None) -> None:
@@ -218,7 +236,7 @@ class QueueWorkers:
             # The application cancelled the task. Without a release, the lock would be renewed
             # forever.
             if not job.is_abandoned:
-                self._consumer.release(job.record)
+                self.consumer.release(job.record)
             raise
         finally:
             self._jobs.pop(job, None)
@@ -226,7 +244,7 @@ class QueueWorkers:
             self._changed.set()
 
     async def _decide(self, job: _Job) -> Callable[[ShareRecord], None]:
-        consumer, retry, record = self._consumer, self._retry, job.record
+        consumer, retry, record = self.consumer, self._retry, job.record
         job.backoff = Backoff(self._random, retry.backoff_ms, retry.backoff_max_ms)
         for _ in range(record.delivery_count - 1):
             job.backoff.next_delay_s()
@@ -278,16 +296,17 @@ class QueueWorkers:
         )
 
     def _note_outcome(self, job: _Job, *, has_succeeded: bool) -> None:
-        outage, was_on = self._outage, self._outage.is_on
+        slowdown, retry = self._slowdown, self._retry
         if has_succeeded:
-            outage.note_success()
-        elif self._retry.allows(0, job.failure and job.failure.__cause__):  # Not `give_up_on`.
-            outage.note_failure(job.record, _now(), is_only_attempt=self._budget.attempts == 1)
-        if outage.is_on and not was_on:
-            logger.warning("the handler fails for every record, so the service is slowing down")
-        elif was_on and not outage.is_on:
-            logger.info("the handler has succeeded again, so the service resumes at full speed")
+            if slowdown.is_active:
+                logger.info("the handler has succeeded again, so the service resumes at full speed")
+            slowdown.note_success()
             self._outage_ended.set()
+        elif retry.allows(0, job.failure and job.failure.__cause__):  # Not `give_up_on`.
+            if slowdown.note_failure(job.record[:3], _now()):
+                logger.warning("the handler fails for every record, so the service is slowing down")
+            if self._budget.attempts == 1:  # No backoff of a record slows this service down.
+                self._rests_until = _now() + stretched_backoff_s(retry, retry.backoff_ms / 1000, 0)
 
     async def _back_off(self, job: _Job, delay_s: float) -> None:
         """Wait for the retry backoff of a failed record. Stop waiting if the service shuts down.
@@ -301,10 +320,11 @@ class QueueWorkers:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(delay_s):
                 await self._draining.wait()
-        if self._outage.is_on and not self._draining.is_set():
-            await self._wait(
-                self._outage_ended, self._outage.backoff_s(delay_s, failed_at) - delay_s
-            )
+        if self._slowdown.is_active and not self._draining.is_set():
+            longer_s = stretched_backoff_s(self._retry, delay_s, failed_at - self._slowdown.since)
+            await self._wait(self._outage_ended, longer_s - delay_s)
+        while not self._draining.is_set() and (left_s := self._processor.postponement_s(job)):
+            await self._wait(self._outage_ended, left_s)
         self._backing_off.discard(job)
 
     # --- shutdown
@@ -315,7 +335,7 @@ class QueueWorkers:
         Releasing such a record without handling it would waste one of its limited delivery
         attempts.
         """
-        self._consumer.stop(drain=True)
+        self.consumer.stop(drain=True)
         self._drain_deadline = min(self._drain_deadline, _now() + timeout_s)
         for event in (self._draining, self._outage_ended, self._changed):
             event.set()

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Callable, Collection
 from contextvars import copy_context
 from heapq import heappop, heappush
 from itertools import count
@@ -20,6 +20,7 @@ from typing import Final
 
 from minikafka.runtime.tasks import Scope
 from minikafka_client.fetched import ConsumerRecord
+from minikafka_client.service.processor import RecordProcessor
 from minikafka_client.service.window import Job, PartitionWindow
 
 logger = logging.getLogger(__name__)
@@ -31,20 +32,19 @@ _UNWIND_S: Final = 0.1
 class Scheduler:
     """Runs a service's handler for several records concurrently, and schedules retries.
 
-    A job is the work on one record. Only running jobs count towards `concurrency`. The callback
-    `attempt(job)` returns None if the job is finished, or the seconds until its next attempt. Its
-    exceptions are passed to `on_failure`. `on_progress` is called after each finished job.
+    A job is the work on one record. Only running jobs count towards `concurrency`. The exceptions
+    of `processor` are passed to `on_failure`. `on_progress` is called after each finished job.
     """
 
     def __init__(
         self,
         concurrency: int,
-        attempt: Callable[[Job], Awaitable[float | None]],
+        processor: RecordProcessor,
         on_progress: Callable[[PartitionWindow], None],
         on_failure: Callable[[str, BaseException], None],
     ) -> None:
         self._concurrency = concurrency
-        self._attempt = attempt
+        self._processor = processor
         self._on_progress = on_progress
         # This scope is never closed, so that a handler that ignores cancellation cannot block the
         # shutdown.
@@ -53,6 +53,7 @@ class Scheduler:
         self._ready: list[tuple[int, Job]] = []
         self._running: dict[Job, asyncio.Task[None]] = {}
         self._retries: dict[Job, tuple[float, asyncio.TimerHandle]] = {}
+        self._postponed: dict[Job, None] = {}
         self._probes: dict[PartitionWindow, asyncio.TimerHandle] = {}
         self._changed = asyncio.Event()
 
@@ -60,6 +61,19 @@ class Scheduler:
     def in_progress(self) -> list[Job]:
         """The records that the handler is processing or that are waiting for a retry."""
         return [*self._running, *self._retries]
+
+    @property
+    def is_saturated(self) -> bool:
+        """Whether every handler is busy and has another record waiting for it."""
+        return len(self._ready) >= self._concurrency
+
+    async def wait_for_demand(self, timeout_s: float) -> None:
+        """Wait up to `timeout_s` until the handlers need more records."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                while self.is_saturated:
+                    self._changed.clear()
+                    await self._changed.wait()
 
     def start(self) -> None:
         """Capture the caller's context variables, so that every call of the record handler inherits
@@ -125,6 +139,7 @@ class Scheduler:
             )
             if job in self._retries:
                 self._retries.pop(job)[1].cancel()
+                self._postponed.pop(job, None)
             else:
                 job.is_abandoned = True
                 cancelled.append(self._running.pop(job))
@@ -132,8 +147,22 @@ class Scheduler:
         self._start_ready()
         return cancelled
 
+    def _retry_later(self, job: Job, delay_s: float) -> None:
+        loop = asyncio.get_running_loop()
+        self._retries[job] = (loop.time() + delay_s, loop.call_later(delay_s, self._retry, job))
+
+    def _retry(self, job: Job) -> None:
+        """Queue a job whose backoff has passed, unless the outage policy postpones it."""
+        self._retries.pop(job)[1].cancel()
+        if left_s := self._processor.postponement_s(job):
+            self._postponed[job] = None
+            self._retry_later(job, left_s)
+            self._changed.set()
+        else:
+            self._postponed.pop(job, None)
+            self._enqueue(job)
+
     def _enqueue(self, job: Job) -> None:
-        self._retries.pop(job, None)
         heappush(self._ready, (job.number, job))
         self._start_ready()
 
@@ -143,7 +172,7 @@ class Scheduler:
             window, now = job.window, asyncio.get_running_loop().time()
             if number > window.cutoff:
                 continue
-            if job.started == inf and not window.slowdown.admit(job, now):
+            if job.started == inf and not window.admit(job, now):
                 heappush(window.held_back, (number, job))
                 self._schedule_probe(window)
                 continue
@@ -157,14 +186,14 @@ class Scheduler:
         far as the partition's `Slowdown` now allows.
         """
         held = window.held_back
-        while held and window.slowdown.admit(held[0][1], now):
+        while held and window.admit(held[0][1], now):
             heappush(self._ready, heappop(held))
         if held:
             self._schedule_probe(window)
 
     def _schedule_probe(self, window: PartitionWindow) -> None:
         if window not in self._probes:
-            loop, due = asyncio.get_running_loop(), window.slowdown.next_probe_s
+            loop, due = asyncio.get_running_loop(), window.slowdown.next_probe_at
             self._probes[window] = loop.call_at(due, self._probe, window, due)
 
     def _probe(self, window: PartitionWindow, due: float) -> None:
@@ -177,23 +206,24 @@ class Scheduler:
         loop, window = asyncio.get_running_loop(), job.window
         is_first = job.backoff is None
         try:
-            delay_s = await self._attempt(job)
+            delay_s = await self._processor.attempt(job)
             if job.is_abandoned:
                 return  # The handler suppressed its cancellation, so its work may be incomplete.
             if delay_s is not None:
-                timer = loop.call_later(delay_s, self._enqueue, job)
-                self._retries[job] = (loop.time() + delay_s, timer)
-                if is_first and window.slowdown.failed(job, loop.time()):
+                self._retry_later(job, delay_s)
+                if is_first and window.note_first_failure(job, loop.time()):
                     logger.warning(
                         "%s-%d: slowing down until a record succeeds, because several have failed",
                         *window.topic_partition,
                     )
                 return
-            window.slowdown.finished(job)
-            if window.held_back:
-                self._release_held_back(window, loop.time())
             if (successor := window.finish(job)) is not None:
                 heappush(self._ready, (successor.number, successor))
+            if window.held_back:
+                self._release_held_back(window, loop.time())
+            if self._postponed and job.failure is None:
+                for postponed in list(self._postponed):
+                    self._retry(postponed)
             self._on_progress(window)
         except BaseException:
             window.stop_after(job.number - 1)

@@ -22,11 +22,12 @@ from minikafka_client.service.dead_letters import DeadLetters
 from minikafka_client.service.feed import Feed, FeedSettings
 from minikafka_client.service.health import Health
 from minikafka_client.service.loop import Condition, ServiceLoop
+from minikafka_client.service.outages import DEFAULT_OUTAGE_MS
 from minikafka_client.service.processor import Handler, RecordProcessor, Retry, handler_tracer
 from minikafka_client.service.scheduler import Scheduler
 from minikafka_client.service.window import Order, PartitionWindow
 
-_DEFAULT_RETRY: Final = Retry()
+_DEFAULT_RETRY: Final = Retry(outage_ms=DEFAULT_OUTAGE_MS)
 _CONSUMER_DEFAULTS: Final = {"start": "earliest", "rebalance_timeout_ms": 60_000}
 _REPLACED_OPTIONS: Final = {
     "auto_commit_ms": "commit_interval_ms",
@@ -57,7 +58,8 @@ class Service(ServiceLoop, Generic[K, V]):
         concurrency: The maximum number of handlers that run at the same time.
         order: Which records of a partition are handled strictly in order. `"key"` orders records
             with the same key, `"partition"` orders all records, and `"none"` orders none.
-        retry: The policy for retrying a record whose handler raised. Defaults to five attempts.
+        retry: The policy for retrying a record whose handler raised. Defaults to five attempts,
+            which outlast an outage of ten seconds.
         dead_letter_topic: The topic for records that are unreadable or still fail after all
             attempts. Without it, such a record stops the service.
         handler_timeout_ms: The time after which a handler is cancelled, which counts as a failed
@@ -69,7 +71,7 @@ class Service(ServiceLoop, Generic[K, V]):
             or the event loop as stuck. It does not apply to a handler that is within
             `handler_timeout_ms`.
         max_pending: The maximum number of records of a partition that are held in memory, counted
-            from its oldest unfinished record.
+            from its oldest unfinished record. `max_buffered_bytes` limits their total size.
         max_request_bytes: The `max_request_bytes` of the producer that writes dead letters.
         stop_signals: The signals that begin a graceful shutdown. They are handled only while
             `run` is awaited in the main thread.
@@ -120,7 +122,7 @@ class Service(ServiceLoop, Generic[K, V]):
             tracer=handler_tracer(bootstrap, group, options),
         )
         super().__init__(processor, drain_timeout_ms, stuck_after_ms, stop_signals)
-        self._scheduler = Scheduler(concurrency, processor.attempt, self._progressed, self._fail)
+        self._scheduler = Scheduler(concurrency, processor, self._progressed, self._fail)
         make_consumer = partial(Consumer, bootstrap, *names, group=group)
         self._feed = Feed(make_consumer, options, settings, self._scheduler)
         self._consumer = self._feed.consumer

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
 from signal import SIGINT, SIGTERM, Signals
 from typing import Any, Final, Generic
 
@@ -22,6 +23,7 @@ from minikafka_client.service.backlog import BacklogWatch
 from minikafka_client.service.dead_letters import DeadLetters
 from minikafka_client.service.health import Health
 from minikafka_client.service.loop import Condition, ServiceLoop
+from minikafka_client.service.outages import DEFAULT_OUTAGE_MS
 from minikafka_client.service.processor import RecordProcessor, Retry, handler_tracer
 from minikafka_client.service.queue_consumer import QueueConsumer
 from minikafka_client.service.queue_workers import QueueWorkers
@@ -30,7 +32,7 @@ from minikafka_client.share import ShareConsumer, ShareRecord
 
 logger = logging.getLogger(__name__)
 
-_DEFAULT_RETRY: Final = Retry(attempts=None)
+_DEFAULT_RETRY: Final = Retry(attempts=None, outage_ms=DEFAULT_OUTAGE_MS)
 _RECHECK_INTERVAL_S: Final = 5.0
 
 
@@ -60,6 +62,7 @@ class ShareService(ServiceLoop, Generic[K, V]):
         retry: The policy for retrying a record. The number of attempts is the group's
             `share.delivery.count.limit`, unless the policy allows fewer. With a dead-letter topic
             it is one less, because the last delivery is reserved for writing the dead letter.
+            By default, the attempts outlast an outage of ten seconds.
         dead_letter_topic: The topic to which a record is written before it is rejected. Without it,
             a record that keeps failing is logged and dropped.
         handler_timeout_ms: The time after which a handler is cancelled, which counts as a failed
@@ -115,8 +118,9 @@ class ShareService(ServiceLoop, Generic[K, V]):
         )
         super().__init__(processor, drain_timeout_ms, stuck_after_ms, stop_signals)
         self._group, self._retry = group, retry
-        self._consumer = self._queue = QueueConsumer(bootstrap, *names, group=group, **options)
-        self._workers = QueueWorkers(self._queue, processor, concurrency, self._fail)
+        make_consumer = partial(QueueConsumer, bootstrap, *names, group=group, **options)
+        self._workers = QueueWorkers(make_consumer, processor, concurrency, self._fail)
+        self._consumer = self._queue = self._workers.consumer
         self._backlog = BacklogWatch(self._queue, lambda: self._workers.in_progress)
 
     def lag(self) -> dict[TopicPartition, int]:

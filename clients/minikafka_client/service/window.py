@@ -10,7 +10,7 @@ from typing import Final, Literal, TypeAlias
 from uuid import UUID
 
 from minikafka_client.fetched import ConsumerRecord, TopicPartition
-from minikafka_client.service.slowdown import Slowdown
+from minikafka_client.service.outages import Slowdown
 from minikafka_client.service.work import Work
 
 Order: TypeAlias = Literal["key", "partition", "none"]
@@ -19,6 +19,24 @@ strictly in order.
 """
 
 _MAX_BYTES: Final = 8 << 20
+_JOB_OVERHEAD_BYTES: Final = 1000
+_AT_RISK: Final = 5
+
+
+@dataclass(slots=True)
+class PendingTotals:
+    """The sums over all partitions of a service, and the limit on their pending records' memory."""
+
+    limit_bytes: int
+    memory_bytes: int = 0
+    partition_count: int = 0
+
+    @property
+    def is_tight(self) -> bool:
+        """Whether half of the memory is used. The other half is divided among the partitions, so
+        that blocked partitions cannot stop the others.
+        """
+        return 2 * self.memory_bytes >= self.limit_bytes
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -30,9 +48,10 @@ class Job(Work):
 
     number: int
     window: PartitionWindow
+    size_bytes: int = 0
     finished: bool = False
     is_obsolete: bool = False
-    """Whether the record's topic was deleted and recreated, so that its offset means nothing."""
+    """Whether the record's topic was recreated or truncated, so that its offset means nothing."""
 
 
 class PartitionWindow:
@@ -42,7 +61,9 @@ class PartitionWindow:
     It decides which records may be passed to the handler next, and which offset may be committed.
     """
 
-    def __init__(self, topic_partition: TopicPartition, order: Order, max_records: int) -> None:
+    def __init__(
+        self, topic_partition: TopicPartition, order: Order, max_records: int, totals: PendingTotals
+    ) -> None:
         self.topic_partition = topic_partition
         self.jobs: deque[Job] = deque()
         self.finished_offset: int | None = None
@@ -58,8 +79,12 @@ class PartitionWindow:
         self.paused = False
         self.topic_id: UUID | None = None
         self.slowdown = Slowdown()
+        self._at_risk: set[Job] = set()
+        """The unfinished records that have failed or were admitted since the last success."""
         self.held_back: list[tuple[int, Job]] = []
         """A heap of the records that could start if `slowdown` admitted them."""
+        self._totals = totals
+        totals.partition_count += 1
         self._order = order
         self._max_records = max_records
         self._size_bytes = 0
@@ -71,7 +96,15 @@ class PartitionWindow:
 
         The larger of the two fractions counts. At 1 or more, the partition should be paused.
         """
-        return max(len(self.jobs) / self._max_records, self._size_bytes / _MAX_BYTES)
+        totals = self._totals
+        fill = max(len(self.jobs) / self._max_records, self._size_bytes / _MAX_BYTES)
+        if not totals.is_tight:
+            return fill
+        return max(fill, 2 * self._memory_bytes * totals.partition_count / totals.limit_bytes)
+
+    @property
+    def _memory_bytes(self) -> int:
+        return self._size_bytes + len(self.jobs) * _JOB_OVERHEAD_BYTES
 
     @property
     def has_work(self) -> bool:
@@ -115,23 +148,59 @@ class PartitionWindow:
         """
         if not self.jobs:
             self.finished_offset = job.record.offset
+        elif job.record.offset <= self.jobs[-1].record.offset:
+            self._rewind(job.record.offset)
         self.jobs.append(job)
         self.unfinished_count += 1
-        self._size_bytes += _size_bytes(job.record)
+        job.size_bytes = _size_bytes(job.record)
+        self._size_bytes += job.size_bytes
+        self._totals.memory_bytes += job.size_bytes + _JOB_OVERHEAD_BYTES
         lane = self._lanes.setdefault(self._lane_key(job), deque())
         lane.append(job)
         return len(lane) == 1
+
+    def _rewind(self, offset: int) -> None:
+        """Keep records that a log truncation has removed from committing their replacements."""
+        for job in self.jobs:
+            job.is_obsolete |= job.record.offset >= offset
+        if self.finished_offset is not None:
+            self.finished_offset = min(self.finished_offset, offset)
+
+    def admit(self, job: Job, now: float) -> bool:
+        """Return whether the partition's slowdown lets the handler start on a new record."""
+        if self.slowdown.is_active and job not in self._at_risk:
+            if not self.slowdown.allowance(len(self._at_risk), _AT_RISK, now):
+                return False
+            self._at_risk.add(job)
+            self.slowdown.note_start(now)
+        return True
+
+    def note_first_failure(self, job: Job, now: float) -> bool:
+        """Note that a record will be retried, and return whether that begins a slowdown."""
+        self._at_risk.add(job)
+        return self.slowdown.note_failure(job.number, now)
+
+    def close(self) -> None:
+        """Remove the partition from the service's totals."""
+        self._totals.partition_count -= 1
+        self._totals.memory_bytes -= self._memory_bytes
 
     def finish(self, job: Job) -> Job | None:
         """Mark a record as handled, and advance the partition's offset to commit if possible.
 
         Return the job of the next record that had to wait for this one to keep the order, or None.
         """
+        if job.failure is None:
+            self.slowdown.note_success()
+            self._at_risk.clear()
+        else:
+            self._at_risk.discard(job)
         job.finished = True
         self.unfinished_count -= 1
         while self.jobs and self.jobs[0].finished:
             oldest = self.jobs.popleft()
-            self._size_bytes -= _size_bytes(oldest.record)
+            self._size_bytes -= oldest.size_bytes
+            self._totals.memory_bytes -= oldest.size_bytes + _JOB_OVERHEAD_BYTES
             if not oldest.is_obsolete:
                 self.finished_offset = oldest.record.offset + 1
         key = self._lane_key(job)
@@ -155,4 +224,7 @@ class PartitionWindow:
 
 
 def _size_bytes(record: ConsumerRecord) -> int:
-    return len(record.key or b"") + len(record.value or b"")
+    size_bytes = len(record.key or b"") + len(record.value or b"")
+    for name, value in record.headers:
+        size_bytes += len(name) + len(value or b"")
+    return size_bytes

@@ -26,6 +26,8 @@ class Work:
     """The event loop time at which the running handler reaches `handler_timeout_ms`. Until then the
     record is not stuck. The value is in the past if no such handler is running.
     """
+    failed_at: float = -inf
+    """The event loop time at which the handler last failed for the record."""
     backoff: Backoff | None = None
     failure: ClientError | None = None
     """The error after which the handler is not called again for the record. Once it is set, the

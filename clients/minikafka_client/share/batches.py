@@ -10,13 +10,19 @@ from typing import Final, NamedTuple
 from minikafka.protocol.messages.share_fetch import AcquiredRecords, PartitionData
 from minikafka.records.batch import BatchHeader, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
+from minikafka.runtime.tasks import yield_to_loop
+from minikafka_client.consumer.time_slice import TimeSlice
 from minikafka_client.errors import ClientError, CorruptData
-from minikafka_client.fetched import ConsumerRecord, FetchedBatch, describe
+from minikafka_client.fetched import (
+    ConsumerRecord,
+    FetchedBatch,
+    decode_if_small,
+    decode_in_thread,
+    describe,
+)
 from minikafka_client.share.record import SharePartition, ShareRecord, UnreadableRecord
 
 _CACHE_BYTES: Final = 32 << 20
-_RECORD_OVERHEAD_BYTES: Final = 250
-"""The approximate memory that a decoded record needs in addition to its contents."""
 
 
 class AcknowledgeType(IntEnum):
@@ -59,8 +65,9 @@ class BatchReader:
         self._check_crcs = check_crcs
         self._cache: dict[SharePartition, _Decoded] = {}
         self._cached_bytes = 0
+        self._slice = TimeSlice()
 
-    def read(self, partition: SharePartition, data: PartitionData) -> Acquired:
+    async def read(self, partition: SharePartition, data: PartitionData) -> Acquired:
         ranges = sorted(data.acquired_records, key=lambda each: each.first_offset)
         lasts = [each.last_offset for each in ranges]
         acquired, read_to = Acquired([], [], []), 0
@@ -72,7 +79,7 @@ class BatchReader:
                 first, end = header.base_offset, header.next_offset
                 mine = ranges[bisect_left(lasts, first) : bisect_left(lasts, end) + 1]
                 if counts := dict(_delivery_counts(mine, first, end)):
-                    self._take(
+                    await self._take(
                         partition, view[at : at + header.size_bytes], header, counts, acquired
                     )
                 read_to = end
@@ -89,7 +96,7 @@ class BatchReader:
                     acquired.gaps.append(offset)
         return acquired
 
-    def _take(
+    async def _take(
         self,
         partition: SharePartition,
         raw: memoryview,
@@ -104,14 +111,14 @@ class BatchReader:
         is_cached = partition in self._cache and self._cache[partition].header == header
         try:
             if is_cached:
-                decoded = self._cache[partition].records
+                decoded = self._cache[partition]
             else:
-                decoded = self._decode(partition, raw, header)
+                decoded = await self._decode(partition, raw, header)
         except ClientError as error:
             acquired.unreadable.extend(_unreadable(partition, *at, error) for at in counts.items())
             return
         for offset, count in counts.items():
-            if (fields := decoded.get(offset)) is not None:
+            if (fields := decoded.records.get(offset)) is not None:
                 record = tuple.__new__(ShareRecord, fields)
                 record.delivery_count = count
                 acquired.records.append(record)
@@ -119,19 +126,25 @@ class BatchReader:
             if is_cached:
                 self._evict(partition)
         elif not is_cached:
-            self._keep(partition, _Decoded(header, decoded, sum(map(_size, decoded.values()))))
+            self._keep(partition, decoded)
 
-    def _decode(
+    async def _decode(
         self, partition: SharePartition, raw: memoryview, header: BatchHeader
-    ) -> dict[int, ConsumerRecord]:
+    ) -> _Decoded:
         topic_partition, first = partition.topic_partition, header.base_offset
         if self._check_crcs and not has_valid_crc(raw):
             where = describe([topic_partition])
             raise CorruptData(f"{where}: the batch at offset {first} has a wrong CRC")
         if header.is_control:
-            return {}
+            return _Decoded(header, {}, 0)
         batch: FetchedBatch = FetchedBatch(topic_partition, raw, header, first, header.next_offset)
-        return {record.offset: record for record in batch}
+        if self._slice.is_over:
+            await yield_to_loop()
+            self._slice.restart()
+        records, record_bytes = decode_if_small(batch) or await decode_in_thread(batch)
+        return _Decoded(
+            header, {each.offset: each for each in records}, len(records) * record_bytes
+        )
 
     def _keep(self, partition: SharePartition, decoded: _Decoded) -> None:
         self._evict(partition)
@@ -151,11 +164,6 @@ def _delivery_counts(
     for each in ranges:
         for offset in range(max(first, each.first_offset), min(end, each.last_offset + 1)):
             yield offset, each.delivery_count
-
-
-def _size(record: ConsumerRecord) -> int:
-    headers = sum(len(name) + len(value or b"") for name, value in record.headers)
-    return _RECORD_OVERHEAD_BYTES + len(record.key or b"") + len(record.value or b"") + headers
 
 
 def _unreadable(

@@ -116,7 +116,7 @@ class ShareConsumer(Generic[K, V]):
         """Connect and start joining the group in the background. Do nothing if already running.
 
         Raises:
-            Timeout: The consumer could not start within `connect_timeout_ms`.
+            Timeout: A step of the startup took longer than `connect_timeout_ms`.
             AuthenticationError: The TLS handshake or SASL authentication failed.
             BrokerError: The broker is older than Kafka 4.1 (`UNSUPPORTED_VERSION`), or it refused
                 to read or set the group's config for the `start` option.
@@ -165,7 +165,8 @@ class ShareConsumer(Generic[K, V]):
 
         Args:
             timeout_ms: End the iteration when no record has arrived for this long. By default it
-                waits indefinitely.
+                waits indefinitely. The time that a new consumer needs to join its group does not
+                count, up to `api_timeout_ms`.
 
         Returns:
             An async iterator of records.

@@ -32,16 +32,19 @@ class Held:
         """Set the time until which the record's lock is renewed."""
         self.keep_until = self.lock.renew_until = until
 
+    def abandon(self) -> None:
+        """Stop renewing the record's lock."""
+        self.keep(-inf)
+
 
 class Holdings:
     """The records that a share consumer has acquired but not acknowledged, in order of arrival.
 
     If the broker redelivers a record that the application still holds, the application normally
-    does not receive it again. It does once the record's delivery count has reached `last_delivery`.
+    does not receive it again.
     """
 
     def __init__(self, member_id: str, max_hold_s: float) -> None:
-        self.last_delivery = inf
         self._member_id = member_id
         self._max_hold_s = max_hold_s
         self._held: dict[tuple[Any, ...], Held] = {}
@@ -66,19 +69,20 @@ class Holdings:
         records: Iterable[ShareRecord],
         fetch_number: int,
         now: float,
+        last_delivery: float,
     ) -> None:
         """Start tracking records that the share consumer has just acquired from a broker.
 
         If the consumer still holds one of the records from an earlier fetch and is still renewing
         its lock, that record gets the new lock and is not returned to the application a second
-        time.
+        time, unless its delivery count has reached `last_delivery`.
         """
         delivery = (self._member_id, fetch_number)
         for record in records:
             lock = locks.grant(partition, record.offset, fetch_number, now)
             if (held := self._held.get(key := record[:3])) is not None:
                 held.lock.ends = -inf
-                if self._continues(held, partition, record, now):
+                if record.delivery_count < last_delivery and self._continues(held, partition, now):
                     lock.is_waiting, lock.renew_until = held.lock.is_waiting, held.keep_until
                     held.locks, held.lock = locks, lock
                     held.record.delivery_count = record.delivery_count
@@ -89,13 +93,10 @@ class Holdings:
             held = self._held[key] = Held(record, locks, lock, lock.renew_until)
             self._waiting.append(held)
 
-    def _continues(
-        self, held: Held, partition: SharePartition, record: ShareRecord, now: float
-    ) -> bool:
+    def _continues(self, held: Held, partition: SharePartition, now: float) -> bool:
         return (
             held.lock.partition == partition  # A recreated topic has another id.
             and held.keep_until > now
-            and record.delivery_count < self.last_delivery
         )
 
     def _supersede(self, held: Held) -> None:

@@ -10,6 +10,7 @@ from typing import Any
 
 from minikafka.runtime.tasks import call_in_loop
 from minikafka_client.cluster.lifetime import check_loop
+from minikafka_client.consumer.iteration import JoinWatch, ReadIterator
 from minikafka_client.consumer.time_slice import TimeSlice
 from minikafka_client.errors import Closed, DeserializationError
 from minikafka_client.fetched import ConsumerRecord
@@ -31,6 +32,9 @@ class ShareReader:
         self._holdings = worker.holdings
         self._sessions = sessions
         self._loop = asyncio.get_running_loop()
+        self.joining = JoinWatch(
+            worker.settings.group, self._is_joining, self._is_joining, worker.cluster.deadline()
+        )
         self._slice = TimeSlice()
         self._is_stopped = False
         self._is_closed = False
@@ -43,29 +47,52 @@ class ShareReader:
             )
         }
 
+    def _is_joining(self) -> bool:
+        """Return whether partitions are still to come. Every member of a share group gets some."""
+        worker = self._worker
+        if worker.membership.assignment or not worker.is_acquiring:
+            return False
+        topics = map(worker.cluster.topics.get, worker.settings.topics)
+        return any(info is not None and not info.error_code for info in topics)
+
     def stop(self, *, drain: bool) -> None:
         self._worker.is_acquiring = False
         self._is_stopped |= not drain
+        self.joining.stop()
         call_in_loop(self._loop, self._worker.readable.set)
 
     def close(self) -> None:
         """Stop all `async for` loops over the consumer, and make later reads raise Closed."""
         self._is_closed = True
+        self.joining.warn()
         self.stop(drain=False)
 
-    async def records(self, timeout_ms: float | None) -> AsyncIterator[ShareRecord[Any, Any]]:
-        settings = self._worker.settings
+    def records(self, timeout_ms: float | None) -> AsyncIterator[ShareRecord[Any, Any]]:
         self._check_open()
-        while (held := await self._next(settings.max_records, timeout_ms)) is not None:
-            record = await self._deserialized(held)
-            try:
-                yield record
-            except GeneratorExit:
-                if settings.is_implicit:
-                    held.keep(-inf)
-                raise
-            if settings.is_implicit and self._holdings.find(record) is held:
-                self._acknowledge(held, AcknowledgeType.ACCEPT)
+        return _Records(self, timeout_ms, is_implicit=self._worker.settings.is_implicit)
+
+    async def next_record(
+        self, timeout_ms: float | None
+    ) -> tuple[Held, ShareRecord[Any, Any]] | None:
+        held = await self._next(self._worker.settings.max_records, timeout_ms)
+        return None if held is None else (held, await self._deserialized(held))
+
+    def take_ready(self) -> Held | None:
+        """Return the next record if it needs neither waiting nor deserializing."""
+        worker = self._worker
+        self._slice.steps_left -= 1
+        if self._slice.is_over or not (worker.is_acquiring and worker.is_attended):
+            return None
+        if worker.settings.deserializer is not None:
+            return None
+        check_loop(self._loop)
+        if (failure := worker.errors.take()) is not None:
+            raise failure
+        return self._holdings.hand_out(worker.now())
+
+    def accept_implicitly(self, held: Held) -> None:
+        if self._holdings.find(held.record) is held:
+            self._acknowledge(held, AcknowledgeType.ACCEPT)
 
     async def next_batch(
         self, max_records: int, timeout_ms: float | None
@@ -114,7 +141,7 @@ class ShareReader:
         check_loop(self._loop)
         deadline = None if timeout_ms is None else worker.now() + timeout_ms / 1000
         self._slice.steps_left -= 1
-        if self._slice.steps_left <= 0 or not worker.is_acquiring:
+        if self._slice.is_over or not worker.is_acquiring:
             await self._slice.renew()
         if not worker.is_attended:
             worker.is_attended = True
@@ -127,6 +154,7 @@ class ShareReader:
             if (held := self._holdings.hand_out(worker.now())) is not None:
                 return held
             if not has_time:
+                self.joining.note_read(has_timed_out=True)
                 worker.is_attended = bool(worker.reads)
                 break
             if not (worker.is_acquiring or any(each.is_fetching for each in self._sessions)):
@@ -141,6 +169,7 @@ class ShareReader:
         Return False if `deadline` passes first.
         """
         worker = self._worker
+        self.joining.note_read(has_timed_out=False)
         worker.readable.clear()
         worker.is_attended = True
         worker.reads.append(read := (wanted_count, inf if deadline is None else deadline))
@@ -155,7 +184,7 @@ class ShareReader:
             raise
         finally:
             worker.reads.remove(read)
-            self._slice.restart(worker.now())
+            self._slice.restart()
 
     async def _deserialized(self, held: Held) -> ShareRecord[Any, Any]:
         """Return an acquired record with its key and value deserialized.
@@ -181,3 +210,27 @@ class ShareReader:
     def _check_open(self) -> None:
         if self._is_closed:
             raise Closed("the consumer is closed")
+
+
+class _Records(ReadIterator[ShareRecord[Any, Any]]):
+    def __init__(self, reader: ShareReader, timeout_ms: float | None, *, is_implicit: bool) -> None:
+        super().__init__(reader.joining, timeout_ms)
+        self._reader = reader
+        self._is_implicit = is_implicit
+        self._held: Held | None = None
+
+    async def __anext__(self) -> ShareRecord[Any, Any]:
+        previous, self._held, held = self._held, None, None
+        if previous is not None and not self._has_ended:
+            if self._is_implicit:
+                self._on_exit.clear()
+                self._reader.accept_implicitly(previous)
+            held = self._reader.take_ready()
+        if held is None:
+            held, record = await self._wait_for(self._reader.next_record)
+        else:
+            record = held.record
+        self._held = held
+        if self._is_implicit:
+            self._on_exit.append(held.abandon)
+        return record

@@ -56,13 +56,14 @@ class ShareRuntime:
 
     async def start(self) -> None:
         cluster, settings = self.cluster, self.worker.settings
-        deadline = cluster.deadline(cluster.config.connect_timeout_s)
+        connect_s = cluster.config.connect_timeout_s
         try:
-            await cluster.start(cluster.config.connect_timeout_s)
-            await self._check_broker(deadline)
-            await cluster.refresh(settings.topics, cluster.remaining(deadline))
+            # Each step has its own time limit, because each takes several round trips.
+            await cluster.start(connect_s)
+            await self._check_broker(cluster.deadline(connect_s))
+            await cluster.refresh(settings.topics, connect_s)
             if settings.start is not None:
-                await self.worker.configs.set_start(deadline)
+                await self.worker.configs.set_start(cluster.deadline(connect_s))
             if self._closing is not None:
                 raise Closed("the consumer was closed while it was starting")
         except BaseException:

@@ -30,7 +30,7 @@ from minikafka.protocol.messages.share_fetch import (
 from minikafka_client.cluster.client_channel import ClientChannel
 from minikafka_client.errors import BrokerError, ClientError, NotConnected, is_transient
 from minikafka_client.fetched import describe
-from minikafka_client.share.batches import AcknowledgeType
+from minikafka_client.share.batches import AcknowledgeType, Acquired
 from minikafka_client.share.locks import Locks, Outbox
 from minikafka_client.share.record import SharePartition
 from minikafka_client.share.requests import (
@@ -179,22 +179,26 @@ class ShareSession:
         self.is_fetching = True
         try:
             answer = await self._ask(request, ShareFetchResponse, wait_s)
+            known = by_id([*wanted, *forgotten])
+            received = [
+                (partition, data, await worker.batches.read(partition, data))
+                for topic in answer.responses
+                for data in topic.partitions
+                if (partition := known.get((topic.topic_id, data.partition_index))) is not None
+            ]
         finally:
             self.is_fetching = False
             worker.readable.set()
         self._partitions = wanted
-        known, has_records = by_id([*wanted, *forgotten]), False
-        for topic in answer.responses:
-            for data in topic.partitions:
-                if (partition := known.get((topic.topic_id, data.partition_index))) is not None:
-                    self._receive(partition, data)
-                    has_records |= bool(data.acquired_records)
+        for partition, data, acquired in received:
+            self._receive(partition, data, acquired)
+        has_records = any(data.acquired_records for _, data, _ in received)
         outbox.settle_all(None, worker.now())
         if max_records and not has_records:
             worker.empty_at |= dict.fromkeys(wanted, worker.now())
         return has_records
 
-    def _receive(self, partition: SharePartition, data: PartitionData) -> None:
+    def _receive(self, partition: SharePartition, data: PartitionData, acquired: Acquired) -> None:
         worker, locks, now = self._worker, self.locks, self._worker.now()
         refusal = _error(partition, data.acknowledge_error_code, data.acknowledge_error_message)
         self._settle(locks.acknowledgements, partition, refusal)
@@ -205,13 +209,14 @@ class ShareSession:
         if not data.acquired_records:
             return
         worker.empty_at.pop(partition, None)
-        acquired, number = worker.batches.read(partition, data), next(worker.fetch_numbers)
-        worker.holdings.add(locks, partition, acquired.records, number, now)
+        number, policy = next(worker.fetch_numbers), worker.settings.policy
+        last_delivery = inf if policy is None else policy.reserved_delivery
+        worker.holdings.add(locks, partition, acquired.records, number, now, last_delivery)
         worker.received.value += len(acquired.records)
         for offset in acquired.gaps:
             locks.acknowledge(locks.grant(partition, offset, number, now), AcknowledgeType.GAP, now)
-        if worker.is_for_service:
-            worker.holdings.add(locks, partition, acquired.unreadable, number, now)
+        if policy is not None:
+            worker.holdings.add(locks, partition, acquired.unreadable, number, now, last_delivery)
         elif acquired.unreadable:
             for record in acquired.unreadable:
                 lock = locks.grant(partition, record.offset, number, now)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, Protocol
 
 from minikafka_client.config import at_least
 from minikafka_client.errors import ConfigError
@@ -15,6 +15,22 @@ automatically when it moves on to the next record.
 """
 ACQUIRE_MODES: Final = {"batch_optimized": 0, "record_limit": 1}
 """The protocol value of each acquire mode (KIP-1206)."""
+
+
+class DeliveryPolicy(Protocol):
+    """How a `ShareService` wants its records to be acquired.
+
+    A consumer with such a policy returns unreadable records too. Its first fetch after a pause asks
+    for one record, which may come from a crashed worker.
+    """
+
+    @property
+    def fetches_singly(self) -> bool:
+        """Whether each fetch should acquire only one record."""
+
+    @property
+    def reserved_delivery(self) -> float:
+        """The delivery count at which a record is returned even if an earlier delivery is held."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,6 +50,7 @@ class ShareSettings:
     check_crcs: bool
     rack: str | None
     deserializer: RecordDeserializer | None
+    policy: DeliveryPolicy | None = None
 
     def __post_init__(self) -> None:
         group: object = self.group

@@ -57,11 +57,6 @@ class Worker:
         """The number of records that each waiting read has asked for, and the read's deadline."""
         self.is_attended = True
         """False after a read has timed out or was cancelled, until the next read begins."""
-        self.is_for_service = False
-        """Whether a `ShareService` reads the records. It receives unreadable records too, and its
-        first fetch after a pause asks for one record, which may come from a crashed worker.
-        """
-        self.fetches_singly = False
         self.empty_at: dict[SharePartition, float] = {}
         """When each partition last had nothing to deliver, if it has delivered nothing since."""
         self.is_acquiring = True
@@ -79,7 +74,8 @@ class Worker:
         """
         if not self.is_acquiring or self.holdings.has_waiting:
             return 0
-        is_single = self.fetches_singly or (self.is_for_service and self.turns.is_idle)
+        policy = self.settings.policy
+        is_single = policy is not None and (policy.fetches_singly or self.turns.is_idle)
         asked_count = sum(wanted for wanted, _ in self.reads)
         return min(asked_count, 1 if is_single else self.settings.max_records)
 

@@ -30,7 +30,7 @@ def dead_letter_count(service: Service[Any, Any]) -> float:
 
 
 @scenario(simulated="1")
-async def test_a_short_outage_of_all_handlers_costs_few_records(world: World) -> None:
+async def test_a_short_outage_of_all_handlers_costs_no_records(world: World) -> None:
     await world.create(records=1000)
     await world.create(topic="dead")
     now, handled, ends = asyncio.get_running_loop().time, set(), []
@@ -43,7 +43,7 @@ async def test_a_short_outage_of_all_handlers_costs_few_records(world: World) ->
 
     async with service_of(world, handle, dead_letter_topic="dead") as service:
         await within(10, lambda: len(handled) + dead_letter_count(service) == 1000)
-    assert dead_letter_count(service) <= 35
+    assert dead_letter_count(service) == 0
     assert await world.committed() == {0: 1000}
 
 

@@ -8,7 +8,8 @@ from simulation.mutant import Plant
 from simulation.workers.scenario import BOUNDED, NONE_LOST, ONCE, PROMPT, SOUND, SURVIVES
 
 from minikafka_client.service import queue_workers
-from minikafka_client.service.deliveries import DeliveryBudget, Isolation, Outage, Stage
+from minikafka_client.service.deliveries import DeliveryBudget, Isolation, Stage
+from minikafka_client.service.outages import LastAttempts, Slowdown
 from minikafka_client.service.queue_consumer import QueueConsumer
 from minikafka_client.service.queue_workers import QueueWorkers
 from minikafka_client.share import locks, worker
@@ -32,8 +33,8 @@ def run_suspects_together(patch: pytest.MonkeyPatch) -> None:
 
 
 def keep_full_speed(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(Outage, "is_on", False)
-    patch.setattr(Outage, "capacity", lambda *_: inf)
+    patch.setattr(Slowdown, "is_active", False)
+    patch.setattr(LastAttempts, "wait_s", lambda *_: 0)
 
 
 def release_unreadable_records(patch: pytest.MonkeyPatch) -> None:
@@ -42,7 +43,7 @@ def release_unreadable_records(patch: pytest.MonkeyPatch) -> None:
 
     def keeps(workers: Any, record: Any) -> bool:
         if record.value is None:
-            workers._consumer.release(record)
+            workers.consumer.release(record)
         return record.value is not None
 
     patch.setattr(QueueConsumer, "_check_codecs", skip)

@@ -6,8 +6,11 @@ from minikafka.protocol.messages.fetch import AbortedTransaction, PartitionData
 from minikafka.records.batch import HEADER_BYTES, rewrite_crc
 from minikafka.records.builder import build_batch
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
+from minikafka_client import Consumer
 from minikafka_client.consumer.completed_fetch import buffer_records
+from minikafka_client.consumer.decoder import Decoder
 from minikafka_client.consumer.partition_state import PartitionState
+from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.errors import CorruptData
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.offsets import EARLIEST
@@ -108,6 +111,7 @@ def test_a_batch_that_cannot_be_decoded_is_not_skipped() -> None:
     rewrite_crc(batch)
     records = memoryview(bytes(batch) + data(1, -1, b"b"))
     state = buffered(PartitionData(records=records), 0, read_committed=False)
-    state.open_batch()
+    settings = Consumer("localhost:9092")._settings
+    assert Decoder(SubscriptionState(1), settings, print).open_batch(state)
     assert isinstance(state.error, CorruptData)
     assert (state.position, taken(state)) == (0, [])

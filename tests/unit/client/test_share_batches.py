@@ -1,5 +1,6 @@
 """Tests decoding a ShareFetch response. Above all, a record is never acknowledged as a gap."""
 
+import asyncio
 from uuid import UUID
 
 import pytest
@@ -23,7 +24,7 @@ def read(data, *ranges, reader=None):
         AcquiredRecords(first_offset=a, last_offset=b, delivery_count=c) for a, b, c in ranges
     ]
     response = PartitionData(records=memoryview(data), acquired_records=acquired)
-    return (reader or BatchReader(check_crcs=True)).read(PARTITION, response)
+    return asyncio.run((reader or BatchReader(check_crcs=True)).read(PARTITION, response))
 
 
 def test_only_acquired_offsets_count_and_holes_and_markers_are_gaps():
