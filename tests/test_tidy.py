@@ -61,6 +61,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/options/constructor.py", rules.imports, "translate", _OPTIONAL),
     ("clients/minikafka_client/security/settings.py", rules.imports, "Authenticator", _OPTIONAL),
     ("clients/*/security/tokens.py", rules.supervised, "to_thread", "a provider may block"),
+    ("clients/*/fetched.py", rules.supervised, "to_thread", "a huge batch would block the loop"),
     ("clients/*/avro_limits.py", rules.supervised, "ThreadPoolExecutor", "it needs a large stack"),
     ("bench/command_line.py", rules.exceptions, "Exception", "the other suites still run"),
     ("bench/running.py", rules.exceptions, "Exception", "the other scenarios still run"),

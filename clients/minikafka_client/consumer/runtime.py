@@ -111,14 +111,14 @@ class ConsumerRuntime:
 
     async def start(self) -> None:
         cluster, settings = self.cluster, self._settings
-        connect_s = cluster.config.connect_timeout_s
         try:
-            # Each step has its own time limit, because each takes several round trips.
-            await cluster.start(connect_s)
-            await self._topics.start(cluster.deadline(connect_s if settings.is_member else None))
+            await cluster.start(cluster.config.connect_timeout_s)
+            await self._topics.start(
+                cluster.startup_deadline() if settings.is_member else cluster.deadline()
+            )
             if settings.start == LATEST:
                 await self._topics.look_up_end_offsets(
-                    cluster.deadline(min(connect_s, cluster.config.api_timeout_ms / 1000))
+                    min(cluster.startup_deadline(), cluster.deadline())
                 )
             self._topics.update()
             cluster.watch(self._watched_topics, lambda _: self._update_due.set())

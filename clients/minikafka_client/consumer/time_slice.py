@@ -8,6 +8,7 @@ from minikafka.runtime.tasks import yield_to_loop
 
 _SLICE_NS: Final = 20_000_000
 _STEPS_AT_MOST: Final = 512
+_GATE_TIMER_S: Final = 0.01
 _CATCH_UP_S: Final = 0.002
 """The pause after the event loop was blocked. A heartbeat needs several loop iterations."""
 
@@ -50,25 +51,25 @@ class HandlerGate:
     def __init__(self) -> None:
         self._open = asyncio.Event()
         self._open.set()
-        self._late_at_ns: int | None = None
+        self._timer_set_ns: int | None = None
 
     async def enter(self) -> None:
         """Wait until the next handler may be called."""
-        self._close_if_late()
+        self._close_after(_SLICE_NS)
         while not self._open.is_set():
             await self._open.wait()
-            self._close_if_late()
-        if self._late_at_ns is None:
-            self._late_at_ns = WALL_TIME_NS.get()() + 3 * _SLICE_NS
-            asyncio.get_running_loop().call_later(_SLICE_NS / 1e9, self._timer_fired)
+            self._close_after(_SLICE_NS)
+        if self._timer_set_ns is None:
+            self._timer_set_ns = WALL_TIME_NS.get()()
+            asyncio.get_running_loop().call_later(_GATE_TIMER_S, self._timer_fired)
 
     def _timer_fired(self) -> None:
-        self._close_if_late()
-        self._late_at_ns = None
+        self._close_after(2 * _SLICE_NS)  # Coarse timers are a little late even on an idle loop.
+        self._timer_set_ns = None
 
-    def _close_if_late(self) -> None:
-        late_at_ns = self._late_at_ns
-        if late_at_ns is not None and self._open.is_set() and WALL_TIME_NS.get()() > late_at_ns:
+    def _close_after(self, limit_ns: int) -> None:
+        set_ns = self._timer_set_ns
+        if set_ns is not None and self._open.is_set() and WALL_TIME_NS.get()() > set_ns + limit_ns:
             self._open.clear()
             # The pause begins in the next iteration, because other handlers may block in this one.
             loop = asyncio.get_running_loop()

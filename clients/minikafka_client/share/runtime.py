@@ -56,14 +56,13 @@ class ShareRuntime:
 
     async def start(self) -> None:
         cluster, settings = self.cluster, self.worker.settings
-        connect_s = cluster.config.connect_timeout_s
         try:
-            # Each step has its own time limit, because each takes several round trips.
-            await cluster.start(connect_s)
-            await self._check_broker(cluster.deadline(connect_s))
-            await cluster.refresh(settings.topics, connect_s)
+            await cluster.start(cluster.config.connect_timeout_s)
+            deadline = cluster.startup_deadline()
+            await self._check_broker(deadline)
+            await cluster.refresh(settings.topics, cluster.remaining(deadline))
             if settings.start is not None:
-                await self.worker.configs.set_start(cluster.deadline(connect_s))
+                await self.worker.configs.set_start(deadline)
             if self._closing is not None:
                 raise Closed("the consumer was closed while it was starting")
         except BaseException:
