@@ -189,7 +189,7 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
             raise MalformedRecordError("the fields of a record do not match its declared length")
         if append_time is not None:
             timestamp = append_time
-        fields = (base_offset + delta, timestamp, key, value, tuple(headers))
+        fields = (base_offset + delta, timestamp, key, value, tuple(headers) if headers else ())
         records.append(new(kind, prefix + fields))
     if at != len(data):
         raise MalformedRecordError("the batch has unexpected bytes after its last record")

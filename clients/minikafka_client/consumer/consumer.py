@@ -114,6 +114,8 @@ class Consumer(Generic[K, V]):
         ConfigError: An option is unknown, is invalid, or belongs to the other group protocol.
     """
 
+    _runtime: ConsumerRuntime | None = None
+
     @accepts_aliases("consumer")
     def __init__(
         self,
@@ -185,7 +187,6 @@ class Consumer(Generic[K, V]):
         )
         self._settings.check()
         self._metrics = Metrics()
-        self._runtime: ConsumerRuntime | None = None
 
     # --- lifecycle
 

@@ -42,6 +42,8 @@ _BY_TOPIC_ID: Final = 13
 belongs to a deleted topic of the same name (KIP-516).
 """
 _DIVERGENCE_SINCE: Final = 12
+_FIRST_RESPONSE_BYTES: Final = 1 << 20
+_RESPONSE_S: Final = 5.0
 _RECHECK_INTERVAL_S: Final = 1.0
 """How often the fetcher rechecks which brokers lead the partitions. When an unresponsive leader is
 replaced, no response arrives that would notify the fetcher.
@@ -84,6 +86,7 @@ class Fetcher:
         self._paused = PausedPartitions(settings)
         self._in_flight: set[int] = set()
         self._answered_at: dict[int, float] = {}
+        self._response_bytes: dict[int, int] = {}
         self._fetches = cluster.metrics.counter("fetch-total")
         self._records = cluster.metrics.counter("records-consumed-total")
         self._bytes = cluster.metrics.counter("bytes-consumed-total")
@@ -176,6 +179,7 @@ class Fetcher:
                 for state in wanted
             ]
             wait_ms = min(wait_ms, self._paused.max_wait_ms)
+            space_bytes = min(space_bytes, self._response_bytes.get(node_id, _FIRST_RESPONSE_BYTES))
             request = self._request(node_id, wanted, wait_ms, space_bytes)
             self._in_flight.add(node_id)
             for state in wanted:
@@ -223,6 +227,7 @@ class Fetcher:
         names = {topic.topic_id: topic.topic for topic in request.topics}
         timeout_s = cluster.config.request_timeout_s + request.max_wait_ms / 1000
         self._fetches.value += 1
+        sent_at = self._now()
         try:
             response = await cluster.ask(
                 node_id,
@@ -244,6 +249,7 @@ class Fetcher:
             self._in_flight.remove(node_id)
             self._answered_at[node_id] = self._now()
             self._subscriptions.fetch_due.set()
+        bytes_before = self._bytes.value
         current: dict[tuple[str, int], _RequestedPartition] = {
             each.state.topic_partition: each for each in asked if each.is_current
         }
@@ -252,6 +258,17 @@ class Fetcher:
             for data in topic.partitions:
                 if (requested := current.get((name, data.partition_index))) is not None:
                     self._receive(requested.state, data, requested.leader_epoch)
+        self._adapt_to_link(node_id, self._bytes.value - bytes_before, self._now() - sent_at)
+
+    def _adapt_to_link(self, node_id: int, size_bytes: int, took_s: float) -> None:
+        """Limit a broker's responses to what its link carries in a few seconds.
+
+        No record is returned before its whole response has arrived, which could take minutes. The
+        duration of a small response says nothing about the link's bandwidth.
+        """
+        if 2 * size_bytes >= _FIRST_RESPONSE_BYTES:
+            carried_bytes = int(size_bytes * _RESPONSE_S / max(took_s, 0.001))
+            self._response_bytes[node_id] = max(_FIRST_RESPONSE_BYTES, carried_bytes)
 
     def _receive(self, state: PartitionState, data: PartitionData, leader_epoch: int) -> None:
         if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
