@@ -53,8 +53,9 @@ class Turns:
     """A queue in which clients that have used up a time slice wait for their next one.
 
     An event loop iteration runs just one of these slices, so a light client waits no longer behind
-    a hundred heavy clients than behind one. If other work keeps the loop busy, the queue gets as
-    much time as that work, so that it does not starve.
+    a hundred heavy clients than behind one. If other work keeps the loop busy, the queue gets half
+    as much time as that work, so that it does not starve. With an equal share, two queues would
+    keep lengthening each other's turns.
     """
 
     __slots__ = ("_loop", "_paused_ns", "_waiting")
@@ -76,14 +77,14 @@ class Turns:
 
     def _run(self) -> None:
         waiting, began_ns = self._waiting, slice_clock_ns()
-        others_ns = began_ns - self._paused_ns
+        share_ns = (began_ns - self._paused_ns) // 2
         try:
             for _ in range(len(waiting)):
                 try:
                     waiting[0]()  # It stays in the queue, so that `add` starts no second run.
                 finally:
                     waiting.popleft()
-                if is_slice_over(began_ns) and slice_clock_ns() - began_ns >= others_ns:
+                if is_slice_over(began_ns) and slice_clock_ns() - began_ns >= share_ns:
                     break
         finally:
             if waiting:
