@@ -65,7 +65,11 @@ def is_cached(fd: int, position: int, size: int) -> bool:
         count = _read_without_waiting(fd, bytearray(size), position)
         if count is not None:
             return count == size
-    return _residency_check()(fd, position, size)
+    try:
+        check = _residency_check()
+    except (ImportError, OSError):  # Python lacks ctypes, or no descriptor is free to import it.
+        return True
+    return check(fd, position, size)
 
 
 def _read_without_waiting(fd: int, buffer: bytearray, position: int) -> int | None:
@@ -122,16 +126,21 @@ class Prefetcher:
     def prefetch(self, path: str, position: int, size: int) -> asyncio.Future[None]:
         """Start loading a byte range of the file at `path`. See `Disk.prefetch`."""
         loop = asyncio.get_running_loop()
-        if not _IS_SUPPORTED:
-            done: asyncio.Future[None] = loop.create_future()
-            done.set_result(None)
-            return done
+        if _IS_SUPPORTED:
+            end = position + max(size, _MIN_PREFETCH_BYTES)
+            # If the process has run out of threads or descriptors, the event loop reads the data.
+            with suppress(RuntimeError, OSError):
+                return loop.run_in_executor(self._pool(), self._load, path, position, end)
+        done: asyncio.Future[None] = loop.create_future()
+        done.set_result(None)
+        return done
+
+    def _pool(self) -> Executor:
         if self._executor is None:
             from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
 
             self._executor = ThreadPoolExecutor(_THREAD_COUNT, thread_name_prefix=self._name)
-        end = position + max(size, _MIN_PREFETCH_BYTES)
-        return loop.run_in_executor(self._executor, self._load, path, position, end)
+        return self._executor
 
     def _load(self, path: str, position: int, end: int) -> None:
         # The thread opens the file itself, because the event loop may close its descriptors at any

@@ -1,6 +1,8 @@
 """Tests of page cache checks and prefetching on a real file system."""
 
 import os
+import sys
+import threading
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -50,3 +52,18 @@ async def test_read_reports_the_error_that_prefetch_ignores(file: LocalFile) -> 
     await file.prefetch(0, 1)
     with pytest.raises(FileNotFoundError):
         file.pread(1, 0)
+
+
+def test_data_counts_as_cached_without_ctypes(file: LocalFile, monkeypatch) -> None:
+    page_cache._residency_check.cache_clear()
+    monkeypatch.setitem(sys.modules, "ctypes", None)
+    assert file.is_cached(0, len(DATA))
+
+
+async def test_prefetch_is_skipped_if_no_thread_can_start(file: LocalFile, monkeypatch) -> None:
+    def refuse(_: threading.Thread) -> None:
+        raise RuntimeError("can't start new thread")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(threading.Thread, "start", refuse)
+        assert file.prefetch(0, 100).done()
