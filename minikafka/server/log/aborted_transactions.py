@@ -134,6 +134,10 @@ class AbortedTransactionFinder:
             if len(self._replays) == replay_count and not any(self._suspected(start)):
                 return found
 
+    def forget_scans(self) -> None:
+        """Free the memory of the remembered scans."""
+        self._scans = []
+
     def _unverified(self, offset: int) -> Iterator[Segment]:
         return filter(_is_unverified, self._segments.with_aborted_transactions(offset))
 

@@ -120,7 +120,8 @@ class LogReader:
 
     def release_memory(self) -> None:
         """Free the indexes of the sealed segments. Readers load them again on demand."""
-        self._finder = None
+        if self._finder is not None:  # It must survive, because paused reads share its replays.
+            self._finder.forget_scans()
         for segment in self._segments.all[:-1]:
             segment.forget_indexes()
 

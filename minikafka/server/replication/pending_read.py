@@ -21,6 +21,7 @@ class PendingRead:
         "_on_done",
         "_outcome",
         "_steps",
+        "_truncation_count",
         "_version",
         "_wait",
         "is_done",
@@ -39,6 +40,7 @@ class PendingRead:
         self._wait = wait
         self._on_done: Callable[[], None] | None = None
         self._outcome: BatchRange | Exception | None = None
+        self._truncation_count = log.segments.truncation_count
         self._version = -1
         self.request = request
         self.is_done = False
@@ -65,6 +67,8 @@ class PendingRead:
         own, found = self.request, self._outcome
         if (
             log is not self._log
+            # After a truncation, the read's `max_offset` no longer describes this log.
+            or log.segments.truncation_count != self._truncation_count
             or (request.offset, request.with_aborted) != (own.offset, own.with_aborted)
             or request.max_offset < own.max_offset
         ):

@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 from harness.waiting import eventually
-from unit.api.serving import NOW_MS, Broker, CapturedExchange
+from unit.api.serving import NOW_MS, Broker, CapturedExchange, frame_of
+from unit.security.tls.listeners import BROKER, listening
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
@@ -18,6 +19,10 @@ from minikafka.protocol.records.metadata.partition_change_record import Partitio
 from minikafka.records.batch import walk
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.slices import slices_of
+from minikafka.server.log.reading import ReadRequest
+from minikafka.server.network import response_sender
+from minikafka.server.network.region_sender import WriteSender
+from minikafka.server.replication.pending_read import read_or_pause
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import FileNode
 
@@ -133,6 +138,20 @@ async def test_log_changes_during_a_pending_read(
     assert b"old" not in bytes(answer.records)
 
 
+@pytest.mark.parametrize("end_offset", [5, 10])
+async def test_outcome_of_a_read_in_a_truncated_log_is_not_reused(
+    cold: ColdBroker, end_offset: int
+) -> None:
+    log, request = cold.log(), ReadRequest(10, 1 << 20, 100, True)
+    _, pending = read_or_pause(log, request, None)
+    pending.proceed(cold.cluster.services.purgatory.reads, lambda: None)
+    log.truncate_to(end_offset)
+    await eventually(lambda: pending.is_done)
+    for _ in range(end_offset, 100):
+        cold.cluster.append("t", NOW_MS, value=b"new")
+    assert not pending.serves(log, request)
+
+
 async def test_disk_error_in_a_pending_read_is_reported(cold: ColdBroker) -> None:
     exchange = cold.fetch({0: 10})
     cold.disk.fail("pread")
@@ -165,3 +184,27 @@ async def test_partitions_of_a_fetch_are_verified_one_at_a_time(cold: ColdBroker
         await asyncio.sleep(0)
     assert exchange.data
     assert counts == set(range(len(PARTITIONS) + 1))
+
+
+async def test_cold_data_is_sent_over_tls_without_blocking(cold: ColdBroker, monkeypatch) -> None:
+    """The data is cold when the fetch arrives, and is evicted again while it is being sent."""
+    monkeypatch.setattr(response_sender, "_STAYS_CACHED_S", 0)
+    for number in range(8):
+        cold.cluster.append("t", NOW_MS, value=bytes([number]) * 900_000)
+    node, pump = cold.disk.names.find(cold.log().segments.active.file.path), WriteSender.pump
+
+    def pump_and_evict(sender: WriteSender) -> bool:
+        is_done = pump(sender)
+        cold.disk.cache.evict(node)
+        return is_done
+
+    monkeypatch.setattr(WriteSender, "pump", pump_and_evict)
+    wanted = [FetchPartition(partition=0, fetch_offset=50, partition_max_bytes=10 << 20)]
+    request = FetchRequest(topics=[FetchTopic(topic="t", partitions=wanted)], max_bytes=10 << 20)
+    async with (
+        listening(BROKER.inline(), cold.dispatcher.serve) as listener,
+        listener.client() as client,
+    ):
+        response = await client.ask(bytes(frame_of(request, 11, "x")))
+    assert response.endswith(bytes(node.data))
+    assert cold.disk.cache.blocking_reads == 0

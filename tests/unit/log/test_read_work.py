@@ -228,3 +228,18 @@ def test_paused_read_fails_when_its_log_is_closed(old: OldLog) -> None:
     with pytest.raises(KafkaError) as raised:
         run_to_completion(steps)
     assert raised.value.code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+@pytest.mark.parametrize("step_count", [1, 2, 3, 4])
+def test_paused_read_learns_of_an_index_that_another_read_repaired(
+    old: OldLog, step_count: int
+) -> None:
+    old.write(transactions({5, 700}))
+    old.mount.open(FIRST + ".txnindex").truncate(ENTRY_BYTES)
+    reader = old.log.reader
+    paused = reader.aborted_transactions_in_steps(1400, 1402)
+    for _ in range(step_count):
+        next(paused)
+    reader.release_memory()
+    (restored,) = reader.aborted_transactions(1400, 1402)
+    assert run_to_completion(paused) == [restored]
