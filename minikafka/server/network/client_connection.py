@@ -59,6 +59,12 @@ class ClientConnection(Protocol):
         """
         ...
 
+    def charge_memory(self, size: int) -> Callable[[], None]:
+        """Count `size` bytes that a handler has copied as request memory, until the returned
+        function is called.
+        """
+        ...
+
     def mute(self, reason: int = MUTED) -> None:
         """Stop processing this connection's requests until `unmute` is called with the same reason.
 

@@ -211,6 +211,12 @@ class Connection(asyncio.BufferedProtocol):
         """Implement `ClientConnection.keep_request`."""
         return None if self.closed else self.receiver.keep_request()
 
+    def charge_memory(self, size: int) -> Callable[[], None]:
+        """Implement `ClientConnection.charge_memory`."""
+        memory = self._server.memory
+        memory.charge(size)
+        return lambda: memory.release(size)
+
     def mute(self, reason: int = MUTED) -> None:
         """Stop processing this connection's requests until `unmute` is called with the same reason.
 

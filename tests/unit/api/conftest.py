@@ -83,6 +83,9 @@ class ClientConnection:
     def keep_request(self) -> None:
         return None
 
+    def charge_memory(self, size: int) -> Any:
+        return lambda: None
+
     def when_lost(self, callback: Any) -> None:
         """Do nothing, because this connection is never closed."""
 

@@ -34,6 +34,7 @@ class CapturedExchange:
         peer = ("192.0.2.7", 50000)
         principal = ANONYMOUS
         keep_request = staticmethod(lambda: None)
+        charge_memory = staticmethod(lambda size: lambda: None)
 
         @staticmethod
         def when_lost(callback: Any) -> None:

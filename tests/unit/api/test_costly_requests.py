@@ -6,9 +6,10 @@ from itertools import count
 from typing import Any
 
 import pytest
-from harness.peer import batch_of
+from harness.peer import batch_of, framed
 from harness.waiting import eventually
 from unit.api.serving import CapturedExchange, frame_of
+from unit.network.wire import Wire
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import offset_commit
@@ -20,18 +21,23 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.runtime.clock import WALL_TIME_NS, WallClock
+from minikafka.runtime.local_file import LocalFile
+from minikafka.runtime.slices import slices_of
+from minikafka.server.network.limits import NetworkLimits
+from minikafka.server.network.server import Server
 
 
 @pytest.fixture
 def slow_clock() -> Iterator[None]:
     """Make all work look slow, with a clock that advances by 100 ms whenever it is read."""
     before = WALL_TIME_NS.set(count(WallClock().now_ns(), 100_000_000).__next__)
-    yield
+    with slices_of(1_000_000):
+        yield
     WALL_TIME_NS.reset(before)
 
 
-def produce_to(partition_count: int, acks: int = -1) -> ProduceRequest:
-    batch = batch_of(b"value")
+def produce_to(partition_count: int, acks: int = -1, value: bytes = b"value") -> ProduceRequest:
+    batch = batch_of(value)
     data = [PartitionProduceData(index=n, records=batch) for n in range(partition_count)]
     return ProduceRequest(acks=acks, topic_data=[TopicProduceData(name="t", partition_data=data)])
 
@@ -69,6 +75,26 @@ async def test_slow_produce_is_not_acknowledged_across_a_change_of_leader(cluste
             PartitionChangeRecord(topic_id=topic_id, partition_id=0, leader=leader, isr=[leader])
         )
     assert error_codes(await asking) == [ErrorCode.NOT_LEADER_OR_FOLLOWER, 0, 0, 0]
+
+
+@pytest.mark.parametrize("ending", ["disconnect", "shutdown"])
+@pytest.mark.parametrize(("batch_count", "size"), [(1, 500_000), (3, 200_000), (3, 50_000)])
+async def test_produce_that_waits_for_the_disk_counts_as_request_memory_and_is_finished(
+    cluster: Any, monkeypatch: pytest.MonkeyPatch, batch_count: int, size: int, ending: str
+) -> None:
+    cluster.add_topic("t", batch_count)
+    disk_turn = asyncio.get_running_loop().create_future()
+    monkeypatch.setattr(LocalFile, "write_delay", lambda *_: lambda: disk_turn)
+    server = Server(NetworkLimits(), cluster.dispatcher.serve)
+    for letter in (b"a", b"b"):
+        wire = Wire(server)
+        wire.feed(framed(produce_to(batch_count, acks=0, value=letter * size), 12))
+        (wire.cut if ending == "disconnect" else wire.connection.drain)()
+    await cluster.settle()
+    assert server.memory.held_bytes >= 2 * batch_count * size
+    disk_turn.set_result(None)
+    await eventually(lambda: not server.connections and not server.memory.held_bytes)
+    assert end_offsets(cluster) == [2] * batch_count
 
 
 async def test_wide_produce_without_acks_is_appended_after_a_disconnect(cluster: Any) -> None:

@@ -35,6 +35,7 @@ class Exchange:
         listener = "PLAINTEXT"
         local = ("127.0.0.1", 9092)
         keep_request = staticmethod(lambda: None)
+        charge_memory = staticmethod(lambda size: lambda: None)
 
     def __init__(self) -> None:
         self.answered: asyncio.Future[Any] = asyncio.get_running_loop().create_future()

@@ -158,9 +158,12 @@ def _append(
     if wait is None and len(results) == len(batches):
         return _acknowledge(context, request, results)
     rest = dict(islice(batches.items(), len(results), None))
-    release = context.exchange.connection.keep_request() if rest else None
+    # Even if no batch remains, `request` keeps its buffer in memory until the last wait has ended.
+    connection = context.exchange.connection
+    release = connection.keep_request()
     if release is None:
         rest = _copied(rest)
+        release = connection.charge_memory(sum(len(each or b"") for each in batches.values()))
     epochs = [_leader_epoch(each) for each, _ in results]
 
     def append_rest(wait: Wait | None) -> Steps[None]:
@@ -169,10 +172,9 @@ def _append(
                 yield wait
                 wait = _append_one(context, request, requested, records, verified, results)
                 epochs.append(_leader_epoch(requested))
+            yield wait
         finally:
-            if release is not None:
-                release()
-        yield wait
+            release()
 
     return _acknowledge_after(append_rest(wait), context, request, results, epochs)
 
