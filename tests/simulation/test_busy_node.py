@@ -17,9 +17,9 @@ SETTINGS = {
 }
 
 
-@pytest.mark.parametrize("busy_s", [6.0, 9.0, 20.0])
+@pytest.mark.parametrize(("busy_s", "unread_s"), [(6.0, 0.0), (9.0, 0.5), (20.0, 0.5)])
 @pytest.mark.parametrize("topology", ["1", "1+3"])
-def test_only_the_dead_member_loses_its_session(topology, busy_s, caplog):
+def test_only_the_dead_member_loses_its_session(topology, busy_s, unread_s, caplog):
     caplog.set_level(logging.INFO, "minikafka")
     with simulation(busy_s, limit_s=200) as loop:
         nodes = make_nodes(loop, TOPOLOGIES[topology], SETTINGS, dynamic_voters=False)
@@ -45,11 +45,17 @@ def test_only_the_dead_member_loses_its_session(topology, busy_s, caplog):
                 (alive,), (_,) = await members(admin)
                 loop.machine("dead").crash(power=True)
                 caplog.clear()
+                # A simulated node reads early heartbeats before its timers fire, unlike a real one.
+                # Pausing the member makes its heartbeat arrive after them.
+                if unread_s:
+                    loop.machine("alive").pause()
                 for node in nodes:
                     node.machine.pause()
                 await asyncio.sleep(busy_s)
                 for node in nodes:
                     node.machine.resume()
+                await asyncio.sleep(unread_s)
+                loop.machine("alive").resume()
                 await asyncio.sleep(5)
                 assert await members(admin) == [[alive], []]
                 assert "fenced" not in caplog.text

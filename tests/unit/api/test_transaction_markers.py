@@ -55,6 +55,7 @@ async def test_new_coordinator_writes_the_remaining_markers(ready: Any) -> None:
     ready.services.transactions.close()
     elect(ready, "lost", 1)
     ready.services.transactions.start()
+    await eventually(lambda: all(each.is_active for each in ready.services.transactions.contexts()))
     await wait_for_state(ready, "CompleteCommit")
 
 

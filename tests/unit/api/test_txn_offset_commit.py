@@ -5,6 +5,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
+from harness.waiting import eventually
 from unit.api.test_transactional_produce import Verifier
 from unit.api.test_transactions import ID, Producer, end, new_producer, ready, state
 
@@ -100,6 +101,7 @@ async def test_later_plain_commit_supersedes_a_transactional_commit(
     if moves:  # The new coordinator loads the state from the log.
         ready.services.groups.close()
         ready.services.groups.start()
+        await eventually(lambda: all(each.is_active for each in ready.services.groups.contexts()))
     assert await fetch(ready) == (9, 0)
     assert await fetch(ready, stable=True) == (-1, UNSTABLE)
     await end(ready, producer, version=5)

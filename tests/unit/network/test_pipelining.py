@@ -1,13 +1,23 @@
 """A connection's pipelined requests do not keep the event loop to themselves."""
 
+import asyncio
+from functools import partial
+
 import pytest
 from unit.network.rig import OTHER, framed
 from unit.network.wire import Wire
 
 from minikafka.runtime.clock import WALL_TIME_NS
+from minikafka.runtime.slices import Turns, slices_of
 from minikafka.runtime.tasks import let_loop_poll, yield_to_loop
 from minikafka.server.network.limits import NetworkLimits
 from minikafka.server.network.server import Server
+
+
+@pytest.fixture(autouse=True)
+def slices_of_one_request(long_slices):
+    with slices_of(1_000_000):
+        yield
 
 
 async def test_pipelined_requests_are_served_in_order_over_several_iterations():
@@ -36,11 +46,24 @@ async def test_flooding_clients_share_one_slice_per_iteration_in_turns():
     server, served = timed_server()
     for client in range(10):
         Wire(server).feed(framed(OTHER + bytes([client])) * 5)
-    await let_loop_poll()  # The first turn is as long as the reads before it.
+    await let_loop_poll()  # The first turn is half as long as the reads before it.
     while (before := len(served)) < 50:
         await let_loop_poll()
         assert len(served) == before + 1
     assert served == [*range(10)] * 5
+
+
+async def test_two_queues_do_not_lengthen_each_others_turns():
+    served = []
+    WALL_TIME_NS.set(lambda: len(served) * 1_000_000)
+    for queue in range(2):
+        turns = Turns(asyncio.get_running_loop())
+        for _ in range(100):
+            turns.add(partial(served.append, queue))
+    while (before := len(served)) < 300:
+        served.append("other work")
+        await let_loop_poll()
+        assert len(served) - before <= 3
 
 
 async def test_consecutive_large_requests_share_one_slice():
