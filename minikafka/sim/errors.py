@@ -27,6 +27,10 @@ class StopSimulation(SimulationError):
     """
 
 
+class NotSimulated(SimulationError):
+    """Raised when simulated code uses a thread, a real socket or a subprocess."""
+
+
 class ProcessGone(BaseException):
     """Raised when the code of a crashed process accesses the simulated disk.
 

@@ -27,6 +27,7 @@ T = TypeVar("T")
 ExceptionHandler = Callable[[asyncio.AbstractEventLoop, dict[str, Any]], object]
 
 _EXECUTOR_S: Final = 1e-3
+_CLEANUP_AWAITS_MAX: Final = 20
 _TASKS_LISTED_MAX: Final = 20
 _TASKS_SWEPT_FROM: Final = 64
 
@@ -144,6 +145,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
             self._dead_objects.clear()
             self._timers.clear()
             self._generators.clear()
+            gc.collect(0)  # Some of those coroutines are in reference cycles.
         sys.unraisablehook = hook
 
     async def shutdown_asyncgens(self) -> None:
@@ -209,6 +211,15 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
 
         self.at(self.now + self._executor_random() * _EXECUTOR_S, work)
         return future
+
+    def add_signal_handler(  # type: ignore[override]  # the arguments are not checked
+        self, sig: int, callback: Callable[..., object], *args: Any
+    ) -> None:
+        """Handle a simulated signal to the current process. Real signals are not affected."""
+        self.current.signal_handlers[sig] = lambda *_: callback(*args)
+
+    def remove_signal_handler(self, sig: int) -> bool:
+        return self.current.signal_handlers.pop(sig, None) is not None
 
     # -- errors -----------------------------------------------------------------------------------
 
@@ -332,7 +343,9 @@ def _unwind(task: asyncio.Task[Any]) -> None:
                 for given in inspect.getcoroutinelocals(coroutine).values():
                     if inspect.iscoroutine(given):
                         given.close()
-            coroutine.close()
+            for _ in range(_CLEANUP_AWAITS_MAX):
+                # Unlike `close`, this gets past `finally` blocks that await something.
+                coroutine.throw(GeneratorExit)
     except BaseException as error:  # noqa: BLE001  # errors of dead processes do not matter
         # The traceback's frames may hold a coroutine that a `finally` block could not start.
         failure: BaseException | None = error

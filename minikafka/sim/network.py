@@ -19,7 +19,7 @@ CONTROL_BYTES: Final = 60
 """The size of a packet that carries no data."""
 CONNECT_TIMEOUT_S: Final = 10.0
 _FIRST_FREE_PORT: Final = 40_000
-_OWN: Final = frozenset((None, "", "0.0.0.0", "::", "127.0.0.1", "::1", "localhost"))
+LOCAL_HOSTS: Final = frozenset((None, "", "0.0.0.0", "::", "127.0.0.1", "::1", "localhost"))
 
 
 class Port:
@@ -145,7 +145,7 @@ class Network:
     def listen(self, process: Process, factory: Factory, host: str | None, port: int) -> SimServer:
         """Bind a port for `process`. Raises `OSError` if the address is in use or is not local."""
         machine = process.machine.name
-        if host not in _OWN and host != machine:
+        if host not in LOCAL_HOSTS and host != machine:
             raise OSError(errno.EADDRNOTAVAIL, f"{host} is not an address of {machine}")
         address = (machine, port or self._free_port())
         if address in self.servers:
@@ -166,7 +166,7 @@ class Network:
         `future` receives (transport, protocol), a `ConnectionRefusedError` or a `TimeoutError`.
         """
         source = process.machine.name
-        target = source if host in _OWN else host
+        target = source if host in LOCAL_HOSTS else host
         out, back = self.link(source, target), self.link(target, source)
 
         def fail(error: OSError) -> None:

@@ -100,6 +100,7 @@ class Process:
         queued: Whether the process is among those from which the scheduler picks the next callback.
         stops: The number of pauses and blocking calls that currently suspend the process.
         busy_until: The time at which the current blocking call returns.
+        signal_handlers: The handler of each signal, in the form that `signal.signal` accepts.
     """
 
     def __init__(self, loop: LoopServices, machine: "Machine") -> None:
@@ -112,6 +113,7 @@ class Process:
         self.ready: deque[SimHandle] = deque()
         self.tasks: list[asyncio.Task[Any]] = []
         self.transports: dict[Connection, None] = {}
+        self.signal_handlers: dict[int, object] = {}
         self.context = Context()
         self.context.run(PROCESS.set, self)
         self.context.run(WALL_TIME_NS.set, machine.wall_ns)

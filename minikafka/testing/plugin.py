@@ -10,8 +10,9 @@ from __future__ import annotations
 import re
 import sys
 from argparse import Namespace
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import AbstractContextManager, suppress
+from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder
 from typing import TYPE_CHECKING, Any
 
@@ -65,6 +66,7 @@ _OPTIONS = {
     ),
     "registry_port": ("N", "Start a schema registry on this port."),
 }
+_SEEDS = 20
 _SELECTING_OPTIONS = ("collectonly", "keyword", "markexpr", "deselect", "lf")
 _CLIENT_FIXTURES = ("kafka_producer", "kafka_consumer", "kafka_admin")
 _TEST_WITH_FIXTURE = (
@@ -95,12 +97,12 @@ class _PlainImports:
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Register the plugin's options with pytest.
 
-    Every option is a command-line flag. Every option except `--minikafka-log` can also be set in
-    the ini file.
+    Every option is a command-line flag. Every option except `--minikafka-log` and
+    `--minikafka-seed` can also be set in the ini file.
     """
     group = parser.getgroup("minikafka", "minikafka (the Kafka cluster for the tests)")
     # pytest 9 rejects a TOML number for a string option, and the type "int" exists only since 8.4.
-    number = {"type": "int", "default": None} if _PYTEST_VERSION >= (8, 4) else {}
+    number: Any = {"type": "int", "default": None} if _PYTEST_VERSION >= (8, 4) else {}
     for name, (form, text) in _OPTIONS.items():
         flag = f"--minikafka-{name.replace('_', '-')}"
         group.addoption(flag, action="append", metavar=form.split()[0], help=text)
@@ -113,6 +115,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--minikafka-timeout", action="append", metavar="DURATION", help=waits)
     parser.addini("minikafka_timeout", f'DURATION, such as "2m": {waits}')
     group.addoption("--minikafka-log", action="store_true", help=log)
+    seeds = f"The number of seeds for each test that uses kafka_simulation (default: {_SEEDS})."
+    group.addoption("--minikafka-seeds", action="append", metavar="N", help=seeds)
+    parser.addini("minikafka_seeds", f"N: {seeds}", **number)
+    seed = "Run only this seed of the tests that use kafka_simulation. Can be repeated."
+    group.addoption("--minikafka-seed", action="append", type=int, metavar="SEED", help=seed)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -211,6 +218,17 @@ def pytest_collectstart(collector: pytest.Collector) -> None:
         with suppress(OSError):  # The import or the fixture will hit the same error and report it.
             if _asks_for_fixture(collector.path.read_bytes(), config) and _all_will_run(config):
                 _pool(config)
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Run each test that uses `kafka_simulation` once per seed, each time with fresh fixtures."""
+    config, names = metafunc.config, metafunc.fixturenames
+    if _uses_ours(metafunc.definition, names, "kafka_simulation", "_minikafka_seeded"):
+        count = [str(_SEEDS), *_lines(config, config.option, "seeds")][-1]
+        if not count.isdecimal() or not int(count):
+            pytest.fail(f"minikafka_seeds must be a positive number, not {count!r}", pytrace=False)
+        seeds = config.getoption("minikafka_seed", None) or range(int(count))
+        metafunc.parametrize("kafka_simulation", seeds, indirect=True, ids="seed{}".format)
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -330,7 +348,10 @@ def _minikafka(request: pytest.FixtureRequest, _minikafka_pool: ClusterPool) -> 
     """Provide the single cluster that all kafka fixtures of a test share."""
     from minikafka.testing.pytest_run.choice import chosen_arguments
 
-    run, brokers_min = _minikafka_pool.run.cluster, 3 if _wants_three(request) else 1
+    wants_three = _uses_ours(
+        request.node, request.fixturenames, "kafka_cluster", "_minikafka_three"
+    )
+    run, brokers_min = _minikafka_pool.run.cluster, 3 if wants_three else 1
     try:
         arguments = chosen_arguments(run, request.node, brokers_min=brokers_min)
     except ValueError as error:
@@ -339,17 +360,18 @@ def _minikafka(request: pytest.FixtureRequest, _minikafka_pool: ClusterPool) -> 
         yield cluster
 
 
-def _wants_three(request: pytest.FixtureRequest) -> bool:
-    """Return whether the test uses this plugin's `kafka_cluster`, and not a project's fixture of
-    that name.
+def _uses_ours(test: Any, names: Sequence[str], fixture: str, dependency: str) -> bool:
+    """Return whether a test uses this plugin's `fixture`, and not a project's fixture of that name.
+
+    `names` lists the test's fixtures. Only this plugin's fixture requests `dependency`.
     """
-    if "_minikafka_three" in request.fixturenames:
+    if dependency in names:
         return True
     # Before pytest 9, `fixturenames` omits the dependencies of an overridden fixture, and no public
     # API lists them.
-    for definition in reversed(request.node._fixtureinfo.name2fixturedefs.get("kafka_cluster", ())):
-        if "kafka_cluster" not in definition.argnames:
-            return "_minikafka_three" in definition.argnames
+    for definition in reversed(test._fixtureinfo.name2fixturedefs.get(fixture, ())):
+        if fixture not in definition.argnames:
+            return dependency in definition.argnames
     return False
 
 
@@ -438,6 +460,25 @@ def kafka_admin(_minikafka: Cluster) -> Iterator[BlockingAdmin]:
     """
     with _connect("Admin", _minikafka) as admin:
         yield admin
+
+
+@pytest.fixture
+def _minikafka_seeded() -> None:
+    """Mark a test as running once per seed. Only the presence of this fixture matters."""
+
+
+@pytest.fixture
+def kafka_simulation(_minikafka_seeded: None, request: pytest.FixtureRequest) -> Callable[..., str]:
+    """Provide a function that runs an `async def` scenario against three simulated brokers.
+
+    The test runs once per seed. The function is `minikafka.testing.simulation.simulate`, without
+    the argument `seed`.
+    """
+    from minikafka.testing.other_tools import real_import
+
+    if not hasattr(request, "param"):
+        pytest.fail("kafka_simulation must be an argument of a test or a fixture", pytrace=False)
+    return partial(real_import("minikafka.testing.pytest_run.seeds").simulate_for_test, request)
 
 
 def _connect(

@@ -34,6 +34,10 @@ Its argument is a function that returns random numbers, which is seeded separate
 """
 
 
+def _describe(fault: Fault, machine: str) -> str:
+    return f"{fault.kind} of {machine} (fault {fault.number}, {fault.for_s:.2f} s)"
+
+
 class FaultInjector:
     """Injects faults into the nodes of a cluster and into the links between machines.
 
@@ -42,7 +46,8 @@ class FaultInjector:
     links to these clients instead.
 
     A workload can add its own kinds of faults to `workload_faults`. It can also set the hook `aim`,
-    which delays a fault until a moment that is critical for the workload.
+    which delays a fault until a moment that is critical for the workload, and the hook `describe`,
+    which words the timeline's entry for a fault on a machine.
     """
 
     def __init__(
@@ -62,6 +67,7 @@ class FaultInjector:
         self._findings = findings
         self.workload_faults: dict[str, WorkloadFault] = {}
         self.aim: WorkloadFault | None = None
+        self.describe: Callable[[Fault, str], str] = _describe
         self._active = 0
         self._last_ended_s = 0.0
         self._slow_disks: Counter[BrokerNode] = Counter()
@@ -153,7 +159,7 @@ class FaultInjector:
         node = self._choose_node(fault, random)
         machine, kind = node.machine.name, fault.kind
         self._loop.note("strikes", kind, machine)
-        self._findings.log_event(f"{kind} of {machine} (fault {fault.number}, {fault.for_s:.2f} s)")
+        self._findings.log_event(self.describe(fault, machine))
         strike: dict[str, Callable[[], Awaitable[None]]] = {
             "pause": lambda: self._while_paused(node, fault.for_s),
             "cut": lambda: self._while_cut(self._one_link(machine, random), fault, random),
