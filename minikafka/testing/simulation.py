@@ -4,6 +4,7 @@ See docs/testing-services.md. Only the `kafka_simulation` fixture imports this m
 """
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import ExitStack
 from functools import partial
@@ -47,7 +48,8 @@ _SETTINGS: Final = {
     # Failovers must be faster than the faults are long.
     "broker.session.timeout.ms": "4000",
     "replica.lag.time.max.ms": "5000",
-    # Idle followers would otherwise use much of the CPU time.
+    # An idle cluster would otherwise use most of the CPU time.
+    "metadata.max.idle.interval.ms": "0",
     "replica.fetch.wait.max.ms": "2500",
     # A timestamp from the real clock is years ahead of the simulated clock.
     "log.message.timestamp.after.max.ms": str(2**63 - 1),
@@ -135,8 +137,12 @@ class Simulation:
         return self._rounds.run(list(items), crashes=crashes)
 
     async def wait_until_consumed(
-        self, group: str, topic: str, *, timeout: Duration = "3m"
-    ) -> None:  # noqa: ASYNC109  # as in Cluster
+        self,
+        group: str,
+        topic: str,
+        *,
+        timeout: Duration = "3m",  # noqa: ASYNC109  # the same signature as in Cluster
+    ) -> None:
         """Wait until a group has committed or acknowledged all records that a topic has now.
 
         Args:
@@ -225,7 +231,6 @@ class Simulation:
             self._loop.stop()
 
     async def _play(self, scenario: "Scenario") -> None:
-        __tracebackhide__ = True
         await self._cluster.start(stagger_s=0.01)
         await self._brokers_are_up()
         self._admin = Admin(self.bootstrap)
@@ -291,4 +296,8 @@ def simulate(
             run.note("the test fails")
             error.add_note(f"\n{run._timeline()}")
             raise
+        finally:
+            # Messages from those blocks would describe events that were not part of the run.
+            patches.callback(logging.disable, logging.root.manager.disable)
+            logging.disable()
         return run._timeline()

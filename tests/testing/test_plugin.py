@@ -56,7 +56,7 @@ def project(tmp_path):
 
 
 def test_the_examples_pass_and_a_failure_shows_the_events(project):
-    assert {*PLAIN, *CLIENTS, *ASYNC, "FailoverTest.java"} == examples().keys()
+    assert {*PLAIN, *CLIENTS, *ASYNC, "test_billing.py", "FailoverTest.java"} == examples().keys()
     files = (project.write("test_failing.py", FAILING), *PLAIN, *ASYNC, "test_aiokafka.py")
     command = project.pytest("-p", "pytest_asyncio.plugin", "--asyncio-mode=auto", *files)
     output = project.run(*command, code=1)

@@ -26,8 +26,10 @@ SHORT_SESSIONS = {
 }
 
 
-def group_options(sim):
-    return {"group": "workers", "start": "earliest", **PROTOCOLS[sim.seed % len(PROTOCOLS)]}
+def group_options(sim, first):
+    """Each test begins with a different protocol, so that one seed covers all of them."""
+    protocol = PROTOCOLS[(first + sim.seed) % len(PROTOCOLS)]
+    return {"group": "workers", "start": "earliest", **protocol}
 
 
 def post(producer, topic, number):
@@ -66,7 +68,7 @@ def test_a_service_handles_records_in_key_order_or_dead_letters_them(kafka_simul
         handled.append(number)
 
     async def worker(sim):
-        options = {"dead_letter_topic": "dead", "retry": Retry(attempts=3), **group_options(sim)}
+        options = {"dead_letter_topic": "dead", "retry": Retry(attempts=3), **group_options(sim, 0)}
         await run(handle, sim.bootstrap, "jobs", **options)
 
     async def scenario(sim):
@@ -107,7 +109,9 @@ def test_the_manuals_exactly_once_loop_copies_each_record_once(kafka_simulation)
     def instance(sim, transactional_id):
         manual = load_examples("client/transactions.md")
         manual.Producer = lambda address, **_: Producer(address, transactional_id=transactional_id)
-        manual.Consumer = lambda *args, **options: Consumer(*args, **options | group_options(sim))
+        manual.Consumer = lambda *args, **options: Consumer(
+            *args, **options | group_options(sim, 1)
+        )
         return manual.audit
 
     async def scenario(sim):
@@ -138,7 +142,9 @@ def test_producers_and_consumers_live_through_all_faults(kafka_simulation):
         await sim.create_topic("events")
         sim.start_service(writer, sim.bootstrap, restart_on=())
         sim.start_service(reader, sim.bootstrap, {"start": "earliest"}, read_alone, restart_on=())
-        sim.start_service(reader, sim.bootstrap, group_options(sim), read_in_group, restart_on=())
+        sim.start_service(
+            reader, sim.bootstrap, group_options(sim, 2), read_in_group, restart_on=()
+        )
         async for number in sim.with_faults(NUMBERS, crashes=False):
             pending.put_nowait(number)
         for _ in range(60):
