@@ -104,6 +104,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/commands.py", rules.imports, "main import main", "Ctrl-C may come during imports"),
     ("minikafka/sim/*", rules.supervised, "", "it is the loop itself"),
     ("minikafka/sim/__main__.py", rules.repeatable, "perf_counter", "how fast seeds really run"),
+    ("minikafka/sim/services/sandbox.py", rules.repeatable, "random.", "it seeds the module"),
     ("minikafka/experiments/lab/meters.py", rules.repeatable, "time.", "it measures real time"),
     ("minikafka/experiments/lab/tls.py", rules.imports, "Authority", _OPTIONAL),
     ("minikafka/experiments/report/files.py", rules.imports, "charts", _OPTIONAL),
