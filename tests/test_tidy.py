@@ -71,6 +71,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/runtime/clock.py", rules.waiting, "sleep(0)", "after a jump the loop settles"),
     ("minikafka/runtime/tasks.py", rules.waiting, "sleep(0)", "one turn, for very short slices"),
     ("minikafka/runtime/local_disk.py", rules.imports, "ThreadPoolExecutor", _OPTIONAL),
+    ("minikafka/runtime/watchdog.py", rules.exceptions, "Exception", _PERIODIC),
     ("minikafka/server/dispatch/dispatcher.py", rules.exceptions, "Exception", _SUPERVISION),
     ("minikafka/server/dispatch/long_responses.py", rules.exceptions, "Exception", _SUPERVISION),
     ("minikafka/server/dispatch/wide_requests.py", rules.exceptions, "Exception", _SUPERVISION),

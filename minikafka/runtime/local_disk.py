@@ -22,6 +22,7 @@ from time import sleep
 from minikafka.runtime.descriptors import descriptor_shares, lacks_descriptors
 from minikafka.runtime.disk import FileStatus
 from minikafka.runtime.disk_calls import DiskCalls
+from minikafka.runtime.disk_progress import PROBE_FILE
 from minikafka.runtime.held_files import HeldFiles
 from minikafka.runtime.local_file import LocalFile, sync_if_exists
 from minikafka.runtime.open_files import InThread, OpenFiles
@@ -194,8 +195,10 @@ class LocalDisk:
 
     def scan(self, path: str) -> list[FileStatus]:
         with self._with_descriptor(os.scandir, native_path(path)) as entries:
+            # The watchdog may remove its probe at any moment.
+            stable = (entry for entry in entries if entry.name != PROBE_FILE)
             # On Windows, `entry.stat()` can return an old size for a file that is open.
-            found = [_status(entry.name, os.stat(native_path(entry.path))) for entry in entries]
+            found = [_status(entry.name, os.stat(native_path(entry.path))) for entry in stable]
         found.sort(key=lambda status: status.name)
         return found
 

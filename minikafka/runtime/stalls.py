@@ -98,13 +98,14 @@ class StallDetector:
 
     def observe(self, sample: Sample) -> list[Delay]:
         """Process the next sample, and return the delays that have ended since the previous one."""
+        is_same_call = sample.loop_call in self._calls
         ended = [*self._observe_loop(sample), *self._observe_calls(sample)]
         for directory, _, duration_s in ended:
             delays = self.loop_blocks if directory is None else self.slow_calls[directory]
             delays.count += 1
             delays.total_s += duration_s
         self._observe_progress(sample)
-        self.is_loop_waiting_for_disk = bool(self.loop_block and (sample.loop_call or self.stalled))
+        self.is_loop_waiting_for_disk = bool(self.loop_block and (is_same_call or self.stalled))
         return ended
 
     def _observe_loop(self, sample: Sample) -> list[Delay]:
@@ -142,9 +143,11 @@ class StallDetector:
                 waits_s[directory] = max(waits_s[directory], wait.observed_s)
                 if call is sample.loop_call and wait.observed_s >= self._loop_timeout_s:
                     blocking = directory
+        # Whatever has delayed a sample has also kept the thread that probes the disk from running.
+        probed_s = min(sample.elapsed_s, SAMPLE_INTERVAL_S)
         suspects, stalled = [], []
         for directory, wait_s in waits_s.items():
-            quiet_s = min(wait_s, self._without_progress_s[directory] + sample.elapsed_s)
+            quiet_s = min(wait_s, self._without_progress_s[directory] + probed_s)
             if directory in sample.working or directory not in self.suspects:
                 quiet_s = 0.0
             self._without_progress_s[directory] = quiet_s

@@ -6,9 +6,12 @@ stack, which shows where the loop is and whether that is a disk call.
 """
 
 import asyncio
+import gc
+import logging
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
+from functools import partial
 from itertools import islice
 from threading import BoundedSemaphore, Lock, Thread, get_ident
 from time import process_time
@@ -22,6 +25,8 @@ from minikafka.runtime.disk_progress import DiskProgress
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.local_file import LocalFile
 from minikafka.runtime.stalls import SAMPLE_INTERVAL_S, Sample
+
+_LOG = logging.getLogger("minikafka.watchdog")
 
 _IDLE_INTERVAL_S: Final = 1.0
 _LOCATION_FRAMES: Final = 4
@@ -59,7 +64,6 @@ class ThreadWatchdog:
         self._reports = BoundedSemaphore(_REPORTS_MAX)
         self._progress: dict[str, DiskProgress] = {}
         self._awaits_loop = False
-        self._loop_call: DiskCall | None = None
 
     def start(self, observe: Observer) -> None:
         self._loop, self._loop_thread = asyncio.get_running_loop(), get_ident()
@@ -89,12 +93,20 @@ class ThreadWatchdog:
             self._thread = None
 
     def _run(self, observe: Observer) -> None:
+        has_failed = False
         while not self._running.acquire(timeout=_IDLE_INTERVAL_S):
-            if self._is_busy() and not self._sample_while_busy(observe):
-                return
+            try:
+                if (has_failed or self._is_busy()) and not self._sample_while_busy(observe):
+                    return
+                has_failed = False
+            except Exception as error:  # noqa: BLE001 -- only a later sample lets a node rejoin
+                if not has_failed:
+                    self.report(partial(_LOG.error, "the watchdog missed a sample", exc_info=error))
+                has_failed = True
 
     def _is_busy(self) -> bool:
-        function = sys._current_frames()[self._loop_thread].f_code.co_qualname
+        with _without_garbage_collection():
+            function = sys._current_frames()[self._loop_thread].f_code.co_qualname
         return not function.endswith(_IDLE_FUNCTIONS) or bool(self._pending_calls())
 
     def _pending_calls(self) -> list[DiskCall]:
@@ -124,15 +136,13 @@ class ThreadWatchdog:
                 self._loop.call_soon_threadsafe(respond)
 
     def _sample(self, elapsed_s: float, suspects: Sequence[str]) -> Sample:
-        location, call = _inspect(self._loop_thread) if self._awaits_loop else (None, None)
-        last = self._loop_call
-        if not (call and last and (call.operation, call.path) == (last.operation, last.path)):
-            self._loop_call = call
+        with _without_garbage_collection():
+            location, call = _inspect(self._loop_thread) if self._awaits_loop else (None, None)
         working = [
             each for each in suspects if self._progress.setdefault(each, DiskProgress(each)).check()
         ]
         calls = self._pending_calls()
-        return Sample(real_time_s(), elapsed_s, calls, location, self._loop_call, working)
+        return Sample(real_time_s(), elapsed_s, calls, location, call, working)
 
 
 def running_time_s(real_s: float, cpu_s: float) -> float:
@@ -144,11 +154,27 @@ def running_time_s(real_s: float, cpu_s: float) -> float:
     return min(real_s, SAMPLE_INTERVAL_S + cpu_s)
 
 
+@contextmanager
+def _without_garbage_collection() -> Iterator[None]:
+    """Python 3.11 can deadlock if it collects garbage in `sys._current_frames` (gh-106883)."""
+    if not gc.isenabled():
+        yield
+        return
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.enable()
+
+
 def _inspect(thread_id: int) -> tuple[str, DiskCall | None]:
     """Return where a thread is executing, and the disk call that it is in, if any."""
     frames = list(_stack(thread_id))
     calls = [(depth, call) for depth, each in enumerate(frames) if (call := _disk_call(each))]
     depth, call = calls[-1] if calls else (0, None)
+    if call is not None:
+        # A mark in the frame, such as debuggers set, tells one long call from many short ones.
+        call = frames[depth].f_locals.setdefault("__disk_call__", call)
     own = (each for each in frames[depth + 1 :] if _module(each).startswith("minikafka."))
     location = ", called from ".join(
         f"{each.f_code.co_qualname} ({_module(each)}:{each.f_lineno})"

@@ -1,20 +1,24 @@
 """Tests what counts as a slow disk call, a stalled disk and a blocked event loop."""
 
 import asyncio
+import gc
 import os
 import select
 import socket
 import sys
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from threading import Event
 
 import pytest
 from harness.waiting import eventually
+from unit.network.rig import OTHER, on_both_loops, run
+from unit.security.tls import listeners
 
 from minikafka.runtime.disconnecting import listen_again, stop_listening
 from minikafka.runtime.disk_calls import DiskCall
 from minikafka.runtime.disk_progress import PROBE_FILE, DeviceCounters, DiskProgress
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.local_file import LocalFile
 from minikafka.runtime.stalls import Delay, Sample, StallDetector
 from minikafka.runtime.system import HAS_SENDFILE, sendfile
 from minikafka.runtime.watchdog import ThreadWatchdog, running_time_s
@@ -67,6 +71,12 @@ def test_computation_that_starves_the_watchdog_is_a_blocked_loop(detector):
     detector.observe(Sample(20, running_time_s(20, cpu_s=20), [], "sorting"))
     assert (detector.stalled, detector.is_loop_waiting_for_disk) == ([], False)
     assert observe(detector, 1) == [Delay(None, "sorting", 20)]
+
+
+def test_computation_that_starves_the_probe_is_no_stall(detector):
+    observe(detector, 1, calls=[FLUSH], working=["/data2"])
+    detector.observe(Sample(7, running_time_s(6, cpu_s=6), [FLUSH], "sorting"))
+    assert detector.stalled == []
 
 
 def test_loop_that_is_blocked_outside_a_disk_call_reveals_the_stalled_disk(detector):
@@ -142,6 +152,58 @@ async def test_watchdog_names_the_file_of_a_blocked_sendfile(tmp_path):
     assert (seen[0].operation, seen[0].path) == ("sendfile", file.path)
 
 
+async def test_loop_that_is_busy_with_short_reads_is_not_waiting_for_the_disk(tmp_path):
+    def collect(sample):
+        if sample.loop_call:
+            seen.append(sample._replace(elapsed_s=10, working=[str(tmp_path)]))
+            sampled.set()
+        return ()
+
+    class File(LocalFile):
+        def pread(self):  # Each call lasts for exactly one sample.
+            sampled.wait()
+            sampled.clear()
+
+    seen, sampled, file = [], Event(), File(None, f"{tmp_path}/f", 0)
+    with closing(ThreadWatchdog()) as watchdog:
+        watchdog.start(collect)
+        file.pread()
+        file.pread()
+    detector = StallDetector([str(tmp_path)], timeout_s=5, loop_timeout_s=9)
+    for sample in (seen[0], seen[-1]):
+        detector.observe(sample)
+    assert (detector.stalled, detector.is_loop_waiting_for_disk) == ([], False)
+
+
+async def test_watchdog_survives_an_error_and_reads_stacks_without_collecting(monkeypatch, caplog):
+    def current_frames(real=sys._current_frames):
+        collects.append(gc.isenabled())
+        if len(collects) == 1:
+            raise MemoryError
+        return real()
+
+    collects, was_enabled = [], gc.isenabled()
+    monkeypatch.setattr(sys, "_current_frames", current_frames)
+    monkeypatch.setattr("minikafka.runtime.watchdog._IDLE_INTERVAL_S", 0.01)
+    with closing(ThreadWatchdog()) as watchdog:
+        watchdog.start(lambda sample: ())
+        await eventually(lambda: len(collects) > 1 and "missed a sample" in caplog.text)
+    assert (any(collects), gc.isenabled()) == (False, was_enabled)
+
+
+def test_probe_that_ends_while_its_directory_is_scanned_causes_no_error(tmp_path, monkeypatch):
+    def scandir(path, real=os.scandir):
+        entries = list(real(path))
+        (tmp_path / PROBE_FILE).unlink()
+        return nullcontext(entries)
+
+    (tmp_path / PROBE_FILE).touch()
+    (tmp_path / "t-0").mkdir()
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "scandir", scandir)
+        assert [each.name for each in LocalDisk().scan(str(tmp_path))] == ["t-0"]
+
+
 async def test_blocked_log_output_holds_few_threads_and_never_the_watchdog():
     watchdog, unblocked, written = ThreadWatchdog(), Event(), []
     for _ in range(100):
@@ -173,3 +235,18 @@ def test_port_turns_clients_away_and_then_listens_on_the_same_number(platform, m
                 select.select([listening], [], [], 10)
                 with listening.accept()[0] as accepted:
                     assert select.select([accepted], [], [], 0)[0] == [], "it is shut down too"
+
+
+@on_both_loops
+def test_another_thread_can_send_tls_clients_away(loop_name):
+    async def main():
+        async with listeners.listening(listeners.BROKER.inline()) as listener:
+            for _ in range(2):
+                async with listener.client() as client:
+                    assert await client.ask(OTHER) == b"User:ANONYMOUS"
+                    await asyncio.to_thread(listener.server.suspend)
+                    assert await client.loop.sock_recv(client.sock, 1) == b""
+                    await eventually(lambda: not listener.server.connections)
+                listener.server.resume()
+
+    run(loop_name, main())
