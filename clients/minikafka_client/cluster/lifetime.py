@@ -2,6 +2,8 @@
 
 import asyncio
 import logging
+import os
+import threading
 from collections.abc import Callable, Coroutine
 from contextvars import copy_context
 from functools import partial
@@ -77,6 +79,18 @@ def spawn_essential(
     return task
 
 
+class _CheckedLoop(threading.local):
+    loop_id = 0
+
+
+CHECKED: Final = _CheckedLoop()
+"""Identifies the loop that last passed `check_loop` in this thread and process. `send` looks here
+first, because `check_loop` makes a system call in Python 3.11.
+"""
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=partial(setattr, CHECKED, "loop_id", 0))
+
+
 def check_loop(loop: asyncio.AbstractEventLoop) -> None:
     """Raise ClientError if a client that was started on `loop` is used from another loop or thread.
 
@@ -89,6 +103,7 @@ def check_loop(loop: asyncio.AbstractEventLoop) -> None:
             "asyncio.run_coroutine_threadsafe; for another loop or after a fork, create a new "
             "client"
         )
+    CHECKED.loop_id = id(running)
 
 
 async def shared_result(task: asyncio.Task[T]) -> T:

@@ -14,6 +14,7 @@ from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import key_and_value
 from minikafka.runtime.clock import WallClock
 from minikafka_client.cluster import Cluster, TopicInfo
+from minikafka_client.cluster.lifetime import check_loop
 from minikafka_client.errors import ConfigError
 from minikafka_client.producer.batch import ProducerBatch
 from minikafka_client.producer.config import ProducerConfig
@@ -96,6 +97,7 @@ class RecordAccumulator:
         iteration ends.
         """
         if self.iteration_ms is None:
+            check_loop(self._loop)
             self.iteration_ms = self._clock.now_ms()
             self._bytes_before_iteration = self._incomplete.size_bytes
             self._loop.call_soon(self._end_iteration)

@@ -12,6 +12,7 @@ from typing import Any, Final, TypeAlias
 
 from minikafka.records.builder import NO_HEADERS, encode_headers, encode_payload
 from minikafka.runtime.tasks import yield_to_loop
+from minikafka_client.cluster.lifetime import check_loop
 from minikafka_client.errors import ConfigError, DeliveryTimeout
 from minikafka_client.producer.accumulator import TopicQueues
 from minikafka_client.producer.delivery import ProduceResult, all_completed
@@ -66,6 +67,7 @@ class BulkSend:
         self, pipeline: Pipeline, topic: str, partition: int | None, headers: HeadersLike
     ) -> None:
         pipeline.check_accepting()
+        check_loop(pipeline.loop)
         self._pipeline = pipeline
         self._topic = topic
         self._partition = None if partition is None else check_partition(partition)

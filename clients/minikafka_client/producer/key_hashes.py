@@ -19,6 +19,8 @@ _CACHED_KEY_MAX_BYTES: Final = 64
 
 _MIN_WORDS: Final = 5
 """For fewer words than this, packing costs more than it saves."""
+_MAX_KEY_WORDS: Final = 64
+"""For a longer key, the intermediate hash grows too long to be masked only at the end."""
 _MAX_WORDS: Final = 256
 _ONES: Final = int.from_bytes(b"\1\0\0\0" * _MAX_WORDS, "little")
 _EVEN_WORDS: Final = int.from_bytes(b"\xff\xff\xff\xff\0\0\0\0" * (_MAX_WORDS // 2), "little")
@@ -34,7 +36,7 @@ def murmur2(data: bytes) -> int:
     length = len(data)
     h = _SEED ^ length
     whole = length & ~3
-    if _MIN_WORDS <= (count := length >> 2) <= _MAX_WORDS:
+    if _MIN_WORDS <= (count := length >> 2) <= _MAX_KEY_WORDS:
         mixed = _mix(_from_bytes(data[:whole], "little"))
         for k in _WORDS[count].unpack(mixed.to_bytes(whole, "little")):
             h = h * _M ^ k

@@ -40,7 +40,7 @@ def test_hash_cache_is_bounded_and_skips_long_keys() -> None:
 
 def test_keys_that_are_hashed_together_or_are_long_get_aiokafkas_hash() -> None:
     random, hashes = Random(1), KeyHashes()
-    lengths = [*range(70)] * 8 + [36] * 600 + [*range(1020, 1032)]
+    lengths = [*range(70)] * 8 + [36] * 600 + [*range(254, 266)]
     keys = [*map(random.randbytes, lengths), *(b"\xff" * length for length in lengths)]
     hashes.preload([None, *keys])
     assert len(hashes) > 1000

@@ -1,5 +1,7 @@
 """Tests how the producer copes with a replaced cluster, and how it shares its process."""
 
+import asyncio
+import os
 import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -50,6 +52,20 @@ async def test_every_send_from_another_thread_is_refused(scripted):
         with ThreadPoolExecutor() as pool, pytest.raises(ClientError, match="another thread"):
             pool.submit(producer.post, TOPIC, b"3").result()
     assert scripted.stored == [b"1", b"2"]
+
+
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="Windows cannot fork")
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+async def test_a_send_just_after_a_fork_is_refused(scripted):
+    async with Producer(scripted.bootstrap) as producer:
+        await producer.send(TOPIC, b"1")
+        producer.post(TOPIC, b"2")
+        if not (child := os.fork()):
+            try:
+                producer.post(TOPIC, b"3")
+            finally:
+                os._exit(0 if isinstance(sys.exception(), ClientError) else 1)
+        assert await asyncio.to_thread(os.waitpid, child, 0) == (child, 0)
 
 
 async def test_other_tasks_run_between_batches_that_are_slow_to_compress(scripted):
