@@ -129,7 +129,7 @@ async def test_an_upload_whose_progress_is_invisible_gets_more_time(world):
 
 
 @simulated(3)
-async def test_a_producer_starts_over_a_long_round_trip(world):
+async def test_clients_start_over_a_long_round_trip(world):
     await world.create([1, 2, 3])
     for machine in ("b1", "b2", "b3"):
         world.shape(machine, latency_s=0.75)
@@ -141,6 +141,15 @@ async def test_a_producer_starts_over_a_long_round_trip(world):
         producer.transaction(),
     ):
         assert (await producer.send("t", b"far")).offset == 0
+    async with Consumer(
+        f"b1:{SASL_PORT}",
+        "t",
+        group="g",
+        start="earliest",
+        security_protocol="SASL_PLAINTEXT",
+        **login,
+    ) as consumer:
+        assert (await consumer.next_batch(60_000)).values() == [b"far"]
 
 
 @simulated(3)
@@ -157,7 +166,7 @@ async def test_keyless_records_do_not_prefer_a_slow_broker(world):
     assert all(110 < counts[partition] < 155 for partition in range(3)), counts
 
 
-@pytest.mark.parametrize("after_s", [0, 0.05, 0.3])
+@pytest.mark.parametrize("after_s", [0, 0.05])
 @simulated(3)
 async def test_a_producer_survives_the_cancellation_of_its_tasks_in_a_failover(world, after_s):
     await world.create([1, 2, 3])

@@ -2,13 +2,13 @@
 
 import asyncio
 import logging
-import os
 import threading
 from collections.abc import Callable, Coroutine
 from contextvars import copy_context
 from functools import partial
 from typing import Any, Final, TypeVar
 
+from minikafka.runtime.system import after_fork
 from minikafka.runtime.tasks import Scope
 from minikafka_client.errors import ClientError, Closed, NotConnected
 
@@ -87,8 +87,7 @@ CHECKED: Final = _CheckedLoop()
 """Identifies the loop that last passed `check_loop` in this thread and process. `send` looks here
 first, because `check_loop` makes a system call in Python 3.11.
 """
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=partial(setattr, CHECKED, "loop_id", 0))
+after_fork(partial(setattr, CHECKED, "loop_id", 0))
 
 
 def check_loop(loop: asyncio.AbstractEventLoop) -> None:

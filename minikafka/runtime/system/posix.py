@@ -254,6 +254,11 @@ def parent_exit_check() -> Callable[[], bool]:
     return lambda: os.getppid() != parent
 
 
+def after_fork(callback: Callable[[], object]) -> None:
+    """Call `callback` in every child process that this process forks."""
+    os.register_at_fork(after_in_child=callback)
+
+
 # -- sockets ------------------------------------------------------------------------------------
 
 _SO_NWRITE: Final = 0x1024
