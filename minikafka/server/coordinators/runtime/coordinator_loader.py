@@ -8,7 +8,7 @@ import logging
 from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError, UnsupportedVersion
-from minikafka.records.batch import walk
+from minikafka.records.batch import CONTROL_BIT, walk
 from minikafka.records.record import decode_records
 from minikafka.server.coordinators.decision import CoordinatorRecord
 from minikafka.server.coordinators.runtime.latest_records import LatestRecords, PendingRecord
@@ -78,7 +78,7 @@ class CoordinatorLoader:
         self, size_bytes: int, add: Callable[[BatchHeader, bytes], None]
     ) -> Steps[bool]:
         """Read about `size_bytes` of the coordinator's log, and pass each record batch to the
-        callback `add`.
+        callback `add`, except for the control batches that cannot end a transaction.
 
         Return whether all records that existed when loading began have been read.
         """
@@ -100,14 +100,13 @@ class CoordinatorLoader:
             data = found.region.read(0, found.size)
         finally:
             found.region.release()
-        offset = self._offset
-        for position, header in walk(data):
-            next_offset = header.next_offset
-            if next_offset > offset:
+        batches, in_transaction = list(walk(data)), self._latest.producers_in_transaction
+        for position, header in batches:
+            # Markers outlive their records by `delete.retention.ms`, so most of them end nothing.
+            if not header.attributes & CONTROL_BIT or header.producer_id in in_transaction:
                 add(header, data[position : position + header.size_bytes])
-                offset = next_offset
-        self._offset = offset
-        return bool(offset >= self._end_offset)
+        self._offset = batches[-1][1].next_offset
+        return bool(self._offset >= self._end_offset)
 
     def _replay_piece(self, entries: list[Entry]) -> bool:
         """Apply records to the coordinator's state, and return whether they were the last ones."""
@@ -121,7 +120,7 @@ class CoordinatorLoader:
         return len(entries) < _PIECE_RECORDS
 
     def _replay_batch(self, header: BatchHeader, batch: bytes) -> None:
-        for record in () if header.is_control else decode_records(batch):
+        for record in decode_records(batch):
             decoded = self._decode(record)
             if decoded is not None:
                 self._shard.replay(decoded._replace(offset=record.offset), record.timestamp)

@@ -17,6 +17,8 @@ from minikafka.records.record import Record, decode_records
 from minikafka.records.varint import read_varint
 
 if TYPE_CHECKING:
+    from collections.abc import Container
+
     from minikafka.records.batch import BatchHeader
 
 UNDECODED_BYTES_MAX = 128 << 10
@@ -75,6 +77,11 @@ class LatestRecords:
         """The batches of the open transactions, by producer id."""
         self._sorted: list[Entry] = []  # This is a heap.
 
+    @property
+    def producers_in_transaction(self) -> Container[int]:
+        """A live view of the ids of the producers that have an open transaction."""
+        return self._open.keys()
+
     def add(self, header: BatchHeader, batch: bytes) -> None:
         """Add the next batch of the coordinator's log.
 
@@ -82,7 +89,6 @@ class LatestRecords:
         transaction commits. Raises `CorruptRecordError` if this or an earlier batch is malformed.
         """
         if header.is_control:
-            # Markers outlive their records by `delete.retention.ms`, so most of them end nothing.
             if header.producer_id in self._open:
                 self._end_transaction(header.producer_id, batch)
         elif header.is_transactional:
