@@ -14,7 +14,8 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from minikafka.runtime.slices import in_slices
+from minikafka.protocol.errors import KafkaError
+from minikafka.runtime.slices import Wait, in_slices
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.metadata.directory_ids import is_real_directory
 from minikafka.server.raft_runtime.storage import (
@@ -30,7 +31,7 @@ from minikafka.server.replication.storage.maintenance import Maintenance
 from minikafka.wording import counted
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
     from random import Random
     from uuid import UUID
 
@@ -80,6 +81,7 @@ class LogDirectories:
         self._directories: list[LogDirectory] = []
         self._unformatted: dict[str, MetaProperties] = {}
         self._loading: ReplicaManager | None = None
+        self._loading_steps: Iterator[Wait | None] = iter(())
         self._replicas: ReplicaManager | None = None
         self._maintenance: Maintenance | None = None
         self._cleaner: LogCleaner | None = None
@@ -160,7 +162,12 @@ class LogDirectories:
             random=self._random,
             on_offline=self._directory_offline,
         )
-        await in_slices(self._loading.recover_logs())
+        self._loading_steps = self._loading.recover_logs()
+        try:
+            await in_slices(self._loading_steps)
+        except Exception:
+            self._loading = None  # Unlike a cancelled load, this one cannot be continued.
+            raise
 
     def load(self) -> ReplicaManager:
         """Start the replicas that are assigned to this broker, start the task that flushes their
@@ -219,8 +226,18 @@ class LogDirectories:
 
     async def close(self, broker_epoch: int) -> None:
         """Close the logs and write the clean shutdown marker files. Nothing is marked as clean if
-        the logs were never loaded.
+        the logs were never loaded, or if their recovery from a crash was interrupted.
         """
+        loading, self._loading = self._loading, None
+        if loading is not None and all(directory.was_clean for directory in self._directories):
+            # Loading has removed the markers. Finishing it is quick, and keeps the controller from
+            # assuming at the next start that this broker may have lost data.
+            try:
+                await in_slices(self._loading_steps)
+                loading.load()
+                self._replicas = loading
+            except (KafkaError, OSError) as error:
+                _LOG.error("the logs were not closed cleanly: %s", error)
         replicas, self._replicas = self._replicas, None
         if replicas is not None:
             await replicas.close(broker_epoch)
@@ -230,6 +247,7 @@ class LogDirectories:
         """Close the log directories that are still open, without writing clean shutdown markers,
         and release all locks. The metadata log must already be closed.
         """
+        self._loading = None
         lock, self._metadata_lock = self._metadata_lock, None
         if lock is not None:
             lock.release()
