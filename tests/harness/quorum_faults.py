@@ -85,10 +85,10 @@ async def storm(cluster: SimulatedQuorum) -> None:
 
 
 def simulate(
-    seed: int | str, scenario: Scenario, *, observers: int = 0, **settings: str
+    seed: int | str, scenario: Scenario, *, voters: int = 3, observers: int = 0, **settings: str
 ) -> SimulatedQuorum:
-    """Run a scenario on three voters and `observers` observers."""
+    """Run a scenario on `voters` voters and `observers` observers."""
     with simulation(f"quorum {seed}", limit_s=400) as loop:
-        cluster = SimulatedQuorum(loop, settings, observers=observers)
+        cluster = SimulatedQuorum(loop, settings, count=voters, observers=observers)
         loop.run_until_complete(scenario(cluster))
     return cluster

@@ -4,10 +4,11 @@ import pytest
 from harness.quorum_faults import simulate, storm
 from harness.simulated_quorum import METADATA_LOG, Violation, values
 
+from minikafka.records.batch import HEADER_BYTES
 from minikafka.server.log import resumption
 from minikafka.server.log.recovery import SegmentRecovery
 from minikafka.server.raft_core import leader as raft_leader
-from minikafka.server.raft_runtime import snapshots
+from minikafka.server.raft_runtime import batches, snapshots
 from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.sim.file import SimFile
 
@@ -148,6 +149,60 @@ def test_damage_below_the_snapshot_is_replaced_by_the_snapshot(damaged, is_missi
 
     rolling = {"metadata_log_segment_ms": "1"} if is_missing else {}
     simulate(1, scenario, observers=1, **FREQUENT_SNAPSHOTS, **rolling)
+
+
+async def restart(cluster, node, zeroed_position=None):
+    """Restart the only voter, and check that it has kept its metadata. Return its log."""
+    await grow(cluster, 2, f"after offset {node.quorum.image.offset} ")
+    before = values(node.quorum.image)
+    node.crash(power=False)
+    if zeroed_position is not None:
+        mount, path = node.disk.mount(), f"{METADATA_LOG}/{0:020}.log"
+        data = bytearray(mount.read_bytes(path))
+        data[zeroed_position : zeroed_position + HEADER_BYTES] = bytes(HEADER_BYTES)
+        mount.replace(path, bytes(data))
+    node.start()
+    await cluster.elect()
+    assert values(node.quorum.image) == before
+    return node.quorum._log
+
+
+@pytest.mark.parametrize("distance", [0, 10], ids=["first batch of an epoch", "later batch"])
+@pytest.mark.parametrize("rebuilds_epochs", [False, True])
+def test_a_sole_voter_outlives_a_lost_header_below_the_snapshot(
+    monkeypatch, caplog, distance, rebuilds_epochs
+):
+    if rebuilds_epochs:  # The leader epoch checkpoint then lacks the first batches of the log.
+        monkeypatch.setattr(batches, "_start_offset", lambda *arguments: 0)
+
+    async def scenario(cluster):
+        cluster.start()
+        node = await cluster.elect()
+        log = await restart(cluster, node)
+        await grow(cluster, 30, "x" * 1000)
+        await grow(cluster, 1, "x" * 4000)
+        offset = log.log.leader_epochs.latest_start + distance
+        log = await restart(cluster, node, log.log.segments.active.find(offset)[0])
+        assert log.read(offset, 1) is None
+        assert log.read(log.log_start_offset, 1)
+        await restart(cluster, node)
+
+    simulate(1, scenario, voters=1, **FREQUENT_SNAPSHOTS)
+    assert "storage repair" not in caplog.text
+
+
+def test_the_start_offset_that_retention_set_survives_a_restart(caplog):
+    async def scenario(cluster):
+        cluster.start()
+        node = await cluster.elect()
+        for _ in range(3):
+            await grow(cluster, 1, "x" * 4000)
+            start_offset = node.quorum._log.log_start_offset
+            assert (await restart(cluster, node)).log_start_offset >= start_offset
+        assert start_offset > 0
+
+    simulate(1, scenario, voters=1, metadata_max_retention_bytes="1", **FREQUENT_SNAPSHOTS)
+    assert "checkpoint does not match" not in caplog.text
 
 
 async def power_failures(cluster):

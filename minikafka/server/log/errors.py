@@ -5,6 +5,7 @@ from shlex import quote
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.descriptors import lacks_descriptors
+from minikafka.server.log.checkpoints import METADATA_TOPIC
 
 
 class CorruptLogError(KafkaError):
@@ -77,5 +78,7 @@ def is_shortage(error: OSError) -> bool:
 
 def repair_hint(directory: str) -> str:
     """Return the instructions for repairing the partition in `directory`, for a log message."""
+    if directory.endswith(f"/{METADATA_TOPIC}-0"):
+        return "no repair is needed if the newest metadata snapshot covers this batch"
     command = f"minikafka storage repair {quote(directory)}"
     return f"to skip the corrupt data, stop the node and run: {command}"

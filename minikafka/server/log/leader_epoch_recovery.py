@@ -55,9 +55,7 @@ def verified_leader_epochs(
         _LOG.error(
             "%s/%s: the checkpoint does not match the log: %s", directory, LEADER_EPOCHS, fault
         )
-    found = yield from _read_from_batches(
-        segments, log_end_offset, NO_EPOCH if epochs is None else epochs.latest
-    )
+    found = yield from _read_from_batches(segments, log_end_offset, epochs or LeaderEpochs())
     if epochs is None or found.entries() != epochs.entries():
         _LOG.error(
             "%s/%s: this checkpoint was rebuilt from the batches in the log",
@@ -69,16 +67,18 @@ def verified_leader_epochs(
 
 
 def _read_from_batches(
-    segments: Sequence[Segment], log_end_offset: int, latest: int
+    segments: Sequence[Segment], log_end_offset: int, known: LeaderEpochs
 ) -> Steps[LeaderEpochs]:
     """Build the leader epoch cache from the batch headers.
 
     A batch's epoch is accepted only if the next batch's epoch is not lower. The epoch of the log's
-    last batch is accepted if it does not exceed `latest`, or if `latest` is unknown.
+    last batch is accepted if it does not exceed the latest epoch in `known`, or if there is none.
+    The epochs that begin in the unreadable part of a segment are taken from `known`.
     """
-    found = LeaderEpochs()
+    found, latest = LeaderEpochs(), known.latest
     previous: BatchHeader | None = None
-    for segment in segments:
+    ends = [*(segment.base_offset for segment in segments[1:]), log_end_offset]
+    for segment, end_offset in zip(segments, ends, strict=True):
         try:
             for _, header in segment.headers():
                 if (
@@ -90,6 +90,10 @@ def _read_from_batches(
                 yield
         except CorruptLogError as fault:
             _LOG.error("%s", fault)
+            reached = 0 if previous is None else previous.base_offset
+            for epoch, start_offset in known.entries():
+                if epoch > found.latest and reached <= start_offset < end_offset:
+                    found.assign(epoch, start_offset)
     if previous is not None and (latest == NO_EPOCH or previous.partition_leader_epoch <= latest):
         _take(found, previous, log_end_offset)
     return found
@@ -106,22 +110,27 @@ def _contradiction(
 ) -> Steps[str | None]:
     """Compare the leader epoch cache with the batches in the log. Return a description of the first
     mismatch, or None if they agree.
+
+    A crash can undo a recent deletion of records, so the oldest epoch is extended to cover them.
     """
     first_offset = max(log_start_offset, segments[0].base_offset)
-    entries = [entry for entry in epochs.entries() if entry[1] < log_end_offset]
-    inside = [entry for entry in entries if entry[1] >= first_offset]
     oldest = yield from _batch_reaching(segments, first_offset)
     if oldest is not None:
-        # A power failure can leave an empty checkpoint file, which parses as having no entries.
         offset, epoch = max(oldest.base_offset, first_offset), oldest.partition_leader_epoch
+        epochs.extend_oldest(epoch, offset)
+        # A power failure can leave an empty checkpoint file, which parses as having no entries.
         if epochs.at(offset) != epoch:
             return (
                 f"offset {offset} has leader epoch {epoch} in the log, but epoch "
                 f"{epochs.at(offset)} in the checkpoint"
             )
+    entries = [entry for entry in epochs.entries() if entry[1] < log_end_offset]
+    inside = [entry for entry in entries if entry[1] >= first_offset]
     for epoch, start_offset in inside:
         first = yield from _batch_reaching(segments, start_offset)
-        if first is None or first.partition_leader_epoch < epoch:
+        if first is None:
+            continue  # An unreadable batch is no evidence against the checkpoint.
+        if first.partition_leader_epoch < epoch:
             return f"leader epoch {epoch} does not begin at offset {start_offset} in the log"
         # Compaction may have removed the epoch's first batch. If the batch exists, it must match.
         begins_inside = first.base_offset < start_offset and start_offset != first_offset

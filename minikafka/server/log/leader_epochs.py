@@ -91,6 +91,12 @@ class LeaderEpochs:
             self._starts[0] = start_offset
             self.dirty = True
 
+    def extend_oldest(self, epoch: int, start_offset: int) -> None:
+        """Move the start of `epoch` back to `start_offset` if it is the oldest known epoch."""
+        if self._epochs and self._epochs[0] == epoch and start_offset < self._starts[0]:
+            self._starts[0] = start_offset
+            self.dirty = True
+
     def clear(self) -> None:
         self.dirty = self.dirty or bool(self._epochs)
         self._epochs.clear()

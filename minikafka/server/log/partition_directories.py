@@ -14,6 +14,7 @@ from uuid import UUID
 
 from minikafka.runtime.disk import Disk
 from minikafka.server.log.checkpoints import (
+    METADATA_TOPIC,
     PARTITION_METADATA,
     decode_partition_metadata,
     encode_partition_metadata,
@@ -22,7 +23,6 @@ from minikafka.server.log.errors import LogDirectoryError, UnusableNameError, is
 
 _LOG = logging.getLogger("minikafka.log")
 
-METADATA_TOPIC = "__cluster_metadata"
 
 DELETE_SUFFIX = "-delete"
 STRAY_SUFFIX = "-stray"

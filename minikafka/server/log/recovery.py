@@ -242,10 +242,13 @@ class SegmentRecovery:
             path = segment.files.path(LOG_SUFFIX)
             _LOG.warning("%s: recovering the whole segment instead of its end: %s", path, fault)
             return base_offset
-        if last.partition_leader_epoch != self._loaded.leader_epochs.at(last.last_offset):
+        epochs, epoch = self._loaded.leader_epochs, last.partition_leader_epoch
+        if epochs.at(last.last_offset) == NO_EPOCH and 0 <= epoch <= epochs.latest:
+            epochs.assign(epoch, last.base_offset)  # The checkpoint omits deleted records.
+        if epoch != epochs.at(last.last_offset):
             return base_offset  # Either the batch or the leader epoch checkpoint is damaged.
         yield from restore_transaction_index(segment, offset, producers)
-        self._epoch = last.partition_leader_epoch
+        self._epoch = epoch
         return offset
 
     def run(

@@ -9,6 +9,7 @@ during a pause. If it is truncated, deleted or closed, the caller must abandon t
 """
 
 import logging
+from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 
 from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
@@ -463,6 +464,7 @@ def _rebuild_indexes(segment: Segment) -> Steps[None]:
             built.size = block.end
     except CorruptLogError as error:
         damage = error  # The batches before the damage stay readable.
+        _keep_later_entries(segment, built)
     except OSError:
         segment._rebuild = None  # The next reader tries again.
         raise
@@ -472,6 +474,21 @@ def _rebuild_indexes(segment: Segment) -> Steps[None]:
     segment.has_timestamps, segment.indexes_written = True, False
     if damage is not None:
         raise damage
+
+
+def _keep_later_entries(segment: Segment, built: Segment) -> None:
+    """Copy the index entries after the damage at which a rebuild has stopped, because they
+    are the only way to find the later batches. A search checks each entry that it uses.
+    """
+    if (old := segment._index) is not None:
+        at = bisect_right(old.positions, built.size)
+        built.index.offsets += old.offsets[at:]
+        built.index.positions += old.positions[at:]
+    if (times := segment._time_index) is not None:
+        at = bisect_right(times.timestamps, built.largest.timestamp)
+        built.time_index.timestamps += times.timestamps[at:]
+        built.time_index.offsets += times.offsets[at:]
+    built.largest = max(built.largest, segment.largest)
 
 
 def _read_timestamps(segment: Segment) -> Steps[None]:

@@ -12,6 +12,7 @@ from minikafka.records.batch import read_header, walk
 from minikafka.records.record import decode_records
 from minikafka.server.log.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.leader_epoch_recovery import read_leader_epochs
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.snapshots import ProducerSnapshots, encode_snapshot
 from minikafka.server.metadata.topic_names import METADATA_TOPIC
@@ -110,9 +111,23 @@ def open_metadata_log(
         wall_ms=wall_ms,
         clean=False,
         recovery_point=snapshot_end_offset,
+        log_start_offset=_start_offset(disk, directory, snapshot_end_offset),
         keep_below=keep_below,
         producer_expiration_ms=settings.producer_id_expiration_ms,
     )
+
+
+def _start_offset(disk: Disk, directory: str, snapshot_end_offset: int) -> int:
+    """Return the log start offset of the previous run, or 0 if it is unknown.
+
+    Only the leader epoch checkpoint records it. That file has no checksum, so the offset counts
+    only if a snapshot ends there.
+    """
+    epochs = read_leader_epochs(disk, directory)
+    entries = [] if epochs is None else epochs.entries()
+    offset = entries[0][1] if entries else 0
+    ends = {found[0] for found in map(parse_snapshot_name, disk.listdir(directory)) if found}
+    return offset if offset in ends and offset <= snapshot_end_offset else 0
 
 
 def read_batches(log: PartitionLog, offset: int) -> Iterator[MetadataBatch]:

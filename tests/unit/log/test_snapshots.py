@@ -150,6 +150,21 @@ async def test_recovery_does_not_depend_on_a_torn_file(node, path, change):
     assert node.state() == before
 
 
+@pytest.mark.parametrize("is_checkpointed", [False, True])
+@pytest.mark.parametrize("start", [5, COUNT, COUNT + 5, COUNT + 10])
+async def test_deleting_records_does_not_prolong_recovery(node, caplog, start, is_checkpointed):
+    node.write()
+    await node.snapshot()
+    node.write(10)
+    epoch = node.log.leader_epochs.latest
+    node.log.advance_log_start(start)
+    if is_checkpointed:
+        await node.directory.checkpoints.write_log_start_offsets()
+    assert sum(node.crash()) < 100
+    assert node.log.leader_epochs.entries() == [(epoch, start if is_checkpointed else 0)]
+    assert not caplog.messages
+
+
 async def test_corruption_before_the_snapshot_is_found_by_the_first_read(node):
     node.write()
     await node.snapshot()
