@@ -80,14 +80,14 @@ def decode_records(
 
 def decode_body_as(
     kind: type[R],
-    prefix: tuple[object, ...],
+    prefix: tuple[str, int] | tuple[()],
     data: bytes,
     header: BatchHeader,
     limit_count: int | None = None,
 ) -> list[R]:
     """Decode the decompressed body of a batch into named tuples of type `kind`.
 
-    Each tuple contains the values in `prefix`, followed by the fields of `Record`.
+    Each tuple contains the topic and partition in `prefix`, if any, and the fields of `Record`.
     """
     if header.record_count < 0:
         raise CorruptRecordError("malformed record: negative number of records")
@@ -122,7 +122,7 @@ def _holds_more(data: bytes, record_count: int, limit: int) -> bool:
 
 
 def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as decoding a field.
-    kind: type[R], prefix: tuple[object, ...], data: bytes, header: BatchHeader
+    kind: type[R], prefix: tuple[str, int] | tuple[()], data: bytes, header: BatchHeader
 ) -> list[R]:
     """Decode the records in an uncompressed batch body.
 
@@ -133,10 +133,8 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
     append_time = header.max_timestamp if header.timestamp_type == LOG_APPEND_TIME else None
     at = 0
-    key: bytes | None
-    value: bytes | None
-    name: bytes | None
-    content: bytes | None
+    topic, partition = prefix or (None, None)
+    headers: list[tuple[str, bytes | None]] = []
     for _ in range(header.record_count):
         if (length := low[data[at]] + high[data[at + 1]]) >= 0:
             at += 2
@@ -157,30 +155,29 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
         else:
             delta, at = read_varint(data, at)
         if (length := short[data[at]]) >= 0:
-            key = data[at + 1 : (at := at + (length + 1))]
+            key: bytes | None = data[at + 1 : (at := at + (length + 1))]
         elif data[at] == _NULL:
             key, at = None, at + 1
         else:
             key, at = read_bytes(data, at)
         if (length := low[data[at]] + high[data[at + 1]]) >= 0:
-            value = data[at + 2 : (at := at + (length + 2))]
+            value: bytes | None = data[at + 2 : (at := at + (length + 2))]
         else:
             value, at = read_bytes(data, at)
         if (count := short[data[at]]) >= 0:
             at += 1
         else:
             count, at = _read_header_count(data, at)
-        headers = []
         while count:
             count -= 1
             if (length := short[data[at]]) >= 0:
-                name = data[at + 1 : (at := at + (length + 1))]
+                name: bytes | None = data[at + 1 : (at := at + (length + 1))]
             else:
                 name, at = read_bytes(data, at)
                 if name is None:
                     raise MalformedRecordError("a record header has a null key")
             if (length := short[data[at]]) >= 0:
-                content = data[at + 1 : (at := at + (length + 1))]
+                content: bytes | None = data[at + 1 : (at := at + (length + 1))]
             else:
                 content, at = read_bytes(data, at)
             # As in Kafka's clients, invalid UTF-8 is replaced with U+FFFD.
@@ -189,8 +186,12 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
             raise MalformedRecordError("the fields of a record do not match its declared length")
         if append_time is not None:
             timestamp = append_time
-        fields = (base_offset + delta, timestamp, key, value, tuple(headers) if headers else ())
-        records.append(new(kind, prefix + fields))
+        if prefix and not headers:  # This saves a consumer two temporary tuples per record.
+            offset = base_offset + delta
+            records.append(new(kind, (topic, partition, offset, timestamp, key, value, ())))
+        else:
+            fields, headers = (base_offset + delta, timestamp, key, value, tuple(headers)), []
+            records.append(new(kind, prefix + fields))
     if at != len(data):
         raise MalformedRecordError("the batch has unexpected bytes after its last record")
     return records

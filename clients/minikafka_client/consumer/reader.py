@@ -204,12 +204,12 @@ class _Records(ReadIterator[ConsumerRecord[Any, Any]]):
     async def __anext__(self) -> ConsumerRecord[Any, Any]:
         # This method is performance-critical. It is measured by bench/sdk/consume.py.
         while True:
-            lease = self._lease
+            lease, now_ns = self._lease, self._now_ns
             if (
                 lease is None
                 or lease.interrupted
                 or len(self._records) <= self._spare_count
-                or self._now_ns() > self._ends_ns
+                or now_ns() > self._ends_ns
             ):
                 lease = await self._renew_lease()
             record = self._records.popleft()

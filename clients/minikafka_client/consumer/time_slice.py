@@ -7,7 +7,8 @@ from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.tasks import yield_to_loop
 
 _SLICE_NS: Final = 20_000_000
-_STEPS_AT_MOST: Final = 512
+_STEPS_AT_MOST: Final = 4096
+_STEPS_WITHOUT_CLOCK: Final = 512
 _GATE_TIMER_S: Final = 0.01
 _CATCH_UP_S: Final = 0.002
 """The pause after the event loop was blocked. A heartbeat needs several loop iterations."""
@@ -22,6 +23,8 @@ class TimeSlice:
 
     def __init__(self) -> None:
         self.now_ns = WALL_TIME_NS.get()
+        is_real = WALL_TIME_NS.get(None) is None
+        self._steps = _STEPS_AT_MOST if is_real else _STEPS_WITHOUT_CLOCK
         self.restart()
 
     @property
@@ -29,7 +32,7 @@ class TimeSlice:
         return self.steps_left <= 0 or self.now_ns() > self.ends_ns
 
     def restart(self) -> None:
-        self.steps_left, self.ends_ns = _STEPS_AT_MOST, self.now_ns() + _SLICE_NS
+        self.steps_left, self.ends_ns = self._steps, self.now_ns() + _SLICE_NS
 
     async def renew(self) -> None:
         """Yield to the event loop, and begin a new slice."""

@@ -248,7 +248,10 @@ class RecordProcessor:
 
         The error is raised even if the handler suppresses or re-raises the cancellation.
         """
-        timeout = asyncio.timeout(self.timeout_ms and self.timeout_ms / 1000)
+        if self.timeout_ms is None:
+            await complete_call(self.handler(record))
+            return
+        timeout = asyncio.timeout(self.timeout_ms / 1000)
         try:
             async with timeout:
                 await complete_call(self.handler(record))

@@ -30,6 +30,12 @@ def block(seconds):
     asyncio.get_running_loop().machines["client"].wall_offset_s += seconds
 
 
+def shape_link(world, **properties):
+    network, broker = world.nodes[0].loop.network, world.nodes[0].machine.name
+    for name, value in properties.items():
+        setattr(network.link(broker, "client"), name, value)
+
+
 async def replicas(world):
     info = (await world.admin.describe_topic(world.name)).partitions[0]
     hosts = {node.node_id: node.host for node in (await world.admin.describe_cluster()).nodes}
@@ -222,3 +228,35 @@ async def test_the_offset_of_an_idle_assignment_does_not_expire(world: World) ->
     await world.admin.alter_group_offsets(world.name, {world.first: 1})
     await asyncio.sleep(25)
     assert await world.committed() == {0: 1}
+
+
+@on_one_node
+async def test_a_backlog_flows_steadily_over_a_slow_link(world: World) -> None:
+    await fill(world, 15, 100, bytes(10_000))
+    shape_link(world, bandwidth=160_000)
+    lost = []
+    async with client(world, Consumer, on_lost=lost.extend) as consumer:
+        assert len([record.offset async for record in consumer.records(15_000)]) == 1500
+    assert not lost
+    assert sum((await world.committed()).values()) == 1500
+
+
+@on_one_node
+async def test_latest_skips_nothing_after_a_slow_start(world: World) -> None:
+    await world.create(records=2)
+    async with Producer(world.bootstrap) as producer:
+        await producer.send(world.name, b"2")
+        shape_link(world, latency_s=2.2)
+        consumer = await world.consumer(group=world.name, start="latest")
+        shape_link(world, latency_s=0.001)
+        await producer.send(world.name, b"7", timestamp_ms=1)
+    assert await take(consumer, 1) == [7]
+
+
+@on_one_node
+async def test_a_service_with_many_partitions_does_not_fetch_records_repeatedly(world: World):
+    await fill(world, 100, 30, bytes(1000))
+    options = {"max_pending": 4, "max_buffered_bytes": 64 * 30_000}
+    async with client(world, Service, lambda _: asyncio.sleep(0.01), **options) as service:
+        await eventually(lambda: service.metrics()["records-handled-total"] == 3000)
+    assert service.metrics()["records-consumed-total"] == 3000
