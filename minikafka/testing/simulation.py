@@ -182,12 +182,13 @@ class Simulation:
             The records, ordered by partition and offset.
 
         Raises:
-            ClientError: The topic does not exist.
+            BrokerError: The topic does not exist.
         """
         records: list[ConsumerRecord] = []
         consumer = Consumer(self.bootstrap, start="earliest", isolation_level="read_committed")
         async with consumer:
-            partitions = [TopicPartition(topic, each) for each in await consumer.partitions(topic)]
+            count = len((await self._admin.describe_topic(topic)).partitions)
+            partitions = [TopicPartition(topic, number) for number in range(count)]
             ends = await self._admin.list_offsets(dict.fromkeys(partitions, LATEST))
             consumer.assign(partitions)
             for partition, end in ends.items():

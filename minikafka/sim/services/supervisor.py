@@ -81,8 +81,11 @@ class Supervisor:
     async def _run(self) -> None:
         try:
             await self._main()
-        except (asyncio.CancelledError, SystemExit):
+        except (asyncio.CancelledError, SystemExit) as error:
+            self.failure_count += not self._is_signalled
             self.crash("exits")
+            if self.failure_count >= _FAILURES_MAX:
+                self._fail(RuntimeError(f"{self.name} keeps exiting with {error!r}"))
         except Exception as error:  # noqa: BLE001  # it restarts the service or fails the test
             if not self.process.dead:
                 self._handle_failure(error)

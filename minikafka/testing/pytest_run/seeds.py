@@ -11,7 +11,10 @@ from minikafka.testing.simulation import Scenario, simulate
 def simulate_for_test(request: pytest.FixtureRequest, scenario: Scenario, **options: Any) -> str:
     """Call `simulate` with the seed of the requesting test."""
     __tracebackhide__ = True
-    test = shlex.quote(request.config.cwd_relative_nodeid(request.node.nodeid))
+    path, directory = request.node.path, request.config.invocation_params.dir
+    if path.is_relative_to(directory):
+        path = path.relative_to(directory)
+    test = shlex.quote(f"{path}::{request.node.nodeid.partition('::')[2]}")
     repeat = f"Repeat this run with: pytest {test} --minikafka-seed={request.param}"
     try:
         timeline = simulate(scenario, seed=request.param, **options)

@@ -35,6 +35,8 @@ def test_the_documented_example_passes(kafka_simulation):
 
 def test_the_printed_command_repeats_a_failure_exactly(tmp_path):
     project = Project(tmp_path)
+    project.directory = tmp_path / "below the root"
+    project.directory.mkdir()
     source = examples()["test_billing.py"].replace("await producer.send", "producer.send")
     project.environment["PYTHONHASHSEED"] = "1"
     first = project.run(*project.pytest("-x", project.write("test_billing.py", source)), code=1)
@@ -95,6 +97,11 @@ def test_only_client_errors_restart_a_service_and_not_for_ever(error, starts):
     assert raised.value.__notes__[-1].count("main-1 starts") == starts
 
 
+def test_a_service_that_keeps_exiting_fails():
+    with pytest.raises(RuntimeError, match=r"keeps exiting with SystemExit\(1\)"):
+        run_service(sys.exit, 1)
+
+
 def test_the_manuals_services_shut_down_on_a_simulated_sigterm():
     real_handler_of, before = signal.getsignal, signal.getsignal(signal.SIGINT)
 
@@ -134,6 +141,8 @@ def test_waits_end_with_a_reason():
             await producer.send("orders", b"1")
         with pytest.raises(WaitTimeout, match="'nobody' has not finished 1 of the 1 records"):
             await sim.wait_until_consumed("nobody", "orders", timeout="1s")
+        with pytest.raises(ClientError, match="misspelt"):
+            await sim.wait_until_consumed("nobody", "misspelt")
         await asyncio.Event().wait()
 
     with pytest.raises(WaitTimeout, match="has not finished after 5 virtual seconds"):
