@@ -103,12 +103,10 @@ def restore_transaction_index(
     """Cut the entries from the end of a transaction index that were written after `offset`.
 
     Such an entry may be torn, so an entry stays only if it describes a transaction that had ended
-    at `offset`. If the log has transactions, the file is left in place or created even without
-    entries. Readers verify only an index that exists, and they thus notice lost entries.
+    at `offset`. The file is left in place or created even without entries, because readers verify
+    only an index that exists. They thus notice lost entries and a lost file.
     """
     index = segment.transaction_index
-    if not index.exists and all(each.coordinator_epoch < 0 for each in producers.entries.values()):
-        return
     file = segment.files.disk.open(index.path)
     index.exists = True
     try:

@@ -283,7 +283,8 @@ class Segment:
         self.load_timestamps()
         self.index.truncate(offset - self.base_offset)
         self.time_index.truncate(offset - self.base_offset)
-        self.transaction_index.truncate(offset)
+        has_old_batches = min(self.preexisting_bytes, position) > 0
+        self.transaction_index.truncate(offset, has_old_batches=has_old_batches)
         self.file.truncate(position)
         self.size = position
         self.preexisting_bytes = min(self.preexisting_bytes, position)

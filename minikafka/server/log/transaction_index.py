@@ -2,7 +2,7 @@
 
 Each entry has 34 bytes: the int16 version 0, and four int64 values. These are the producer id, the
 first offset, the offset of the abort marker, and the last stable offset at the time of the marker.
-Entries are ordered by marker offset, and the file exists only if it has entries.
+Entries are ordered by marker offset, and the file normally exists only if it has entries.
 
 A consumer with `read_committed` isolation receives the producer id and first offset of each entry
 that overlaps its fetch. It then drops that producer's records up to the marker (KIP-98).
@@ -174,9 +174,11 @@ class TransactionIndex:
             self._files.disk.unlink(self.path)
         self.exists, self._loaded, self._unwritten = bool(entries), entries, b""
 
-    def truncate(self, offset: int) -> None:
+    def truncate(self, offset: int, *, has_old_batches: bool) -> None:
         """Remove from the transaction index the aborted transactions whose marker is at or after
         `offset`.
+
+        If batches from an earlier run remain, even an empty file stays until it has been verified.
         """
         self.forget()
         kept = [each for each in decode_aborted(self._unwritten) if each.last_offset < offset]
@@ -184,7 +186,7 @@ class TransactionIndex:
         if self.exists:
             with closing(self._files.disk.open(self.path, create=False)) as file:
                 file.truncate(_count_below(file, offset) * ENTRY_BYTES)
-            if not file.size:
+            if not file.size and (self.is_verified or not has_old_batches):
                 self._files.disk.unlink(self.path)
                 self.exists = False
 

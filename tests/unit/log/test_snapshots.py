@@ -285,3 +285,16 @@ def test_producers_expire_in_steps_unless_they_write_in_between(node):
     node.write(1, COUNT - 1)
     run_to_completion(steps)
     assert list(node.log.producers.entries) == [COUNT - 1]
+
+
+async def test_lost_abort_is_found_after_its_producer_expired_and_the_log_was_truncated(node):
+    node.transact(committed=False)
+    node.write()
+    (aborted,) = node.log.reader.aborted_transactions(0, 10)
+    del node.log.producers.entries[aborted.producer_id]
+    await node.snapshot()
+    node.write(2)
+    node.damage(SEGMENT + ".txnindex", None)
+    assert sum(node.crash()) < 100
+    await node.truncate(node.log.log_end_offset - 1)
+    assert node.log.reader.aborted_transactions(0, 10) == [aborted]
