@@ -27,6 +27,8 @@ _TRIAL_READ_MAX_BYTES = 16 << 10
 
 _FRESH_S = 1.0
 
+_PENDING_MAX = 20_000
+"""Clients that keep retrying on a stalled disk could otherwise queue reads without limit."""
 _THREAD_COUNT = 8
 _MIN_PREFETCH_BYTES = 128 << 10
 """A smaller read takes the device about as long, and the following bytes are usually read next."""
@@ -116,21 +118,25 @@ def _residency_check() -> Callable[[int, int, int], bool]:
 class Prefetcher:
     """A bounded pool of threads that load file data into the page cache. They start on demand."""
 
-    __slots__ = ("_calls", "_executor", "_name")
+    __slots__ = ("_calls", "_executor", "_name", "_pending")
 
     def __init__(self, name: str, calls: DiskCalls) -> None:
         self._name = name
+        self._pending: set[asyncio.Future[None]] = set()
         self._calls = calls
         self._executor: Executor | None = None
 
     def prefetch(self, path: str, position: int, size: int) -> asyncio.Future[None]:
         """Start loading a byte range of the file at `path`. See `Disk.prefetch`."""
         loop = asyncio.get_running_loop()
-        if _IS_SUPPORTED:
+        if _IS_SUPPORTED and len(self._pending) < _PENDING_MAX:
             end = position + max(size, _MIN_PREFETCH_BYTES)
             # If the process has run out of threads or descriptors, the event loop reads the data.
             with suppress(RuntimeError, OSError):
-                return loop.run_in_executor(self._pool(), self._load, path, position, end)
+                loading = loop.run_in_executor(self._pool(), self._load, path, position, end)
+                self._pending.add(loading)
+                loading.add_done_callback(self._pending.discard)
+                return loading
         done: asyncio.Future[None] = loop.create_future()
         done.set_result(None)
         return done

@@ -67,3 +67,13 @@ async def test_prefetch_is_skipped_if_no_thread_can_start(file: LocalFile, monke
     with monkeypatch.context() as patch:
         patch.setattr(threading.Thread, "start", refuse)
         assert file.prefetch(0, 100).done()
+
+
+async def test_queue_of_prefetches_is_bounded(file: LocalFile, monkeypatch) -> None:
+    monkeypatch.setattr(page_cache, "_PENDING_MAX", 1)
+    first, second = file.prefetch(0, 1), file.prefetch(0, 1)
+    assert second.done()
+    await first
+    third = file.prefetch(0, 1)
+    assert third.done() != page_cache._IS_SUPPORTED
+    await third
