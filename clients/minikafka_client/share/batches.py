@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from enum import IntEnum
+from math import inf
 from typing import Final, NamedTuple
 
 from minikafka.protocol.messages.share_fetch import AcquiredRecords, PartitionData
@@ -20,6 +21,7 @@ from minikafka_client.fetched import (
     decode_in_thread,
     describe,
 )
+from minikafka_client.share.encoded import EncodedBatch, EncodedRecord
 from minikafka_client.share.record import SharePartition, ShareRecord, UnreadableRecord
 
 _CACHE_BYTES: Final = 32 << 20
@@ -59,13 +61,19 @@ class BatchReader:
 
     A consumer that acquires a few records at a time receives the same batch many times. To avoid
     decoding it again, this class caches the partly consumed batch of each partition (ADR 52).
+    Once the decoded records have reached `limit_bytes`, it returns placeholders for the others.
     """
 
-    def __init__(self, *, check_crcs: bool) -> None:
+    def __init__(self, *, check_crcs: bool, limit_bytes: float = inf) -> None:
+        self._limit_bytes = self._space_bytes = limit_bytes
         self._check_crcs = check_crcs
         self._cache: dict[SharePartition, _Decoded] = {}
         self._cached_bytes = 0
         self._slice = TimeSlice()
+
+    def note_drained(self) -> None:
+        """Note that the application has received all records that were read so far."""
+        self._space_bytes = self._limit_bytes
 
     async def read(self, partition: SharePartition, data: PartitionData) -> Acquired:
         ranges = sorted(data.acquired_records, key=lambda each: each.first_offset)
@@ -117,6 +125,10 @@ class BatchReader:
         except ClientError as error:
             acquired.unreadable.extend(_unreadable(partition, *at, error) for at in counts.items())
             return
+        if self._space_bytes <= 0:
+            acquired.records.extend(_placeholders(_whole(partition, raw, header), decoded, counts))
+            return
+        self._space_bytes -= decoded.size_bytes * len(counts) // (header.last_offset_delta + 1)
         for offset, count in counts.items():
             if (fields := decoded.records.get(offset)) is not None:
                 record = tuple.__new__(ShareRecord, fields)
@@ -137,7 +149,7 @@ class BatchReader:
             raise CorruptData(f"{where}: the batch at offset {first} has a wrong CRC")
         if header.is_control:
             return _Decoded(header, {}, 0)
-        batch: FetchedBatch = FetchedBatch(topic_partition, raw, header, first, header.next_offset)
+        batch = _whole(partition, raw, header)
         if self._slice.is_over:
             await yield_to_loop()
             self._slice.restart()
@@ -156,6 +168,22 @@ class BatchReader:
     def _evict(self, partition: SharePartition) -> None:
         if (decoded := self._cache.pop(partition, None)) is not None:
             self._cached_bytes -= decoded.size_bytes
+
+
+def _whole(partition: SharePartition, raw: memoryview, header: BatchHeader) -> FetchedBatch:
+    first, end = header.base_offset, header.next_offset
+    return FetchedBatch(partition.topic_partition, raw, header, first, end)
+
+
+def _placeholders(
+    batch: FetchedBatch, decoded: _Decoded, counts: Mapping[int, int]
+) -> Iterator[EncodedRecord]:
+    shared = EncodedBatch(batch)
+    for offset, count in counts.items():
+        if offset in decoded.records:
+            record = EncodedRecord(batch.topic, batch.partition, offset, -1, None, None, ())
+            record.delivery_count, record.batch = count, shared
+            yield record
 
 
 def _delivery_counts(

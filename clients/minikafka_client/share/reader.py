@@ -15,6 +15,7 @@ from minikafka_client.consumer.time_slice import TimeSlice
 from minikafka_client.errors import Closed, DeserializationError
 from minikafka_client.fetched import ConsumerRecord
 from minikafka_client.share.batches import AcknowledgeType
+from minikafka_client.share.encoded import EncodedRecord
 from minikafka_client.share.holdings import Held
 from minikafka_client.share.record import ShareRecord
 from minikafka_client.share.session import ShareSession
@@ -88,7 +89,17 @@ class ShareReader:
         check_loop(self._loop)
         if (failure := worker.errors.take()) is not None:
             raise failure
-        return self._holdings.hand_out(worker.now())
+        return self._hand_out_decoded()
+
+    def _hand_out_decoded(self) -> Held | None:
+        """Return the next acquired record, unless its batch has yet to be decoded."""
+        held = self._holdings.hand_out(self._worker.now())
+        if held is not None and isinstance(held.record, EncodedRecord):
+            if not held.record.batch.records:
+                self._holdings.put_back(held)
+                return None
+            held.record = held.record.restored()
+        return held
 
     def accept_implicitly(self, held: Held) -> None:
         if self._holdings.find(held.record) is held:
@@ -104,7 +115,7 @@ class ShareReader:
             while held is not None:
                 taken[held] = await self._deserialized(held)
                 is_full = len(taken) == max_records
-                held = None if is_full else self._holdings.hand_out(self._worker.now())
+                held = None if is_full else self._hand_out_decoded()
         except BaseException:
             for each in reversed(taken):
                 self._holdings.put_back(each)
@@ -193,9 +204,12 @@ class ShareReader:
         exception, keep the record for the next read.
         """
         record, deserializer = held.record, self._worker.settings.deserializer
-        if deserializer is None:
-            return record
         try:
+            if isinstance(record, EncodedRecord):
+                await record.batch.decode()
+                record = held.record = record.restored()
+            if deserializer is None:
+                return record
             if deserializer.needs_preparation:
                 await deserializer.prepare(record.topic, [record])
             key, value = deserializer.deserialize(record)

@@ -140,6 +140,7 @@ class ShareSession:
         if not worker.turns.claim(node_id, now, wait_s):
             return min(wake_at, worker.turns.recheck_at(now))
         has_records = False
+        worker.batches.note_drained()  # Otherwise there would be no demand.
         try:
             has_records = await self._fetch(demand, wait_s)
         finally:

@@ -10,6 +10,7 @@ from math import inf
 
 from minikafka_client.cluster import Cluster
 from minikafka_client.consumer.error_queue import ErrorQueue
+from minikafka_client.consumer.settings import MAX_BUFFERED_BYTES
 from minikafka_client.errors import ClientError, is_transient
 from minikafka_client.fetched import describe
 from minikafka_client.share.batches import BatchReader
@@ -40,7 +41,9 @@ class Worker:
         self.now = asyncio.get_running_loop().time
         self.wake_sessions = wake_sessions
         self.configs = GroupConfigs(cluster, settings)
-        self.batches = BatchReader(check_crcs=settings.check_crcs)
+        # A service acquires only as many records as it can handle immediately.
+        limit_bytes = MAX_BUFFERED_BYTES if settings.policy is None else inf
+        self.batches = BatchReader(check_crcs=settings.check_crcs, limit_bytes=limit_bytes)
         self.fetch_numbers = count()
         is_strict = settings.acquire_mode == ACQUIRE_MODES["record_limit"]
         self.turns = FetchTurns(wake_sessions, is_exclusive=is_strict)

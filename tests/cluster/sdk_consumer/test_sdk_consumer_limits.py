@@ -10,6 +10,7 @@ from harness.waiting import eventually
 from simulation.workers.scenario import QUEUE_SETTINGS
 
 from minikafka_client import Consumer, Producer, Service, ShareConsumer, ShareService, fetched
+from minikafka_client.share import worker
 
 on_one_node = scenario(simulated="1", settings=QUEUE_SETTINGS)
 both_consumers = pytest.mark.parametrize("kind", [Consumer, ShareConsumer])
@@ -197,6 +198,25 @@ async def test_a_service_limits_its_decompressed_records(world: World) -> None:
         await eventually(lambda: len(handled) == 16 * 30)
     assert len(set(handled)) == len(handled)
     assert max(held) <= 150
+
+
+@on_one_node
+async def test_a_share_consumer_limits_its_decompressed_records(world: World, monkeypatch) -> None:
+    monkeypatch.setattr(worker, "MAX_BUFFERED_BYTES", 50_000)
+    await fill(world, 10, 3, bytes(10_000), compression="gzip")
+    async with client(world, ShareConsumer) as consumer:
+        first, second = [await consumer.next_batch() for _ in range(2)]
+        assert (len(first), len(second), consumer.metrics()["records-held"]) == (6, 3, 30)
+        assert not any(held.record.value for held in consumer._open.worker.holdings._waiting)
+        for record in first + second:
+            consumer.accept(record)
+        records = first + second + [record async for record in consumer.records(2000)]
+        await consumer.commit()
+        assert consumer.metrics()["records-accepted-total"] == 30
+        await world.write(1, partitions=range(10))
+        assert len(await consumer.next_batch()) == 10
+    assert len({record[:3] for record in records}) == len(records) == 30
+    assert {(record.value, record.delivery_count) for record in records} == {(bytes(10_000), 1)}
 
 
 @on_one_node
