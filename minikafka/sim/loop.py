@@ -145,7 +145,6 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
             self._dead_objects.clear()
             self._timers.clear()
             self._generators.clear()
-            gc.collect(0)  # Some of those coroutines are in reference cycles.
         sys.unraisablehook = hook
 
     async def shutdown_asyncgens(self) -> None:

@@ -4,7 +4,9 @@ See docs/testing-services.md. Only the `kafka_simulation` fixture imports this m
 """
 
 import asyncio
+import gc
 import logging
+import warnings
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import ExitStack
 from functools import partial
@@ -286,6 +288,7 @@ def simulate(
             "the simulation has its own event loop; start it from a plain `def` test"
         )
     settings = _SETTINGS | {key: str(value) for key, value in (config or {}).items()}
+    gc.collect(1)  # This frees the previous run. The collector is disabled during a run.
     with ExitStack() as patches, simulation(seed) as loop:
         run = Simulation(loop, seed, settings)
         # The patches outlast the loop, because closing it runs the services' `finally` blocks.
@@ -301,4 +304,7 @@ def simulate(
             # Messages from those blocks would describe events that were not part of the run.
             patches.callback(logging.disable, logging.root.manager.disable)
             logging.disable()
+            # The blocks also leave coroutines that were never awaited, some in reference cycles.
+            patches.enter_context(warnings.catch_warnings(action="ignore", category=RuntimeWarning))
+            patches.callback(gc.collect, 0)
         return run._timeline()
