@@ -32,6 +32,7 @@ A record whose delivery timed out, or whose producer was closed, may still have 
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Self, cast
 
 from minikafka.protocol.errors import ErrorCode, error_code
@@ -191,6 +192,18 @@ class AuthorizationError(BrokerError):
 
 class OffsetOutOfRange(BrokerError):
     """The consumer's position is outside the log, and `on_out_of_range` is `"error"`."""
+
+
+class NoOffsetForPartition(ClientError):
+    """Partitions have no committed offset, and the consumer's `start` option is `"none"`.
+
+    Attributes:
+        partitions: The `(topic, partition)` pairs in which the application must seek.
+    """
+
+    def __init__(self, message: str, partitions: Iterable[tuple[str, int]]) -> None:
+        super().__init__(message)
+        self.partitions = list(partitions)
 
 
 class NotConnected(ClientError):

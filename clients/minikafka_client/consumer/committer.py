@@ -75,7 +75,7 @@ class OffsetCommitter:
         self._cluster = cluster
         self._subscriptions = subscriptions
         self._errors = errors
-        self._is_member = settings.is_member
+        self._is_member = False
         self._starts_at_end = settings.start == LATEST
         self._interval_ms = settings.auto_commit_ms
         self._commit_lock = asyncio.Lock()
@@ -85,6 +85,13 @@ class OffsetCommitter:
         self._commits = cluster.metrics.counter("commit-total")
         self._failures = cluster.metrics.counter("commit-error-total")
         self._latency = cluster.metrics.latency("commit-latency")
+
+    def set_membership(self, *, is_member: bool) -> None:
+        """Forget earlier partitions when the consumer is about to join or has left its group."""
+        self._is_member = is_member
+        self._once_owned, self._unassigned = set(), {}
+        coordinator = self.coordinator
+        coordinator.member_id, coordinator.generation, coordinator.instance_id = "", -1, None
 
     # --- choosing offsets
 

@@ -23,17 +23,18 @@ from minikafka_client.consumer.runtime import ConsumerRuntime
 from minikafka_client.consumer.settings import (
     ISOLATION_LEVELS,
     MAX_BUFFERED_BYTES,
-    RESETS,
     STARTS,
     ConsumerSettings,
     FetchSettings,
+    idle_timeout_ms,
     one_of,
+    reset_policy,
     topic_names,
     topic_pattern,
 )
 from minikafka_client.consumer.stalls import Stall
 from minikafka_client.consumer.subscription_state import as_topic_partition
-from minikafka_client.errors import Closed, DeserializationError
+from minikafka_client.errors import Closed, ConfigError, DeserializationError
 from minikafka_client.fetched import ConsumerRecord, FetchedBatch, TopicPartition
 from minikafka_client.group.settings import GroupProtocol, group_settings
 from minikafka_client.group_coordinator import GroupMetadata, OffsetAndEpoch
@@ -61,10 +62,11 @@ class Consumer(Generic[K, V]):
         pattern: A regular expression. The consumer also reads every non-internal topic whose whole
             name matches, including topics that are created while it is running.
         start: Where to start in a partition without a committed offset. The default `"latest"`
-            skips existing records, and `"earliest"` reads them.
+            skips existing records, `"earliest"` reads them, and `"none"` raises
+            NoOffsetForPartition.
         on_out_of_range: What to do if the log does not contain the position. `"earliest"` and
             `"latest"` jump to that end of the log, and `"error"` raises OffsetOutOfRange. Defaults
-            to the value of `start`.
+            to the value of `start`, or to `"error"` if that is `"none"`.
         isolation_level: `"read_committed"` hides the records of open and aborted transactions. The
             default `"read_uncommitted"` returns them.
         key_deserializer: A function or `Deserializer` that converts keys. By default keys are
@@ -73,6 +75,8 @@ class Consumer(Generic[K, V]):
             bytes. It is not called for None.
         on_deserialization_error: A plain or async function that receives the DeserializationError
             of an unreadable record, which is then skipped. By default the read raises the error.
+        consumer_timeout_ms: End an iteration when no record has arrived for this long, as in
+            kafka-python. By default an iteration waits indefinitely.
         fetch_max_wait_ms: How long a broker waits for `fetch_min_bytes` before it responds.
         fetch_min_bytes: The amount of data that a broker waits for.
         fetch_max_bytes: The size limit of one Fetch response, 50 MiB by default.
@@ -122,12 +126,13 @@ class Consumer(Generic[K, V]):
         bootstrap: str | Iterable[str],
         *topics: str | Iterable[str],
         pattern: str | re.Pattern[str] | None = None,
-        start: Literal["earliest", "latest"] = "latest",
+        start: Literal["earliest", "latest", "none"] = "latest",
         on_out_of_range: Literal["earliest", "latest", "error"] | None = None,
         isolation_level: Literal["read_uncommitted", "read_committed"] = "read_uncommitted",
         key_deserializer: DeserializerLike[K] | None = None,
         value_deserializer: DeserializerLike[V] | None = None,
         on_deserialization_error: Callable[[DeserializationError], object] | None = None,
+        consumer_timeout_ms: float | None = None,
         fetch_max_wait_ms: int = 500,
         fetch_min_bytes: int = 1,
         fetch_max_bytes: int = 50 << 20,
@@ -153,6 +158,7 @@ class Consumer(Generic[K, V]):
         self._config = ClientConfig.of(bootstrap, {"client_id": "minikafka-consumer", **options})
         self._settings = ConsumerSettings(
             topics=topic_names(topics),
+            consumer_timeout_ms=idle_timeout_ms(consumer_timeout_ms),
             pattern=topic_pattern(pattern),
             start=one_of("start", start, STARTS),
             fetch=FetchSettings(
@@ -163,7 +169,7 @@ class Consumer(Generic[K, V]):
                 max_buffered_bytes=max_buffered_bytes,
                 isolation_level=one_of("isolation_level", isolation_level, ISOLATION_LEVELS),
                 check_crcs=is_enabled(check_crcs),
-                reset_to=one_of("on_out_of_range", on_out_of_range or start, RESETS),
+                reset_to=reset_policy(on_out_of_range, start),
                 rack=client_rack or "",
             ),
             group_id=group,
@@ -250,8 +256,8 @@ class Consumer(Generic[K, V]):
         an error, and it continues with the next record.
 
         Args:
-            timeout_ms: End the iteration when no record has arrived for this long. By default it
-                waits indefinitely. The time that a new consumer needs to join its group does not
+            timeout_ms: End the iteration when no record has arrived for this long. Defaults to
+                `consumer_timeout_ms`. The time that a consumer needs to join its group does not
                 count, up to `api_timeout_ms`.
 
         Returns:
@@ -259,11 +265,14 @@ class Consumer(Generic[K, V]):
 
         Raises:
             DeserializationError: A record is unreadable and there is no `on_deserialization_error`.
+            NoOffsetForPartition: A partition has no committed offset and `start` is `"none"`.
             OffsetOutOfRange: A position is outside the log and `on_out_of_range` is `"error"`.
             Closed: The consumer is closed or has not been started.
             ClientError: A background task failed, for example a fetch or an auto commit. Exceptions
                 of rebalance hooks are raised here too.
         """
+        if timeout_ms is None:
+            timeout_ms = self._settings.consumer_timeout_ms
         return self._open.reader.records(timeout_ms)
 
     def batches(self, timeout_ms: float | None = None) -> AsyncIterator[FetchedBatch[K, V]]:
@@ -272,8 +281,8 @@ class Consumer(Generic[K, V]):
         A batch counts as processed when the task that received it reads from the consumer again.
 
         Args:
-            timeout_ms: End the iteration when no batch has arrived for this long. By default it
-                waits indefinitely.
+            timeout_ms: End the iteration when no batch has arrived for this long. Defaults to
+                `consumer_timeout_ms`.
 
         Returns:
             An async iterator of batches, each from one partition.
@@ -281,6 +290,8 @@ class Consumer(Generic[K, V]):
         Raises:
             ClientError: See `records`.
         """
+        if timeout_ms is None:
+            timeout_ms = self._settings.consumer_timeout_ms
         return self._open.reader.batches(timeout_ms)
 
     async def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None:
@@ -297,6 +308,62 @@ class Consumer(Generic[K, V]):
             ClientError: See `records`.
         """
         return await self._open.reader.next_batch(timeout_ms)
+
+    # --- subscription
+
+    @property
+    def subscription(self) -> list[str]:
+        """The subscribed topics, including those that currently match the pattern."""
+        if self._runtime is None:
+            return sorted(self._settings.topics)
+        topics = self._runtime.subscriber.topics
+        return [] if topics.is_manual else topics.subscribed()
+
+    async def subscribe(
+        self,
+        *topics: str | Iterable[str],
+        pattern: str | re.Pattern[str] | None = None,
+        timeout_ms: float | None = None,
+    ) -> None:
+        """Replace the subscription. If the call fails, the old subscription remains.
+
+        Removed topics return no more records. A group revokes and assigns partitions in the
+        background, with the hooks and the auto commit of any rebalance. For an added topic,
+        `start="latest"` means the records that are written after this call.
+
+        Args:
+            *topics: The topics to read, as names or collections of names.
+            pattern: A regular expression that selects further topics.
+            timeout_ms: The time limit for looking up the topics. Without a group, the call waits
+                for them to exist. Defaults to `api_timeout_ms`.
+
+        Raises:
+            ConfigError: There are neither topics nor a pattern, the consumer has partitions from
+                `assign`, or the caller is a rebalance hook.
+            BrokerError: The consumer has no group, and a topic is invalid or not authorized.
+            Timeout: The topics could not be looked up within `timeout_ms`.
+        """
+        names, compiled = topic_names(topics), topic_pattern(pattern)
+        if not names and compiled is None:
+            raise ConfigError("subscribe() needs topics or a pattern; see also unsubscribe()")
+        await self._open.subscriber.subscribe(names, compiled, self._deadline(timeout_ms))
+        self._settings = self._settings._replace(topics=names, pattern=compiled)
+
+    async def unsubscribe(self, timeout_ms: float | None = None) -> None:
+        """Call `on_revoked`, auto-commit, give up all partitions and leave the group.
+
+        As in `close`, a record that the caller has not finished is not committed. The consumer
+        stays connected, so you can call `subscribe` or `assign` afterwards.
+
+        Args:
+            timeout_ms: The time limit for these steps. Defaults to `close_timeout_ms`.
+
+        Raises:
+            ConfigError: The caller is a rebalance hook.
+        """
+        limit_ms = self._config.close_timeout_ms if timeout_ms is None else timeout_ms
+        await self._open.subscriber.unsubscribe(limit_ms / 1000)
+        self._settings = self._settings._replace(topics=(), pattern=None)
 
     # --- assignment and position
 
@@ -323,7 +390,7 @@ class Consumer(Generic[K, V]):
             Closed: The consumer is closed or has not been started.
         """
         offsets = partitions if isinstance(partitions, Mapping) else {}
-        self._open.assign(
+        self._open.subscriber.assign(
             {
                 topic_partition: offsets.get(topic_partition)
                 for topic_partition in map(as_topic_partition, partitions)

@@ -40,6 +40,9 @@ class JoinWatch:
     def suspends_timeouts(self, now: float) -> bool:
         return now < self._deadline and not self._is_stopped and self._is_joining()
 
+    def extend(self, deadline: float) -> None:
+        self._deadline = deadline
+
     def stop(self) -> None:
         self._is_stopped = True
 

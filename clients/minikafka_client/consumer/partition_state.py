@@ -37,9 +37,9 @@ class PartitionState:
     """A consumer's position, fetch buffer and other state for one assigned partition."""
 
     topic_partition: TopicPartition
-    reset_to: int
+    reset_to: int | None
     """The end of the log, EARLIEST or LATEST, at which to start if the partition has no fetch
-    offset.
+    offset. With None, the application must seek.
     """
     awaits_committed: bool = False
     """Whether the consumer must still look up the group's committed offset in order to start there.

@@ -9,8 +9,8 @@ from minikafka_client.cluster import Cluster
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
 from minikafka_client.consumer.subscription_state import SubscriptionState
-from minikafka_client.errors import ClientError
-from minikafka_client.fetched import TopicPartition
+from minikafka_client.errors import ClientError, NoOffsetForPartition
+from minikafka_client.fetched import TopicPartition, describe
 from minikafka_client.group_coordinator import Failures, GroupCoordinator
 from minikafka_client.offsets import FoundOffset, ask_leaders, raise_worst
 
@@ -42,6 +42,12 @@ class PositionResolver:
             deadline = cluster.deadline(cluster.config.request_timeout_s)
             try:
                 await self._attempt(_unresolved(subscriptions.assigned.values()), deadline)
+            except NoOffsetForPartition as error:
+                # As the error of its partitions, it is withdrawn if the application seeks in time.
+                for state in subscriptions.select(error.partitions):
+                    state.error = error
+                    subscriptions.enqueue(state)
+                await subscriptions.lookup_due.wait(cluster.config.retry_backoff_ms / 1000)
             except ClientError as error:
                 if not error.retriable:
                     errors.report("looking up offsets", error)
@@ -53,7 +59,7 @@ class PositionResolver:
     async def resolve(self, states: Collection[PartitionState], deadline: float) -> None:
         """Look up the start offsets of those of the given partitions that have no position yet.
 
-        Raise BrokerError or Timeout on failure.
+        Raise BrokerError, NoOffsetForPartition or Timeout on failure.
         """
         while _unresolved(states):  # A seek during the lookup can make a position unknown again.
             await self._cluster.retry(
@@ -86,7 +92,7 @@ class PositionResolver:
             asked = {
                 state.topic_partition: state.reset_to
                 for state in _still_wanted(versions)
-                if not state.awaits_committed
+                if not state.awaits_committed and state.reset_to is not None
             }
             try:
                 await ask_leaders(
@@ -101,6 +107,11 @@ class PositionResolver:
             raise
         finally:
             apply_found()
+        if missing := [
+            state.topic_partition for state in _still_wanted(versions) if state.reset_to is None
+        ]:
+            text = "there is no committed offset and start is 'none'; seek() to an offset"
+            raise NoOffsetForPartition(f"{describe(missing)}: {text}", missing)
 
     async def _apply_start_times(
         self,

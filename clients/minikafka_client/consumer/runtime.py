@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
-from collections.abc import Collection, Mapping
 from contextvars import copy_context
 from functools import partial
 from typing import Final
@@ -21,19 +20,14 @@ from minikafka_client.cluster.lifetime import spawn_essential
 from minikafka_client.consumer.committer import OffsetCommitter
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.fetcher import Fetcher
-from minikafka_client.consumer.group_member import GroupMember
-from minikafka_client.consumer.handover import DRAIN_SHARE, PartitionHandover
-from minikafka_client.consumer.iteration import JoinWatch
 from minikafka_client.consumer.positions import PositionResolver
 from minikafka_client.consumer.reader import Reader
 from minikafka_client.consumer.settings import ConsumerSettings
 from minikafka_client.consumer.stalls import StallWatch
+from minikafka_client.consumer.subscriber import Subscriber
 from minikafka_client.consumer.subscription_state import SubscriptionState
-from minikafka_client.consumer.topics import TopicTracker
 from minikafka_client.errors import ClientError, Closed, ConfigError
-from minikafka_client.fetched import TopicPartition
 from minikafka_client.group_coordinator import GroupCoordinator
-from minikafka_client.offsets import LATEST
 from minikafka_client.wakeup import Wakeup
 
 logger = logging.getLogger(__name__)
@@ -55,8 +49,13 @@ class ConsumerRuntime:
         self.errors = errors = ErrorQueue(subscriptions.changed)
         self._scope = Scope("minikafka-consumer", self._task_failed, copy_context())
         self._spawn = partial(spawn_essential, self._scope, self._task_cancelled)
-        joining = JoinWatch(
-            settings.group_id, self._is_joining, self._lacks_partitions, cluster.deadline()
+        self._committer: OffsetCommitter | None = None
+        coordinator = None
+        if settings.group_id is not None:
+            coordinator = GroupCoordinator(cluster, settings.group_id)
+            self._committer = OffsetCommitter(cluster, coordinator, subscriptions, settings, errors)
+        self.subscriber = Subscriber(
+            cluster, subscriptions, self._committer, settings, errors, self._scope
         )
         self.reader = Reader(
             subscriptions,
@@ -64,20 +63,14 @@ class ConsumerRuntime:
             settings,
             cluster.config.retry_backoff_ms / 1000,
             self._spawn,
-            joining,
+            self.subscriber.joining,
         )
         self.stall_watch = StallWatch(cluster)
         self._settings = settings
-        self._topics = TopicTracker(cluster, subscriptions, settings)
-        self._committer: OffsetCommitter | None = None
-        self._member: GroupMember | None = None
+        self._topics = self.subscriber.topics
         self._leaving: asyncio.Task[BaseException | None] | None = None
         self._closing: asyncio.Task[BaseException | None] | None = None
         self._update_due = Wakeup()
-        coordinator = None
-        if settings.group_id is not None:
-            coordinator = GroupCoordinator(cluster, settings.group_id)
-            self._committer = OffsetCommitter(cluster, coordinator, subscriptions, settings, errors)
         isolation_level = settings.fetch.isolation_level
         self.positions = PositionResolver(cluster, subscriptions, coordinator, isolation_level)
         self._register_gauges()
@@ -98,16 +91,7 @@ class ConsumerRuntime:
     @property
     def in_hook(self) -> bool:
         """Whether the calling code runs inside a rebalance hook."""
-        return self._member is not None and self._member.handover.hooks.is_caller
-
-    def _lacks_partitions(self) -> bool:
-        return self._settings.is_member and not self.subscriptions.assigned
-
-    def _is_joining(self) -> bool:
-        if not (self._lacks_partitions() and self._topics.subscribed()):
-            return False
-        coordinator = self.committer.coordinator
-        return coordinator.generation <= 0 or coordinator.is_joining
+        return self.subscriber.in_hook
 
     async def start(self) -> None:
         cluster, settings = self.cluster, self._settings
@@ -116,12 +100,7 @@ class ConsumerRuntime:
             await self._topics.start(
                 cluster.startup_deadline() if settings.is_member else cluster.deadline()
             )
-            if settings.start == LATEST:
-                await self._topics.look_up_end_offsets(
-                    min(cluster.startup_deadline(), cluster.deadline())
-                )
-            self._topics.update()
-            cluster.watch(self._watched_topics, lambda _: self._update_due.set())
+            cluster.watch(self.subscriber.watched_topics, lambda _: self._update_due.set())
             if self._closing is not None:
                 raise Closed("the consumer was closed while it was starting")
             self._spawn_tasks()
@@ -136,17 +115,9 @@ class ConsumerRuntime:
         self._spawn(self.positions.run(errors), "offset lookup")
         self._spawn(self._follow_metadata(), "topic tracking")
         self._spawn(self._review(), "review")
-        if committer is None:
-            return
-        self._spawn(committer.run(), "auto commit")
-        if settings.is_member:
-            handover = PartitionHandover(
-                cluster, subscriptions, self._topics, committer, settings, errors
-            )
-            self._member = GroupMember(
-                cluster, committer.coordinator, subscriptions, handover, settings.group, scope
-            )
-            self._member.subscribe(self._topics.subscribed())
+        if committer is not None:
+            self._spawn(committer.run(), "auto commit")
+        self.subscriber.update()
 
     def _task_cancelled(self, name: str) -> None:
         if self._closing is None:
@@ -161,31 +132,11 @@ class ConsumerRuntime:
         gauge("fetch-buffer-bytes", lambda: sum(each.buffered_bytes for each in [*states]))
         gauge("unfinished-age-max", lambda: 1000 * leases.oldest_age_s(now()))
 
-    def assign(self, offsets: Mapping[TopicPartition, int | None]) -> None:
-        if self._settings.is_member:
-            raise ConfigError(
-                "the group assigns partitions to this consumer: either pass topics or call "
-                "assign(), not both"
-            )
-        for topic_partition, state in list(self.subscriptions.assigned.items()):
-            if topic_partition not in offsets:
-                if self._committer is not None:
-                    self._committer.release(state)
-                self.subscriptions.remove(state)
-        self._topics.assign_manually(offsets)
-
     # --- cluster changes
-
-    def _watched_topics(self) -> Collection[str] | None:
-        if self._topics.needs_all_topics:
-            return None
-        return self._topics.subscribed() if self._member is None else self._member.watched_topics
 
     async def _follow_metadata(self) -> None:
         while True:
-            self._topics.update()
-            if self._member is not None:
-                self._member.subscribe(self._topics.subscribed())
+            self.subscriber.update()
             await self._update_due.wait()
 
     async def _review(self) -> None:
@@ -216,23 +167,8 @@ class ConsumerRuntime:
 
     def _leave(self, timeout_s: float) -> asyncio.Task[BaseException | None]:
         if self._leaving is None:
-            self._leaving = self._scope.spawn(self._hand_over(timeout_s), "leaving")
+            self._leaving = self._scope.spawn(self.subscriber.close(timeout_s), "leaving")
         return self._leaving
-
-    async def _hand_over(self, timeout_s: float) -> BaseException | None:
-        if self._committer is None:
-            return None
-        deadline = self.cluster.deadline(timeout_s)
-        states = list(self.subscriptions.assigned.values())
-        await self.subscriptions.leases.drain(states, self._drain_s(timeout_s))
-        if self._member is not None:
-            return await self._member.leave(deadline)
-        await self._committer.auto_commit(deadline)
-        return None
-
-    def _drain_s(self, timeout_s: float) -> float:
-        wanted_ms = self._settings.drain_timeout_ms
-        return min(DRAIN_SHARE * timeout_s, timeout_s if wanted_ms is None else wanted_ms / 1000)
 
     async def close(self, timeout_s: float) -> None:
         is_first = self._closing is None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping
+from math import inf
 from typing import Final, NamedTuple, TypeVar
 
 from minikafka_client.callbacks import check_hook
@@ -20,8 +21,9 @@ MAX_BUFFERED_BYTES: Final = 64 << 20
 READ_UNCOMMITTED: Final = 0
 READ_COMMITTED: Final = 1
 ISOLATION_LEVELS: Final = {"read_uncommitted": READ_UNCOMMITTED, "read_committed": READ_COMMITTED}
-STARTS: Final = {"earliest": EARLIEST, "latest": LATEST}
-RESETS: Final[Mapping[str, int | None]] = {**STARTS, "error": None}
+_LOG_ENDS: Final = {"earliest": EARLIEST, "latest": LATEST}
+STARTS: Final[Mapping[str, int | None]] = {**_LOG_ENDS, "none": None}
+RESETS: Final[Mapping[str, int | None]] = {**_LOG_ENDS, "error": None}
 
 
 class FetchSettings(NamedTuple):
@@ -52,7 +54,8 @@ class ConsumerSettings(NamedTuple):
 
     topics: tuple[str, ...]
     pattern: re.Pattern[str] | None
-    start: int
+    start: int | None
+    consumer_timeout_ms: float | None
     fetch: FetchSettings
     group_id: str | None
     group: GroupSettings
@@ -94,6 +97,19 @@ def one_of(name: str, given: str, choices: Mapping[str, T]) -> T:
     if given not in choices:
         raise ConfigError(f"{name} is {given!r}, but must be {' or '.join(map(repr, choices))}")
     return choices[given]
+
+
+def reset_policy(on_out_of_range: str | None, start: str) -> int | None:
+    """Validate `on_out_of_range`, which follows the `start` option by default."""
+    return one_of("on_out_of_range", on_out_of_range, RESETS) if on_out_of_range else STARTS[start]
+
+
+def idle_timeout_ms(given: float | None) -> float | None:
+    """Validate `consumer_timeout_ms`. As in kafka-python, -1 and infinity mean no limit."""
+    if given is None or given in (-1, inf):
+        return None
+    at_least("consumer_timeout_ms", given, 0)
+    return given
 
 
 def topic_names(given: Iterable[object]) -> tuple[str, ...]:

@@ -21,6 +21,8 @@ class SubscriptionState:
     def __init__(self, refill_below_bytes: int) -> None:
         self._refill_below_bytes = refill_below_bytes
         self.assigned: dict[TopicPartition, PartitionState] = {}
+        self.removed_topics: set[str] = set()
+        """Formerly subscribed topics. Their records are withheld until the group revokes them."""
         self.leases = Leases(self._put_back)
         self.readable = asyncio.Event()
         self.fetch_due = Wakeup()
@@ -116,6 +118,8 @@ class SubscriptionState:
         for state in self._ready:
             if not (state.records or state.batches or state.error):
                 drained.append(state)
+            elif state.topic_partition.topic in self.removed_topics:
+                continue
             elif not (state.paused or state.held or state.is_preparing):
                 found = state
                 break

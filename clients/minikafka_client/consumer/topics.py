@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Mapping
+from typing import TypeVar
 from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode
@@ -23,6 +24,8 @@ from minikafka_client.offsets import EARLIEST, LATEST, FoundOffset, try_list_off
 
 logger = logging.getLogger(__name__)
 
+T = TypeVar("T")
+
 
 class TopicTracker:
     """Tracks the subscribed topics and decides where a newly assigned partition starts."""
@@ -32,8 +35,8 @@ class TopicTracker:
     ) -> None:
         self._cluster = cluster
         self._subscriptions = subscriptions
-        self._settings = settings
-        self._is_manual = False
+        self.settings = settings
+        self.is_manual = False
         self._missing: set[TopicPartition] = set()
         self._unknown: set[str] = set()
         self.missing_topics: list[str] = []
@@ -45,13 +48,15 @@ class TopicTracker:
         # The offsets that `start="latest"` uses in the next assignment.
         self._latest: dict[TopicPartition, int] = {}
         self._start_times_ms: dict[TopicPartition, int] = {}
+        self._added_topics: set[str] = set()
+        """The topics that `switch_to` has added, until one of their partitions is assigned."""
 
     @property
     def needs_all_topics(self) -> bool:
         """Whether the consumer subscribes to a pattern and therefore needs the metadata of all
         topics.
         """
-        return self._settings.pattern is not None and not self._is_manual
+        return self.settings.pattern is not None and not self.is_manual
 
     def subscribed(self) -> list[str]:
         """Return the topics that the consumer subscribes to by name or by pattern.
@@ -59,12 +64,12 @@ class TopicTracker:
         A pattern matches only existing, non-internal topics. After a manual assignment, return the
         topics of the assigned partitions instead.
         """
-        if self._is_manual:
+        if self.is_manual:
             return sorted(
                 {topic_partition.topic for topic_partition in self._subscriptions.assigned}
             )
-        names = set(self._settings.topics)
-        if (pattern := self._settings.pattern) is not None:
+        names = set(self.settings.topics)
+        if (pattern := self.settings.pattern) is not None:
             names.update(
                 name
                 for name, info in self._cluster.topics.items()
@@ -113,11 +118,11 @@ class TopicTracker:
         self._missing = missing
 
     async def start(self, deadline: float) -> None:
-        """Fetch the metadata of the subscribed topics when the consumer starts.
+        """Fetch the metadata of the subscribed topics, and their end offsets if needed.
 
         Unless the consumer joins a group, also wait until the topics that it names exist.
         """
-        cluster, settings = self._cluster, self._settings
+        cluster, settings = self._cluster, self.settings
         if settings.pattern is not None:
             await cluster.refresh(None, cluster.remaining(deadline))
         if settings.topics:
@@ -128,14 +133,38 @@ class TopicTracker:
             for topic in settings.topics:
                 if self._existing(topic) is None:
                     await cluster.topic(topic, deadline)
+        if settings.start == LATEST:
+            await self._look_up_end_offsets(min(cluster.startup_deadline(), cluster.deadline()))
 
-    async def look_up_end_offsets(self, deadline: float) -> None:
+    def switch_to(self, wanted: TopicTracker) -> None:
+        """Take over the subscription of `wanted`, and its start offsets for the added topics."""
+        before, after = set(self.subscribed()), set(wanted.subscribed())
+        kept, added = before & after, after - before
+
+        def merged(
+            ours: dict[TopicPartition, T], theirs: dict[TopicPartition, T]
+        ) -> dict[TopicPartition, T]:
+            return _of_topics(ours, kept) | _of_topics(theirs, added)
+
+        self.settings, self.is_manual = wanted.settings, False
+        self._old_partitions = merged(self._old_partitions, wanted._old_partitions)
+        self._latest = merged(self._latest, wanted._latest)
+        self._start_times_ms = merged(self._start_times_ms, wanted._start_times_ms)
+        self._hidden_topics = (self._hidden_topics & kept) | (wanted._hidden_topics & added)
+        self._added_topics = (self._added_topics & kept) | added
+        if self.settings.is_member:
+            self._subscriptions.removed_topics |= before - after
+        else:
+            self._subscriptions.removed_topics.clear()
+        self._subscriptions.changed()
+
+    async def _look_up_end_offsets(self, deadline: float) -> None:
         """Look up the end offsets at which a consumer with `start="latest"` begins.
 
         An unreachable partition must not keep the consumer from starting, so it will be searched by
         timestamp later. Raise a non-retriable error only if the consumer is not a group member.
         """
-        cluster, settings, partitions = self._cluster, self._settings, self._partitions()
+        cluster, settings, partitions = self._cluster, self.settings, self._partitions()
         asked = {each: LATEST for each in partitions if cluster.leader(*each) >= 0}
         found = await try_list_offsets(cluster, asked, deadline, settings.fetch.isolation_level)
         for topic_partition, result in found.items():
@@ -157,7 +186,7 @@ class TopicTracker:
         The consumer needs this offset if it is assigned the partition again and no offset has been
         committed.
         """
-        if self._settings.start == LATEST:
+        if self.settings.start == LATEST:
             self._latest[state.topic_partition] = self._subscriptions.leases.finished_offset(state)
 
     def assign(self, partitions: Iterable[TopicPartition]) -> list[PartitionState]:
@@ -167,7 +196,10 @@ class TopicTracker:
             self._subscriptions.add(state)
         if states:
             # By the next rebalance, other members will have read past these offsets.
-            self._latest, self._start_times_ms = {}, {}
+            # A topic that was just added may not have been part of this rebalance, however.
+            self._added_topics -= {state.topic_partition.topic for state in states}
+            self._latest = _of_topics(self._latest, self._added_topics)
+            self._start_times_ms = _of_topics(self._start_times_ms, self._added_topics)
         return states
 
     def assign_manually(self, offsets: Mapping[TopicPartition, int | None]) -> None:
@@ -176,7 +208,7 @@ class TopicTracker:
         From then on, the subscribed topics no longer determine the assignment.
         """
         subscriptions = self._subscriptions
-        self._is_manual = True
+        self.is_manual = True
         self.assign(
             topic_partition
             for topic_partition in offsets
@@ -194,16 +226,18 @@ class TopicTracker:
         assigned neither by a group nor manually.
         """
         subscriptions = self._subscriptions
-        assigns_itself = not (self._is_manual or self._settings.is_member)
+        assigns_itself = not (self.is_manual or self.settings.is_member)
         subscribed = set(self.subscribed())
+        subscriptions.removed_topics -= subscribed
         for topic_partition, state in list(subscriptions.assigned.items()):
             info, topic_id = (
                 self._existing(topic_partition.topic),
                 self._topic_id(topic_partition.topic),
             )
-            if info is None:
-                if assigns_itself and topic_partition.topic not in subscribed:
-                    subscriptions.remove(state)
+            if assigns_itself and topic_partition.topic not in subscribed:
+                subscriptions.remove(state)
+            elif info is None:
+                continue
             elif state.topic_id is None:
                 state.topic_id, state.retry_at = topic_id, 0.0
             elif state.topic_id != topic_id:
@@ -225,14 +259,14 @@ class TopicTracker:
         self._subscriptions.reset([state], EARLIEST)
 
     def _new_state(self, topic_partition: TopicPartition) -> PartitionState:
-        settings, topic_id = self._settings, self._topic_id(topic_partition.topic)
+        settings, topic_id = self.settings, self._topic_id(topic_partition.topic)
         state = PartitionState(
             topic_partition,
             settings.start,
             awaits_committed=settings.group_id is not None,
             topic_id=topic_id,
         )
-        if self._is_manual or topic_partition.topic in self._hidden_topics:
+        if self.is_manual or settings.start is None or topic_partition.topic in self._hidden_topics:
             return state
         old = self._old_partitions
         if topic_partition not in old or topic_id not in (None, old[topic_partition]):
@@ -255,3 +289,7 @@ class TopicTracker:
     def _topic_id(self, topic: str) -> UUID | None:
         info = self._existing(topic)
         return None if info is None or info.topic_id == ZERO_UUID else info.topic_id
+
+
+def _of_topics(values: dict[TopicPartition, T], topics: set[str]) -> dict[TopicPartition, T]:
+    return {each: value for each, value in values.items() if each.topic in topics}

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable
 from typing import Final
+from zlib import crc32
 
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import key_and_value
@@ -78,7 +79,8 @@ class RecordAccumulator:
         """The timestamp for all records that are sent in the current event loop iteration, or None
         if no record has been sent in this iteration yet.
         """
-        self._partitioner = config.partitioner
+        self._partitioner = config.partitioner if callable(config.partitioner) else None
+        self._uses_crc32 = config.partitioner == "consistent_random"
         self._key_hashes = KeyHashes()
         self._cluster = cluster
         self._config = config
@@ -142,6 +144,8 @@ class RecordAccumulator:
         if chosen is None:
             if self._partitioner is not None:
                 chosen = custom_partition(self._partitioner, self._cluster.topics[topic.name], key)
+            elif self._uses_crc32:
+                chosen = crc32(key) % topic.partition_count if key else None
             elif key is not None:
                 chosen = self._key_hashes[key] % topic.partition_count
         size = RECORD_OVERHEAD_BYTES + len(payload)
@@ -173,7 +177,7 @@ class RecordAccumulator:
 
     def expect_keys(self, keys: Iterable[bytes | None]) -> None:
         """Hash the keys of many records that are about to be appended."""
-        if self._partitioner is None:
+        if self._partitioner is None and not self._uses_crc32:
             self._key_hashes.preload(keys)
 
     def append_accepted(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Final
+from typing import Final, get_args
 
 from minikafka.records.compression import CODEC_NAMES, Codec, compress
 from minikafka.records.errors import MissingExtraError
@@ -12,7 +12,7 @@ from minikafka_client.callbacks import check_hook
 from minikafka_client.config import at_least
 from minikafka_client.errors import ConfigError
 from minikafka_client.producer.incomplete_batches import FailureHook
-from minikafka_client.producer.partitioner import Partitioner
+from minikafka_client.producer.partitioner import Partitioner, PartitionerName
 
 ACKS_ALL: Final = -1
 _BATCH_BYTES: Final = 64 * 1024
@@ -40,7 +40,7 @@ class ProducerConfig:
     delivery_timeout_ms: float
     transactional_id: str | None
     transaction_timeout_ms: float
-    partitioner: Partitioner | None
+    partitioner: Partitioner | PartitionerName | None
     on_failure: FailureHook | None
 
     def __post_init__(self) -> None:
@@ -55,10 +55,15 @@ class ProducerConfig:
         at_least("max_in_flight", self.max_in_flight, 1)
         at_least("delivery_timeout_ms", self.delivery_timeout_ms, 1)
         at_least("transaction_timeout_ms", self.transaction_timeout_ms, 1)
-        for name, hook in (("partitioner", self.partitioner), ("on_failure", self.on_failure)):
-            if hook is not None and not callable(hook):
-                raise ConfigError(f"{name} is {hook!r}, but must be a function")
-            check_hook(hook)
+        if callable(self.partitioner):
+            check_hook(self.partitioner)
+        elif self.partitioner not in (None, *(names := get_args(PartitionerName))):
+            raise ConfigError(
+                f"partitioner is {self.partitioner!r}, but must be a function or one of {names}"
+            )
+        if self.on_failure is not None and not callable(self.on_failure):
+            raise ConfigError(f"on_failure is {self.on_failure!r}, but must be a function")
+        check_hook(self.on_failure)
         self._check_guarantees()
         self._check_compression()
 

@@ -3,13 +3,16 @@
 A key's partition is `murmur2(key) & 0x7fffffff` modulo the number of partitions, as in the Java
 client. Records without a key go to one partition until its batch is full or sent (KIP-480), and
 are spread evenly by bytes (KIP-794).
+
+The partitioner `consistent_random`, librdkafka's default, hashes with CRC-32 instead, and treats an
+empty key like a missing one.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from random import Random
-from typing import Final, TypeAlias
+from typing import Final, Literal, TypeAlias
 
 from minikafka_client.cluster import TopicInfo
 from minikafka_client.errors import ConfigError
@@ -21,6 +24,9 @@ Partitioner: TypeAlias = Callable[[bytes | None, list[int], list[int]], int]
 """A function that takes the serialized key, all partition numbers, and the numbers of the
 partitions that have a leader, and returns a partition number. aiokafka uses the same signature.
 """
+
+PartitionerName: TypeAlias = Literal["murmur2_random", "consistent_random"]
+"""The built-in partitioners, under the names that librdkafka gives them."""
 
 _COMPARED_PARTITIONS: Final = 16
 """The size of the random sample from which the next partition of a large topic is chosen."""

@@ -24,7 +24,7 @@ from minikafka_client.producer.bulk_send import BulkSend
 from minikafka_client.producer.config import ACKS_ALL, ProducerConfig
 from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.incomplete_batches import FailureHook
-from minikafka_client.producer.partitioner import Partitioner
+from minikafka_client.producer.partitioner import Partitioner, PartitionerName
 from minikafka_client.producer.pipeline import Pipeline
 from minikafka_client.producer.record import HeadersLike, SentBatch
 from minikafka_client.producer.spans import TracedSends
@@ -73,7 +73,8 @@ class Producer(Generic[K, V]):
             for None.
         partitioner: A function `(key, all_partitions, available_partitions)` that returns the
             partition number for a record. By default keys are hashed as in the Java client, and
-            records without a key fill one partition's batch at a time.
+            records without a key fill one partition's batch at a time. `"consistent_random"`
+            gives keys the partitions that librdkafka and confluent-kafka give them by default.
         on_failure: A plain or async function `(topic, partition, record_count, error)` that is
             called when records fail. By default failures are logged.
         **options: The connection and security options in `ConnectionOptions`.
@@ -100,7 +101,7 @@ class Producer(Generic[K, V]):
         transaction_timeout_ms: float = 60_000,
         key_serializer: SerializerLike[K] | None = None,
         value_serializer: SerializerLike[V] | None = None,
-        partitioner: Partitioner | None = None,
+        partitioner: Partitioner | PartitionerName | None = None,
         on_failure: FailureHook | None = None,
         **options: Unpack[ConnectionOptions],
     ) -> None:

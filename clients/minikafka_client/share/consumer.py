@@ -14,8 +14,8 @@ from minikafka_client.admin.share_groups import ShareOffset
 from minikafka_client.checks import is_enabled
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import CallOptions, ClientConfig, at_least
-from minikafka_client.consumer.settings import one_of, topic_names
-from minikafka_client.errors import Closed
+from minikafka_client.consumer.settings import idle_timeout_ms, one_of, topic_names
+from minikafka_client.errors import Closed, ConfigError
 from minikafka_client.fetched import ConsumerRecord, TopicPartition
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
@@ -53,6 +53,8 @@ class ShareConsumer(Generic[K, V]):
             bytes.
         value_deserializer: A function or `Deserializer` that converts values. By default values are
             bytes.
+        consumer_timeout_ms: End an iteration when no record has arrived for this long, as in
+            kafka-python. By default an iteration waits indefinitely.
         fetch_max_wait_ms: How long a broker waits for `fetch_min_bytes` before it responds.
         fetch_min_bytes: The amount of data that a broker waits for.
         fetch_max_bytes: The size limit of one response, 50 MiB by default.
@@ -77,6 +79,7 @@ class ShareConsumer(Generic[K, V]):
         acquire_mode: Literal["record_limit", "batch_optimized"] = "record_limit",
         key_deserializer: DeserializerLike[K] | None = None,
         value_deserializer: DeserializerLike[V] | None = None,
+        consumer_timeout_ms: float | None = None,
         fetch_max_wait_ms: int = 500,
         fetch_min_bytes: int = 1,
         fetch_max_bytes: int = 50 << 20,
@@ -88,6 +91,7 @@ class ShareConsumer(Generic[K, V]):
         self._settings = ShareSettings(
             group=group,
             topics=topic_names(topics),
+            consumer_timeout_ms=idle_timeout_ms(consumer_timeout_ms),
             start=start,
             is_implicit=one_of("acknowledgement", acknowledgement, ACKNOWLEDGEMENT_MODES),
             acquire_mode=one_of("acquire_mode", acquire_mode, ACQUIRE_MODES),
@@ -100,6 +104,10 @@ class ShareConsumer(Generic[K, V]):
             rack=client_rack or None,
             deserializer=RecordDeserializer.of(key_deserializer, value_deserializer),
         )
+        if not (group and isinstance(group, str) and self._settings.topics):
+            raise ConfigError(
+                "a share consumer needs a group and topics; patterns are not supported"
+            )
         self._metrics = Metrics()
         self._runtime: ShareRuntime | None = None
 
@@ -164,8 +172,8 @@ class ShareConsumer(Generic[K, V]):
         an error.
 
         Args:
-            timeout_ms: End the iteration when no record has arrived for this long. By default it
-                waits indefinitely. The time that a new consumer needs to join its group does not
+            timeout_ms: End the iteration when no record has arrived for this long. Defaults to
+                `consumer_timeout_ms`. The time that a consumer needs to join its group does not
                 count, up to `api_timeout_ms`.
 
         Returns:
@@ -176,6 +184,8 @@ class ShareConsumer(Generic[K, V]):
             Closed: The consumer is closed or has not been started.
             ClientError: A background task failed, for example a fetch or a heartbeat.
         """
+        if timeout_ms is None:
+            timeout_ms = self._settings.consumer_timeout_ms
         return self._open.reader.records(timeout_ms)
 
     async def next_batch(
@@ -199,6 +209,47 @@ class ShareConsumer(Generic[K, V]):
         count = self._settings.max_records if max_records is None else max_records
         at_least("max_records", count, 1)
         return await self._open.reader.next_batch(count, timeout_ms)
+
+    # --- subscription
+
+    @property
+    def subscription(self) -> list[str]:
+        """The subscribed topics."""
+        return sorted(self._settings.topics)
+
+    async def subscribe(
+        self, *topics: str | Iterable[str], timeout_ms: float | None = None
+    ) -> None:
+        """Replace the subscription. If the call fails, the old subscription remains.
+
+        Records that you have received can still be acknowledged. Other acquired records of removed
+        topics are released, which uses up one of their deliveries.
+
+        Args:
+            *topics: The topics to read, as names or collections of names.
+            timeout_ms: The time limit for looking up the topics. Defaults to `api_timeout_ms`.
+
+        Raises:
+            ConfigError: No topic is given.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
+        if not (names := topic_names(topics)):
+            raise ConfigError("subscribe() needs topics; see also unsubscribe()")
+        limit_ms = self._config.api_timeout_ms if timeout_ms is None else timeout_ms
+        await self._open.cluster.refresh(names, limit_ms / 1000)
+        self._settings = self._open.subscribe(names)
+
+    async def unsubscribe(self, timeout_ms: float | None = None) -> None:
+        """Remove all topics as `subscribe` does, start leaving the group, and call `commit`.
+
+        Args:
+            timeout_ms: The time limit for the commit. Defaults to `api_timeout_ms`.
+
+        Raises:
+            ClientError: See `commit`. The consumer is unsubscribed nevertheless.
+        """
+        self._settings = self._open.subscribe(())
+        await self.commit(timeout_ms)
 
     # --- acknowledgements
 

@@ -6,7 +6,7 @@ This module does no I/O. Times are event loop times in seconds.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import dataclass
 from math import inf
 from typing import Any, Final
@@ -125,6 +125,15 @@ class Holdings:
         """
         held.lock.is_waiting = True
         self._waiting.appendleft(held)
+
+    def release_unsubscribed(self, topics: Container[str], now: float) -> None:
+        """Release the waiting records that belong to none of `topics`."""
+        waiting, self._waiting = self._waiting, deque()
+        for held in waiting:
+            if held.record.topic in topics:
+                self._waiting.append(held)
+            else:
+                self.acknowledge(held, AcknowledgeType.RELEASE, now)
 
     def find(self, record: ConsumerRecord[Any, Any]) -> Held | None:
         """Return the entry that tracks the delivery from which `record` came, or None if that

@@ -24,6 +24,7 @@ from minikafka_client.errors import ClientError, is_transient
 from minikafka_client.group_coordinator import GroupCoordinator
 from minikafka_client.share.settings import ShareSettings
 from minikafka_client.share.trouble import FailureTracker
+from minikafka_client.wakeup import Wakeup
 
 logger = logging.getLogger(__name__)
 
@@ -64,6 +65,10 @@ class ShareMembership:
         self.assignment: list[tuple[UUID, int]] = []
         self._cluster = cluster
         self._settings = settings
+        self._topics = sorted(settings.topics)
+        self._sent_topics = self._topics
+        self._topics_changed = Wakeup()
+        self._delay_s = _FIRST_INTERVAL_S
         self._trouble = trouble
         self._on_assignment = on_assignment
         self._coordinator = GroupCoordinator(cluster, settings.group)
@@ -76,14 +81,24 @@ class ShareMembership:
         new assignment.
         """
 
+    def subscribe(self, topics: tuple[str, ...]) -> None:
+        """Report new topics to the group. Without topics, the member leaves until it has some."""
+        if sorted(topics) != self._topics:
+            self._topics, self._delay_s = sorted(topics), _FIRST_INTERVAL_S
+            self._topics_changed.set()
+
     async def run(self) -> None:
         """Send share group heartbeats until cancelled. Raise any ClientError that is not
         transient.
         """
-        backoff, delay_s = self._cluster.backoff(), _FIRST_INTERVAL_S
+        backoff = self._cluster.backoff()
         warn_at = self._cluster.deadline(_NO_PARTITIONS_AFTER_S)
         while True:
             try:
+                while not self._topics:
+                    await self.leave(self._cluster.deadline(_HEARTBEAT_TIMEOUT_S))
+                    await self._topics_changed.wait()
+                    warn_at = self._cluster.deadline(_NO_PARTITIONS_AFTER_S)
                 interval_s = await self._heartbeat()
             except ClientError as error:
                 if not is_transient(error):
@@ -96,25 +111,29 @@ class ShareMembership:
                 if not self.assignment and self._cluster.deadline(0) > warn_at:
                     logger.warning(_NO_PARTITIONS, self._settings.group)
                     warn_at = inf
-                await asyncio.sleep(delay_s := min(1.5 * delay_s, interval_s))
+                self._delay_s = min(1.5 * self._delay_s, interval_s)
+                await self._topics_changed.wait(self._delay_s)
 
     async def leave(self, deadline: float) -> None:
         """Leave the share group, if the member has joined it. Raise ClientError on failure.
 
-        Call this method only after the heartbeat task has exited.
+        No heartbeat may be in flight.
         """
-        self.assignment = []
+        self.assignment, self._epoch = [], _JOIN_EPOCH
         self._on_assignment()
         self._trouble.clear("heartbeats")
         if self._may_have_joined:
             answer = await self._ask(_LEAVE_EPOCH, deadline)
             if answer.error_code not in _DROPPED:
                 self._coordinator.check(answer.error_code, answer.error_message)
+            self._may_have_joined = False
 
     async def _heartbeat(self) -> float:
         """Send one heartbeat, and return the seconds until the next one is due."""
         deadline = self._cluster.deadline(_HEARTBEAT_TIMEOUT_S)
         await self._coordinator.node_id(deadline)
+        if not self._topics:  # The consumer has unsubscribed during the lookup.
+            return _FIRST_INTERVAL_S
         had_joined, self._may_have_joined = self._may_have_joined, True
         answer = await self._ask(self._epoch, deadline)
         self._may_have_joined = had_joined or not answer.error_code
@@ -141,7 +160,7 @@ class ShareMembership:
         request = ShareGroupHeartbeatRequest(
             group_id=settings.group, member_id=self.member_id, member_epoch=epoch
         )
-        if not self._is_known:
-            request.rack_id, request.subscribed_topic_names = settings.rack, list(settings.topics)
-        self._is_known = False
+        if not self._is_known or self._sent_topics != self._topics:
+            request.rack_id, request.subscribed_topic_names = settings.rack, self._topics
+        self._is_known, self._sent_topics = False, self._topics
         return await self._coordinator.ask(request, ShareGroupHeartbeatResponse, deadline)

@@ -51,10 +51,10 @@ class ShareReader:
     def _is_joining(self) -> bool:
         """Return whether partitions are still to come. Every member of a share group gets some."""
         worker = self._worker
-        if worker.membership.assignment or not worker.is_acquiring:
-            return False
         topics = map(worker.cluster.topics.get, worker.settings.topics)
-        return any(info is not None and not info.error_code for info in topics)
+        ids = {info.topic_id for info in topics if info is not None and not info.error_code}
+        assigned = (topic_id for topic_id, _ in worker.membership.assignment)
+        return worker.is_acquiring and bool(ids) and ids.isdisjoint(assigned)
 
     def stop(self, *, drain: bool) -> None:
         self._worker.is_acquiring = False

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import logging
 from contextvars import copy_context
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -32,6 +33,7 @@ _RECHECK_INTERVAL_S: Final = 1.0
 replaced, no response arrives that would notify the consumer.
 """
 _REFRESH_EVERY_S: Final = 5.0
+_LOOKUPS: Final = "lookups of topic {}"
 _MISSING_TOPIC: Final = "the topic does not exist: check its name, or create it"
 
 
@@ -68,9 +70,23 @@ class ShareRuntime:
         except BaseException:
             await cluster.close()
             raise
-        cluster.watch(lambda: settings.topics, lambda _: self.worker.routing_due.set())
+        cluster.watch(lambda: self.worker.settings.topics, lambda _: self.worker.routing_due.set())
         self._finishing.append(self._spawn(self._stay_in_group(), "membership"))
         self._spawn(self._route_forever(), "routing")
+
+    def subscribe(self, topics: tuple[str, ...]) -> ShareSettings:
+        """Replace the subscribed topics, and return the new settings."""
+        worker = self.worker
+        if self._closing is not None:
+            raise Closed("the consumer is closed")
+        for name in set(worker.settings.topics).difference(topics):
+            worker.trouble.clear(_LOOKUPS.format(name))
+        worker.settings = replace(worker.settings, topics=topics)
+        worker.membership.subscribe(topics)
+        worker.holdings.release_unsubscribed(topics, worker.now())
+        self.reader.joining.extend(self.cluster.deadline())
+        self._route()
+        return worker.settings
 
     def stop(self, *, drain: bool) -> None:
         """Stop acquiring records, and leave the group. This method is thread-safe."""
@@ -197,7 +213,7 @@ class ShareRuntime:
         for name in self.worker.settings.topics:
             if (info := self.cluster.topics.get(name)) is None:
                 continue
-            what = f"lookups of topic {name}"
+            what = _LOOKUPS.format(name)
             if not info.error_code:
                 names[info.topic_id] = name
                 self.worker.trouble.clear(what)

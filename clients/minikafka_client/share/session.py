@@ -223,6 +223,8 @@ class ShareSession:
                 lock = locks.grant(partition, record.offset, number, now)
                 locks.acknowledge(lock, AcknowledgeType.RELEASE, now)
             worker.back_off(partition, acquired.unreadable[0].error)
+        if partition.topic_partition.topic not in worker.settings.topics:
+            worker.holdings.release_unsubscribed(worker.settings.topics, now)
 
     async def _acknowledge(self, outbox: Outbox, epoch: int) -> None:
         """Send a ShareAcknowledge request with the acknowledgements or lock renewals that are due

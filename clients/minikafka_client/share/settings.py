@@ -40,6 +40,7 @@ class ShareSettings:
     group: str
     topics: tuple[str, ...]
     start: str | None
+    consumer_timeout_ms: float | None
     is_implicit: bool
     acquire_mode: int
     max_records: int
@@ -53,11 +54,6 @@ class ShareSettings:
     policy: DeliveryPolicy | None = None
 
     def __post_init__(self) -> None:
-        group: object = self.group
-        if not (group and isinstance(group, str) and self.topics):
-            raise ConfigError(
-                "a share consumer needs a group and topics; patterns are not supported"
-            )
         start = self.start
         if start not in (None, "earliest", "latest") and not str(start).startswith("by_duration:"):
             raise ConfigError(f"start is {start!r}: use 'earliest', 'latest' or 'by_duration:PT1H'")
