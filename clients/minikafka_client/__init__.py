@@ -64,6 +64,7 @@ _LAZY_NAMES: Final = {
     "fetched": ("ConsumerRecord FetchedBatch TopicPartition"),
     "group_coordinator": ("GroupMetadata OffsetAndEpoch"),
     "offsets": ("FoundOffset EARLIEST LATEST MAX_TIMESTAMP"),
+    "options.files": ("load_config"),
     "producer": (
         "Delivery FailureHook HeadersLike Partitioner Producer RecordMetadata SentBatch Transaction"
     ),
@@ -119,6 +120,7 @@ if TYPE_CHECKING:
     from minikafka_client.fetched import ConsumerRecord, FetchedBatch, TopicPartition
     from minikafka_client.group_coordinator import GroupMetadata, OffsetAndEpoch
     from minikafka_client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, FoundOffset
+    from minikafka_client.options.files import load_config
     from minikafka_client.producer import (
         Delivery,
         FailureHook,
@@ -248,5 +250,6 @@ __all__ = [
     "TransactionStateError",
     "UnknownOption",
     "W3CTracer",
+    "load_config",
     "run",
 ]

@@ -17,13 +17,13 @@ from itertools import count
 from socketserver import ThreadingTCPServer
 from typing import Any, Final, TypeVar
 
+from minikafka.properties import format_properties
 from minikafka.runtime.connection_table import (
     IDLE_TIMEOUT_S,
     ConnectionTable,
     default_connections_max,
 )
 from minikafka.runtime.ports import REUSES_ADDRESSES
-from minikafka.server.settings.properties import format_properties
 from minikafka.testing.active_faults import Fault
 from minikafka.testing.cluster import AsyncCluster, Cluster
 from minikafka.testing.errors import ClusterError

@@ -15,10 +15,10 @@ from harness.commands import Commands
 from harness.registry_process import RunningRegistry, registering
 from harness.registry_requests import HttpRegistry, record
 
+from minikafka.properties import format_properties
 from minikafka.registry.api.access import Access
 from minikafka.registry.api.bodies import BODY_MAX_BYTES
 from minikafka.registry.core.errors import Code, RegistryError
-from minikafka.server.settings.properties import format_properties
 from minikafka.testing import Cluster
 
 A = record("R", "a")

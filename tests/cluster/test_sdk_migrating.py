@@ -19,8 +19,13 @@ from minikafka_client import (
     Consumer,
     NewTopic,
     Producer,
+    Service,
+    ShareConsumer,
+    ShareService,
     TopicPartition,
+    load_config,
 )
+from minikafka_client.options.constructor import native_options
 from minikafka_client.options.translation import translate
 
 PAGE = "migrating.md"
@@ -63,6 +68,79 @@ def test_unsupported_option_error_names_the_alternative(row: list[str]) -> None:
         for name in filter(None, names):
             with pytest.raises(ConfigError, match=rf"^{name} [\w ]+: .*{re.escape(instead)}"):
                 client(NEVER_CONNECTED, **{name: 1})
+
+
+@pytest.mark.parametrize("row", table_rows(PAGE, "Ignored options"), ids=lambda row: row[-1])
+def test_an_ignored_option_is_logged(row, caplog):
+    role, *names, instead = row
+    assert_they_have(role, names)
+    for name in filter(None, names):
+        OURS[role][0](NEVER_CONNECTED, **{name: 1})
+        assert re.search(f"ignores {name}: .*{re.escape(instead)}", caplog.messages[-1])
+
+
+@pytest.mark.parametrize(
+    ("owner", "other"), [(Producer, Consumer), (Consumer, Producer), (ShareConsumer, Producer)]
+)
+def test_every_option_may_be_in_a_shared_config(owner, other):
+    names = native_options(owner.__init__) - native_options(other.__init__)
+    client = other({"bootstrap.servers": NEVER_CONNECTED, **dict.fromkeys(names, "unused")})
+    assert client._config == other(NEVER_CONNECTED)._config
+
+
+async def test_clients_share_a_properties_file(shared_broker, tmp_path):
+    path, name = tmp_path / "client.properties", "shared-file"
+    path.write_text(
+        f"# Saved by Notepad\nbootstrap.servers = {shared_broker.bootstrap} \nacks=all\nretries=3\n"
+        "session.timeout.ms=45000\ngroup.id=other\nauto.offset.reset=latest\n"
+        "client.dns.lookup=use_all_dns_ips\nbasic.auth.user.info=a:b\nenable.partition.eof=false\n",
+        encoding="utf-16",
+    )
+    config = load_config(path)
+    async with Producer(config, api_version=(2, 5)) as producer, Admin(config):
+        await producer.send(name, b"x")
+    async with Consumer(config, name, group=name, start="earliest") as consumer:
+        assert (await anext(aiter(consumer))).value == b"x"
+        assert consumer.group_metadata().group_id == name
+
+    async def handle(record):
+        seen.append(record.value)
+        service.stop()
+
+    seen = []
+    for kind in (Service, ShareService):
+        service = kind(handle, config, name, group=f"{name}-{kind.__name__}", start="earliest")
+        await service.run()
+    assert seen == [b"x", b"x"]
+    path.write_text("sasl.password=first\nS3cret+half\n", encoding="utf-8")
+    with pytest.raises(ConfigError, match=r"hidden, after sasl\.password"):
+        load_config(path)
+
+
+@pytest.mark.parametrize("name", ["consistent_random", "murmur2_random"])
+async def test_keys_get_the_partitions_that_librdkafka_chooses(shared_broker, name):
+    config = {"bootstrap.servers": shared_broker.bootstrap}
+    keys = [bytes([255 - n]) * n for n in range(1, 100)] + [b""] * 20
+    async with Admin(config) as admin:
+        await admin.create_topic(NewTopic(name, partitions=7))
+    async with Producer(config, partitioner=name) as producer:
+        await producer.send_many(name, [b"send_many"] * len(keys), keys=keys)
+        for key in keys:
+            await producer.send(name, b"send", key=key)
+    is_default = name == "consistent_random"
+    extra = {"sticky.partitioning.linger.ms": 0} if is_default else {"partitioner": name}
+    theirs = confluent_kafka.Producer(config | extra)
+    for key in keys:
+        theirs.produce(name, b"theirs", key)
+    assert theirs.flush(30) == 0
+    async with Consumer(config, name, start="earliest") as consumer:
+        reading = aiter(consumer)
+        records = [await anext(reading) for _ in range(3 * len(keys))]
+    for key in set(keys) - ({b""} if is_default else set()):
+        assert len({each.partition for each in records if each.key == key}) == 1
+    for writer in (b"send", b"theirs"):
+        used = {each.partition for each in records if (each.key, each.value) == (b"", writer)}
+        assert (len(used) > 1) == is_default
 
 
 async def test_the_calls_run_in_the_order_of_the_table(shared_broker: RunningBroker) -> None:
@@ -115,7 +193,13 @@ async def test_constructor_calls_of_other_clients_work(shared_broker: RunningBro
         (Producer, {"linger.ms": "soon"}, "linger.ms: 'soon' is not a number"),
         (Producer, {"value.serializer": "StringSerializer"}, "pass a synchronous function"),
         (Consumer, {"group": "a", "group.id": "b"}, "group and group.id both set group"),
-        (Consumer, {"auto_offset_reset": "none"}, "on_out_of_range='error'"),
+        (Consumer, {"auto_offset_reset": "first"}, "earliest, latest, none"),
+        (Producer, {"sesion.timeout.ms": 1}, "not an option"),
+        (Producer, {"retrys": 1}, "not an option"),
+        (Producer, {"retries": 0, "acks": 1}, "can duplicate"),
+        (Producer, {"partitioner": "fnv1a"}, "consistent_random"),
+        (Producer, {"ssl.crl.location": "crl.pem"}, "SSLContext"),
+        (Producer, {"enable.ssl.certificate.verification": False}, "SSLContext"),
         (Admin, {"bootstrap_servers": NEVER_CONNECTED}, "given twice"),
         (Admin, {"ssl.keystore.type": "JKS"}, "convert the store to PEM"),
         (Admin, {"ssl": "ca.pem"}, "a CA file as ssl_cafile"),

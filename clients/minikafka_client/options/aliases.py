@@ -1,8 +1,8 @@
 """Maps the option names of the Java clients, librdkafka, aiokafka and kafka-python to the SDK's.
 
 Names are written with underscores instead of dots, and a name that differs only in that respect
-needs no entry. An option is translated only if it means the same here. Otherwise it is rejected
-with advice.
+needs no entry. An option is translated only if it means the same here. Otherwise it is ignored
+with a warning if that is harmless, and rejected with advice if not.
 """
 
 from collections.abc import Callable, Mapping
@@ -85,21 +85,71 @@ CONVERTED: Final[Mapping[str, Callable[[Any], Mapping[str, Any]]]] = {
 maps to a function that returns the equivalent SDK options.
 """
 
-_ADVICE: Final = {
-    "retries message_send_max_retries": (
-        "records are retried until delivery_timeout_ms expires, so set that option instead"
-    ),
+# The options that only some clients have. The other clients skip them in a shared config.
+_PRODUCER_NAMES: Final = """
+    acks batch_bytes buffer_bytes compression delivery_timeout_ms enable_idempotence key_serializer
+    linger_ms max_in_flight max_request_bytes on_failure partitioner transaction_timeout_ms
+    transactional_id value_serializer batch_num_messages dr_cb max_block_ms message_send_max_retries
+    on_delivery partitioner_class queue_buffering_max_kbytes queue_buffering_max_messages retries
+"""
+_CONSUMER_NAMES: Final = """
+    acknowledgement acquire_mode api_timeout_ms assignors auto_commit_ms check_crcs client_rack
+    consumer_timeout_ms drain_timeout_ms fetch_max_bytes fetch_max_wait_ms fetch_min_bytes group
+    group_instance_id group_protocol heartbeat_interval_ms isolation_level key_deserializer
+    max_buffered_bytes max_hold_ms max_records on_assigned on_deserialization_error on_lost
+    on_out_of_range on_revoked partition_max_bytes pattern rebalance_timeout_ms server_assignor
+    session_timeout_ms start value_deserializer auto_offset_reset enable_auto_commit
+    enable_auto_offset_store enable_partition_eof max_poll_interval_ms max_poll_records on_commit
+    partition_assignment_strategy queued_max_messages_kbytes queued_min_messages
+    share_acknowledgement_mode share_acquire_mode share_auto_offset_reset
+"""
+OF_PRODUCERS: Final = frozenset(_PRODUCER_NAMES.split())
+OF_CONSUMERS: Final = frozenset(_CONSUMER_NAMES.split())
+REGISTRY_PREFIXES: Final = ("schema_registry_", "basic_auth_", "bearer_auth_")
+
+_WHY_IGNORED: Final = {
+    "retries message_send_max_retries": "records are retried until delivery_timeout_ms expires",
     "max_block_ms": "send() never blocks; await ready(timeout_ms) waits for buffer space",
     "batch_num_messages": "batches are limited by batch_bytes",
     "queue_buffering_max_messages": "the buffer is limited by buffer_bytes",
+    "queued_min_messages queued_max_messages_kbytes": "max_buffered_bytes limits prefetching",
+    "max_poll_records": "the consumer returns single records, or whole batches()",
+    "session_timeout_ms heartbeat_interval_ms": "the config of a share group sets this time",
+    "max_poll_interval_ms": (
+        "this consumer stays in its group while it processes records; see rebalance_timeout_ms"
+    ),
+    "statistics_interval_ms metrics_num_samples metrics_sample_window_ms": "call metrics()",
+    "logger log_level debug log_connection_close": (
+        "the client logs to the Python logger 'minikafka_client'"
+    ),
+    "api_version api_version_request api_version_request_timeout_ms api_version_auto_timeout_ms "
+    "api_version_fallback_ms broker_version_fallback": (
+        "the client negotiates API versions with each broker"
+    ),
+    "loop": "the client uses the running event loop",
+    "socket_nagle_disable": "TCP_NODELAY is always set",
+    "socket_connection_setup_timeout_max_ms": "connect_timeout_ms limits every connection attempt",
+    "client_dns_lookup broker_address_family": "the client tries all IP addresses of a host",
+    "send_buffer_bytes receive_buffer_bytes socket_send_buffer_bytes socket_receive_buffer_bytes": (
+        "the operating system chooses the socket buffer sizes"
+    ),
+}
+IGNORED: Final[Mapping[str, str]] = {
+    name: reason for names, reason in _WHY_IGNORED.items() for name in names.split()
+}
+"""The options of other clients that only tune them, with the reason why the SDK ignores each."""
+
+BUILT_IN: Final[Mapping[str, str]] = {
+    "enable_auto_offset_store": "true",
+    "enable_partition_eof": "false",
+    "enable_ssl_certificate_verification": "true",
+    "exclude_internal_topics": "true",
+}
+"""Unsupported options, each with the value that is accepted because the SDK behaves that way."""
+
+_ADVICE: Final = {
     "partitioner_class": "pass a function as the partitioner option instead",
     "on_delivery dr_cb": "await the result of send(), or use on_failure",
-    "max_poll_records": "iterate over the consumer, or over batches()",
-    "max_poll_interval_ms": (
-        "the consumer has no poll() method; use rebalance_timeout_ms to limit how long a "
-        "rebalance waits"
-    ),
-    "consumer_timeout_ms": "iterate over records(timeout_ms)",
     "enable_auto_offset_store": "only finished records are committed; see auto_commit_ms",
     "enable_partition_eof": "call lag() instead, which returns 0 at the end of a partition",
     "topic topics": (
@@ -107,8 +157,8 @@ _ADVICE: Final = {
         "Consumer(servers, *topics)"
     ),
     "on_commit": "await commit()",
-    "stats_cb statistics_interval_ms metric_reporters": "call metrics()",
-    "error_cb logger log_level debug": (
+    "stats_cb metric_reporters": "call metrics()",
+    "error_cb": (
         "the client raises errors as exceptions, and logs to the Python logger 'minikafka_client'"
     ),
     "interceptor_classes": "use tracer",
@@ -126,21 +176,7 @@ _ADVICE: Final = {
     "enable_ssl_certificate_verification ssl_ciphers": "pass an SSLContext as ssl",
     "ssl_cipher_suites ssl_crlfile ssl_crl_location": "pass an SSLContext as ssl",
     "schema_registry_url": "pass the URL to SchemaRegistry instead",
-    "api_version api_version_request": (
-        "remove this option, because the client negotiates API versions with each broker"
-    ),
-    "loop": "remove this option, because the client uses the running event loop",
     "socket_options": "see socket_keepalive_enable; TCP_NODELAY is always set",
-    "socket_nagle_disable": "remove this option, because TCP_NODELAY is always set",
-    "socket_connection_setup_timeout_max_ms": (
-        "use connect_timeout_ms, which is the same for every connection attempt"
-    ),
-    "client_dns_lookup broker_address_family": (
-        "remove this option, because the client tries all IP addresses of a host"
-    ),
-    "send_buffer_bytes receive_buffer_bytes socket_send_buffer_bytes socket_receive_buffer_bytes": (
-        "remove this option, because the operating system chooses the socket buffer sizes"
-    ),
 }
 REFUSED: Final[Mapping[str, str]] = {
     name: advice for names, advice in _ADVICE.items() for name in names.split()

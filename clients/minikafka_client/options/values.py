@@ -13,6 +13,7 @@ _ASSIGNORS: Final = {
 _OFFSET_RESETS: Final = {
     **dict.fromkeys(("earliest", "smallest", "beginning"), "earliest"),
     **dict.fromkeys(("latest", "largest", "end"), "latest"),
+    **dict.fromkeys(("none", "error"), "none"),
 }
 _JAAS_OPTION: Final = r"""(\w+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|([^\s;]+))"""
 
@@ -36,17 +37,13 @@ def boolean(value: Any) -> bool:
 
 
 def offset_reset(value: Any) -> str:
-    """Convert a value of `auto.offset.reset` to "earliest" or "latest", for the consumer's `start`
-    option.
+    """Convert a value of `auto.offset.reset` to a value of the consumer's `start` option.
 
     librdkafka's synonyms are accepted. Any other value raises ValueError.
     """
     start = _OFFSET_RESETS.get(str(value).lower())
     if start is None:
-        raise ValueError(
-            "use start='earliest' or start='latest'; to get an error for an offset that is out "
-            "of range, also pass on_out_of_range='error'"
-        )
+        raise ValueError("expected one of earliest, latest, none")
     return start
 
 

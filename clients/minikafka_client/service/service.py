@@ -106,10 +106,12 @@ class Service(ServiceLoop, Generic[K, V]):
     ) -> None:
         at_least("concurrency", concurrency, 1)
         settings = FeedSettings(order, max_pending, commit_interval_ms, drain_timeout_ms)
+        bootstrap, options = _consumer_options(bootstrap, options)
         bootstrap = bootstrap if isinstance(bootstrap, str) else list(bootstrap)
-        names, options = topic_names(topics), _consumer_options(bootstrap, options)
+        names = topic_names(topics)
         # The group may have been passed under an alias such as `group_id`.
-        group = options.pop("group", group)
+        group = group or options.get("group", "")
+        options.pop("group", None)
         check_subscription(group, names, options.get("pattern"), dead_letter_topic)
         processor = RecordProcessor(
             handler=handler,
@@ -200,18 +202,20 @@ async def run(
     await Service(handler, bootstrap, *topics, group=group, **options).run()
 
 
-def _consumer_options(bootstrap: str | Iterable[str], given: dict[str, Any]) -> dict[str, Any]:
-    """Return the options for a service's consumer, with aliases resolved and defaults added.
+def _consumer_options(
+    bootstrap: Iterable[str], given: dict[str, Any]
+) -> tuple[Iterable[str], dict[str, Any]]:
+    """Return the bootstrap servers and the consumer's options, without aliases and with defaults.
 
     Aliases are resolved here because the dead-letter producer uses the same options. Raise
     ConfigError for a consumer option that a service does not support.
     """
     native = native_options(Consumer.__init__)
-    options = translate_call("consumer", native, (bootstrap,), given)[1]
+    arguments, options = translate_call("consumer", native, (bootstrap,), given)
     for name, replacement in _REPLACED_OPTIONS.items():
         if options.pop(name, None) is not None:
             raise ConfigError(f"a service has no {name} option: use {replacement}")
-    return _CONSUMER_DEFAULTS | options
+    return arguments[0], _CONSUMER_DEFAULTS | options
 
 
 def check_subscription(

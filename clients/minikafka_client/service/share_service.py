@@ -100,10 +100,12 @@ class ShareService(ServiceLoop, Generic[K, V]):
         **options: Any,
     ) -> None:
         at_least("concurrency", concurrency, 1)
+        bootstrap, options = _consumer_options(bootstrap, options)
         bootstrap = bootstrap if isinstance(bootstrap, str) else list(bootstrap)
-        names, options = topic_names(topics), _consumer_options(bootstrap, options)
+        names = topic_names(topics)
         # The group may have been passed under an alias such as `group_id`.
-        group = options.pop("group", group)
+        group = group or options.get("group", "")
+        options.pop("group", None)
         check_subscription(group, names, None, dead_letter_topic)
         processor = RecordProcessor(
             # The processor passes the consumer's ShareRecord to the handler.
@@ -183,14 +185,16 @@ class ShareService(ServiceLoop, Generic[K, V]):
             self._workers.follow_limit()
 
 
-def _consumer_options(bootstrap: str | list[str], given: dict[str, Any]) -> dict[str, Any]:
-    """Return the options for a service's share consumer, with aliases resolved and defaults added.
+def _consumer_options(
+    bootstrap: Iterable[str], given: dict[str, Any]
+) -> tuple[Iterable[str], dict[str, Any]]:
+    """Return the bootstrap servers and the consumer's options, without aliases and with defaults.
 
     Aliases are resolved here because the dead-letter producer uses the same options. Raise
     ConfigError if the `acknowledgement` option is given.
     """
     native = native_options(ShareConsumer.__init__)
-    options = translate_call("share consumer", native, (bootstrap,), given)[1]
+    arguments, options = translate_call("share consumer", native, (bootstrap,), given)
     if "acknowledgement" in options:
         raise ConfigError(
             "a service has no acknowledgement option: it acknowledges each record according to "
@@ -198,4 +202,4 @@ def _consumer_options(bootstrap: str | list[str], given: dict[str, Any]) -> dict
         )
     # Locks are renewed indefinitely, because `handler_timeout_ms` limits a job and `stuck_after_ms`
     # reports a hanging one.
-    return {"max_hold_ms": float("inf"), **options}
+    return arguments[0], {"max_hold_ms": float("inf"), **options}

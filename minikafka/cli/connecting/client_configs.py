@@ -22,17 +22,16 @@ from minikafka.cli.connecting.client_security import (
 )
 from minikafka.cli.connecting.java_stores import JAVA_KEYS
 from minikafka.cli.exits import UsageError
+from minikafka.properties import QUOTED, printable_argument, printable_keys, without_quotes
 from minikafka.server.node.configuration_files import read_properties
-from minikafka.server.settings.properties import printable_argument, printable_keys
-from minikafka.server.settings.text_file import TextFileError
+from minikafka.text_file import TextFileError
 from minikafka.wording import with_setting_names
-from minikafka_client.options.values import assignors
+from minikafka_client.options.translation import sdk_name
+from minikafka_client.options.values import assignors, offset_reset
 
 Arguments = dict[str, Any]
 _Parse = Callable[[str], Any]
 _Table = Mapping[str, tuple[str, _Parse]]
-
-_QUOTED: Final = re.compile(r"""(["'])((?:(?!\1).)*)\1""", re.DOTALL)
 
 
 def configured_arguments(options: Namespace, table: _Table) -> Arguments:
@@ -82,12 +81,12 @@ def _from_file(path: str, table: _Table) -> tuple[Arguments, dict[str, str]]:
     except TextFileError as error:
         raise UsageError(str(error)) from None
     words, shown = [], printable_keys(settings)
-    for key, value in _without_quotes(settings).items():
+    for key, value in without_quotes(settings).items():
         if is_security_key(key) and shown[key] != key:
             raise UsageError(f"{path}: the security setting {shown[key]} is malformed")
         if key in table or is_security_key(key):
             words.append(f"{key}={value}")
-            if _QUOTED.fullmatch(value):
+            if re.fullmatch(QUOTED, value):
                 sys.stderr.write(
                     f"minikafka: {path}: the quotes are treated as part of the value of "
                     f"{shown[key]}\n"
@@ -98,17 +97,6 @@ def _from_file(path: str, table: _Table) -> tuple[Arguments, dict[str, str]]:
         return _parse_words(words, table)
     except UsageError as error:
         raise UsageError(f"{path}: {str(error).removeprefix('-X ')}") from None
-
-
-def _without_quotes(settings: Mapping[str, str]) -> dict[str, str]:
-    """Return the settings of a properties file without the quotes around their values.
-
-    Quotes around a password may be part of the password, because Java does not remove them. They
-    are therefore removed only if the file also quotes some value that is not a password.
-    """
-    values = {key: value.strip() for key, value in settings.items()}
-    inner = {key: found[2] for key, value in values.items() if (found := _QUOTED.fullmatch(value))}
-    return values if all(key.endswith(".password") for key in inner) else values | inner
 
 
 def client_arguments(words: Iterable[str], table: _Table) -> Arguments:
@@ -166,74 +154,77 @@ def _list(text: str) -> tuple[str, ...]:
         raise ValueError("expected range, roundrobin, sticky or cooperative-sticky") from None
 
 
+def _reset_policy(text: str) -> str:
+    return "error" if (start := offset_reset(text)) == "none" else start
+
+
+def _of_sdk(parsers: Mapping[str, _Parse]) -> _Table:
+    """Return the table of settings that are passed to the SDK's options of the same meaning."""
+    return {key: (sdk_name(key), parse) for key, parse in parsers.items()}
+
+
 _BOOLEAN: Final = _one_of({"true": True, "false": False})
-CONNECTION: Final[_Table] = {
-    "bootstrap.servers": ("bootstrap", str),
-    "metadata.broker.list": ("bootstrap", str),
-    "client.id": ("client_id", str),
-    "request.timeout.ms": ("request_timeout_ms", float),
-    "socket.connection.setup.timeout.ms": ("connect_timeout_ms", float),
-    "retry.backoff.ms": ("retry_backoff_ms", float),
-    "retry.backoff.max.ms": ("retry_backoff_max_ms", float),
-    "reconnect.backoff.ms": ("reconnect_backoff_ms", float),
-    "reconnect.backoff.max.ms": ("reconnect_backoff_max_ms", float),
-    "metadata.max.age.ms": ("metadata_max_age_ms", float),
-    "connections.max.idle.ms": ("connections_max_idle_ms", float),
-    "socket.keepalive.enable": ("socket_keepalive_enable", _BOOLEAN),
-}
-ADMIN: Final[_Table] = {
-    **CONNECTION,
-    "default.api.timeout.ms": ("api_timeout_ms", float),
-}
+CONNECTION: Final[_Table] = _of_sdk(
+    {
+        "bootstrap.servers": str,
+        "metadata.broker.list": str,
+        "client.id": str,
+        "request.timeout.ms": float,
+        "socket.connection.setup.timeout.ms": float,
+        "retry.backoff.ms": float,
+        "retry.backoff.max.ms": float,
+        "reconnect.backoff.ms": float,
+        "reconnect.backoff.max.ms": float,
+        "metadata.max.age.ms": float,
+        "connections.max.idle.ms": float,
+        "socket.keepalive.enable": _BOOLEAN,
+    }
+)
+ADMIN: Final[_Table] = {**CONNECTION, **_of_sdk({"default.api.timeout.ms": float})}
 PRODUCER: Final[_Table] = {
     **CONNECTION,
-    "acks": ("acks", _one_of({"all": "all", "-1": "all", "0": 0, "1": 1})),
-    "request.required.acks": ("acks", _one_of({"all": "all", "-1": "all", "0": 0, "1": 1})),
-    "enable.idempotence": ("enable_idempotence", _BOOLEAN),
-    "linger.ms": ("linger_ms", float),
-    "batch.size": ("batch_bytes", int),
-    "buffer.memory": ("buffer_bytes", int),
-    "max.request.size": ("max_request_bytes", int),
-    "message.max.bytes": ("max_request_bytes", int),
-    "compression.type": ("compression", str),
-    "compression.codec": ("compression", str),
-    "max.in.flight.requests.per.connection": ("max_in_flight", int),
-    "delivery.timeout.ms": ("delivery_timeout_ms", float),
-    "max.block.ms": ("max_block_ms", float),
+    **_of_sdk(
+        {
+            "acks": _one_of({"all": "all", "-1": "all", "0": 0, "1": 1}),
+            "request.required.acks": _one_of({"all": "all", "-1": "all", "0": 0, "1": 1}),
+            "enable.idempotence": _BOOLEAN,
+            "linger.ms": float,
+            "batch.size": int,
+            "buffer.memory": int,
+            "max.request.size": int,
+            "message.max.bytes": int,
+            "compression.type": str,
+            "compression.codec": str,
+            "max.in.flight.requests.per.connection": int,
+            "delivery.timeout.ms": float,
+            "max.block.ms": float,
+        }
+    ),
 }
 CONSUMER: Final[_Table] = {
     **ADMIN,
-    "auto.offset.reset": (
-        "reset",
-        _one_of(
-            {
-                "earliest": "earliest",
-                "smallest": "earliest",
-                "latest": "latest",
-                "largest": "latest",
-                "none": "error",
-                "error": "error",
-            }
-        ),
+    **_of_sdk(
+        {
+            "isolation.level": _one_of(
+                {level: level for level in ("read_uncommitted", "read_committed")}
+            ),
+            "fetch.max.wait.ms": int,
+            "fetch.wait.max.ms": int,
+            "fetch.min.bytes": int,
+            "fetch.max.bytes": int,
+            "max.partition.fetch.bytes": int,
+            "check.crcs": _BOOLEAN,
+            "group.id": str,
+            "group.instance.id": str,
+            "session.timeout.ms": int,
+            "heartbeat.interval.ms": int,
+            "auto.commit.interval.ms": float,
+        }
     ),
-    "isolation.level": (
-        "isolation_level",
-        _one_of({level: level for level in ("read_uncommitted", "read_committed")}),
-    ),
-    "fetch.max.wait.ms": ("fetch_max_wait_ms", int),
-    "fetch.wait.max.ms": ("fetch_max_wait_ms", int),
-    "fetch.min.bytes": ("fetch_min_bytes", int),
-    "fetch.max.bytes": ("fetch_max_bytes", int),
-    "max.partition.fetch.bytes": ("partition_max_bytes", int),
-    "check.crcs": ("check_crcs", _BOOLEAN),
-    "group.id": ("group", str),
-    "group.instance.id": ("group_instance_id", str),
+    "auto.offset.reset": ("reset", _reset_policy),
     "partition.assignment.strategy": ("assignors", _list),
-    "session.timeout.ms": ("session_timeout_ms", int),
     "max.poll.interval.ms": ("rebalance_timeout_ms", int),
-    "heartbeat.interval.ms": ("heartbeat_interval_ms", int),
     "enable.auto.commit": ("auto_commit", _BOOLEAN),
-    "auto.commit.interval.ms": ("auto_commit_ms", float),
 }
 _CREDENTIALS_SOURCE: Final = _one_of({"USER_INFO": "USER_INFO", "URL": "URL"})
 REGISTRY: Final[_Table] = {

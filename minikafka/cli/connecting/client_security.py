@@ -11,8 +11,8 @@ from minikafka.cli.exits import UsageError
 from minikafka.runtime.system import path_of_file_url
 from minikafka.wording import SETTING_OF_ARGUMENT, with_setting_names
 from minikafka_client import ConfigError, TokenProvider
-from minikafka_client.options.aliases import CONVERTED, REFUSED, RENAMED
-from minikafka_client.options.translation import translate
+from minikafka_client.options.aliases import CONVERTED, REFUSED
+from minikafka_client.options.translation import sdk_name, translate
 from minikafka_client.security.settings import SecurityOptions
 
 SECURITY_ARGUMENTS: Final = frozenset(SecurityOptions.__annotations__)
@@ -58,10 +58,10 @@ def security_arguments(*sources: Mapping[str, str]) -> dict[str, Any]:
             for key in ours:
                 _require_known(key)
             new = {key: ours.pop(key) for key in list(ours) if _is_tls_key(key)}
-            replaced = set(map(_argument_of, new))
+            replaced = set(map(sdk_name, new))
             if "ssl.ca.location" in new:
                 tls.pop("ssl.truststore.password", None)  # It belongs to the replaced store.
-            tls = {key: tls[key] for key in tls if _argument_of(key) not in replaced} | new
+            tls = {key: tls[key] for key in tls if sdk_name(key) not in replaced} | new
             arguments |= _login_arguments(ours)
         of_tls = tls_arguments(tls)
     except ConfigError as error:
@@ -79,13 +79,8 @@ def _is_tls_key(key: str) -> bool:
     return key.startswith("ssl.") or key in JAVA_KEYS
 
 
-def _argument_of(key: str) -> str:
-    name = key.replace(".", "_")
-    return RENAMED.get(name, name)
-
-
 def _require_known(key: str) -> None:
-    name = _argument_of(key)
+    name = sdk_name(key)
     if key not in _KEYS and name not in {*SECURITY_ARGUMENTS, *CONVERTED, *REFUSED}:
         close = get_close_matches(key, _KEYS, 1, 0.8)
         advice = f"did you mean {close[0]}?" if close else "remove it"

@@ -20,7 +20,7 @@ from minikafka.server.node.volumes import stored_properties
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.environment.bitnami import CONFIG
 from minikafka.server.settings.environment.translation import Sources, Translation, translate
-from minikafka.server.settings.text_file import TextFileError
+from minikafka.text_file import TextFileError
 
 HEALTH_FILE: Final = "/dev/shm/minikafka-health"
 """The file from which the image's health check reads the address of /readyz. Its directory is

@@ -10,7 +10,7 @@ from minikafka.server.log.directory import LOCK_FILE
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.raft_runtime.storage import METADATA_LOG, StorageError
 from minikafka.server.settings.broker import BrokerSettings
-from minikafka.server.settings.text_file import TextFileError
+from minikafka.text_file import TextFileError
 
 
 def is_formatted(path: str) -> bool:

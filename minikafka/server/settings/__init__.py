@@ -14,7 +14,6 @@ DescribeConfigs, and whether it can be changed at run time.
 | `dynamic` | a node's static settings combined with its dynamic configs |
 | `derived`, `consistency` | values that are computed from other keys; invalid combinations |
 | `alter`, `describe` | IncrementalAlterConfigs and DescribeConfigs as pure functions |
-| `text_file` | encoding detection for text files |
 | `properties`, `environment` | parsers for `server.properties` and `KAFKA_*` variables |
 | `document` | the generator of docs/configuration.md |
 """

@@ -16,8 +16,8 @@ from harness.certificates import Identity, jks
 from long_runs.image import building
 from long_runs.image.containers import Network
 from long_runs.image.start_commands import NODE_WITH_SCRAM, SCRIPT, STARTS
+from minikafka.properties import format_properties
 from minikafka.server.settings.jaas_text import jaas_entry
-from minikafka.server.settings.properties import format_properties
 
 SETUPS = tomllib.loads(Path(__file__).with_name("public_setups.toml").read_text(encoding="utf-8"))
 DATA, BITNAMI = "/var/lib/kafka/data", "/opt/bitnami/kafka"

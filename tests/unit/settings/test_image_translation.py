@@ -4,12 +4,13 @@ import errno
 
 import pytest
 
+from minikafka.properties import format_properties
 from minikafka.server.security.sasl.jaas import read_entry
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.environment import has_variables
 from minikafka.server.settings.environment.translation import Sources, translate
-from minikafka.server.settings.properties import format_properties, parse_properties
+from minikafka.server.settings.properties import parse_properties
 
 IMAGE = {"MINIKAFKA_IMAGE": "1"}
 ZOOKEEPER = {"KAFKA_ZOOKEEPER_CONNECT": "zookeeper:2181"}

@@ -2,7 +2,8 @@
 
 import pytest
 
-from minikafka.server.settings.properties import PropertiesError, parse_properties
+from minikafka.properties import PropertiesError
+from minikafka.server.settings.properties import parse_properties
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,7 @@ from minikafka.protocol.types import ZERO_UUID
 from minikafka.server.node.configuration import load_file
 from minikafka.server.raft_runtime.storage import own_voter
 from minikafka.server.settings.declare import SettingError
-from minikafka.server.settings.text_file import TextFileError
+from minikafka.text_file import TextFileError
 from minikafka.wording import counted
 
 _Listeners = dict[str, tuple[str, int]]

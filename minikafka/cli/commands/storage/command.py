@@ -46,7 +46,7 @@ from minikafka.server.raft_runtime.storage import (
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.listeners import parse_host_and_port
-from minikafka.server.settings.text_file import TextFileError
+from minikafka.text_file import TextFileError
 
 _VOTERS_KNOWN: Final = (
     "You cannot specify controller.quorum.voters and format the node with --initial-controllers or "

@@ -10,6 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from minikafka.properties import PropertiesError
 from minikafka.server.settings.broker import find_setting, is_known, unknown_keys, unprefixed
 from minikafka.server.settings.environment import bitnami, safety, topology
 from minikafka.server.settings.environment.accounts import Accounts
@@ -22,7 +23,7 @@ from minikafka.server.settings.environment.names import (
 )
 from minikafka.server.settings.keys.accepted import is_removed
 from minikafka.server.settings.keys.sasl import system_properties
-from minikafka.server.settings.properties import PropertiesError, parse_properties
+from minikafka.server.settings.properties import parse_properties
 
 _MOUNTED_FILES: Final = (
     "/mnt/shared/config/server.properties",
