@@ -210,21 +210,16 @@ class Feed:
                     return
 
     async def _follow_position(self, window: PartitionWindow) -> None:
-        """Use the consumer's position as a partition's offset to commit if no records are pending.
+        """Adjust a partition's offset to commit to the consumer's position.
 
         The position can be ahead of the last handled record, because the consumer skips transaction
-        markers.
+        markers. It moves backwards when the log is truncated.
         """
         consumer, topic_partition = self.consumer, window.topic_partition
-        if (
-            not window.jobs
-            and topic_partition in consumer.assignment
-            and consumer.lag(topic_partition) is not None
-        ):
+        if topic_partition in consumer.assignment and consumer.lag(topic_partition) is not None:
             position = await consumer.position(topic_partition, _COORDINATOR_TIMEOUT_MS)
             window.follow_topic(consumer.topic_id(topic_partition))
-            if not window.jobs:
-                window.finished_offset = position
+            window.follow_position(position)
 
     # --- rebalances
 

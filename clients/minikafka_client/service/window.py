@@ -146,10 +146,7 @@ class PartitionWindow:
 
         The result is False if the configured ordering makes the record wait for an earlier one.
         """
-        if not self.jobs:
-            self.finished_offset = job.record.offset
-        elif job.record.offset <= self.jobs[-1].record.offset:
-            self._rewind(job.record.offset)
+        self.follow_position(job.record.offset)
         self.jobs.append(job)
         self.unfinished_count += 1
         job.size_bytes = _size_bytes(job.record)
@@ -159,12 +156,19 @@ class PartitionWindow:
         lane.append(job)
         return len(lane) == 1
 
-    def _rewind(self, offset: int) -> None:
-        """Keep records that a log truncation has removed from committing their replacements."""
-        for job in self.jobs:
-            job.is_obsolete |= job.record.offset >= offset
-        if self.finished_offset is not None:
-            self.finished_offset = min(self.finished_offset, offset)
+    def follow_position(self, offset: int) -> None:
+        """Note the offset of the next record, which may be committed if no records are pending.
+
+        A pending record at or above that offset was removed by a log truncation. Committing it
+        would skip the record that replaces it.
+        """
+        if not self.jobs:
+            self.finished_offset = offset
+        elif offset <= self.jobs[-1].record.offset:
+            for job in self.jobs:
+                job.is_obsolete |= job.record.offset >= offset
+            if self.finished_offset is not None:
+                self.finished_offset = min(self.finished_offset, offset)
 
     def admit(self, job: Job, now: float) -> bool:
         """Return whether the partition's slowdown lets the handler start on a new record."""

@@ -9,10 +9,20 @@ from harness.consumer_scenario import World, scenario, take
 from harness.waiting import eventually
 from simulation.workers.scenario import QUEUE_SETTINGS
 
+from minikafka.server.settings.keys.replication import RACK_AWARE
 from minikafka_client import Consumer, Producer, Service, ShareConsumer, ShareService, fetched
 from minikafka_client.share import worker
 
 on_one_node = scenario(simulated="1", settings=QUEUE_SETTINGS)
+with_unclean_elections = scenario(
+    simulated="1+3",
+    settings={
+        "default.replication.factor": "2",
+        "offsets.topic.replication.factor": "3",
+        "unclean.leader.election.enable": "true",
+        "replica.selector.class": RACK_AWARE,
+    },
+)
 both_consumers = pytest.mark.parametrize("kind", [Consumer, ShareConsumer])
 
 
@@ -51,16 +61,9 @@ async def fill(world, partitions, count, value, **options):
             await producer.send_many(world.name, [value] * count, partition=partition)
 
 
-@pytest.mark.parametrize("read_count", [4, 5], ids=["at the position", "behind the position"])
-@scenario(
-    simulated="1+3",
-    settings={
-        "default.replication.factor": "2",
-        "offsets.topic.replication.factor": "3",
-        "unclean.leader.election.enable": "true",
-    },
-)
-async def test_a_committed_offset_is_checked_for_truncation(world: World, read_count) -> None:
+@pytest.mark.parametrize(("read_count", "rack"), [(4, None), (5, None), (4, "near")])
+@with_unclean_elections
+async def test_a_committed_offset_is_checked_for_truncation(world: World, read_count, rack):
     await world.create(records=2)
     consumer = await world.member(auto_commit_ms=None)
     await take(consumer, 2)
@@ -74,7 +77,36 @@ async def test_a_committed_offset_is_checked_for_truncation(world: World, read_c
     leader.crash(power=False)
     follower.start()
     await world.write(12, 13, 14)
-    assert await take(await world.member(), 3) == [12, 13, 14]
+    # The new leader must check the offset before it redirects the consumer to this replica.
+    leader.configure({"broker.rack": "near"})
+    leader.start()
+    await asyncio.sleep(15)
+    assert await take(await world.member(client_rack=rack), 3) == [12, 13, 14]
+
+
+@pytest.mark.parametrize("early_count", [0, 4], ids=["replaced later", "replaced at once"])
+@with_unclean_elections
+async def test_a_service_does_not_commit_truncated_records(world: World, early_count) -> None:
+    await world.create(records=2)
+    leader, follower = await replicas(world)
+    truncated, replacements = asyncio.Event(), [12, 13, 14, 15]
+
+    async def handle(record):
+        await (truncated.wait() if record.offset < 4 else asyncio.sleep(1000))
+
+    async with client(world, Service, handle, order="partition", drain_timeout_ms=0) as service:
+        await eventually(lambda: service.lag().get(world.first) == 2)
+        follower.crash(power=False)
+        await world.write(2, 3, 4)
+        await eventually(lambda: service.lag()[world.first] == 5)
+        leader.crash(power=False)
+        follower.start()
+        await world.write(*replacements[:early_count])
+        await asyncio.sleep(20)
+        truncated.set()
+        await asyncio.sleep(2)
+    await world.write(*replacements[early_count:])
+    assert await take(await world.member(), 4) == replacements
 
 
 @pytest.mark.parametrize("group", [None, "g"])
