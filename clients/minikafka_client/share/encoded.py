@@ -5,7 +5,9 @@ Releasing such records would use up their delivery attempts.
 
 import asyncio
 
-from minikafka_client.fetched import ConsumerRecord, FetchedBatch
+from minikafka.runtime.tasks import Scope
+from minikafka_client.cluster.lifetime import shared_result
+from minikafka_client.fetched import ConsumerRecord, FetchedBatch, decode_in_thread
 from minikafka_client.share.record import ShareRecord
 
 
@@ -15,16 +17,17 @@ class EncodedBatch:
     def __init__(self, batch: FetchedBatch) -> None:
         self.records: dict[int, ConsumerRecord] = {}
         self._batch = batch
-        self._decoding: asyncio.Future[None] | None = None
+        self._decoding: asyncio.Task[None] | None = None
 
-    async def decode(self) -> None:
-        """Fill `records`. The work continues if the caller is cancelled."""
-        if self._decoding is None:
-            self._decoding = asyncio.get_running_loop().run_in_executor(None, self._decode)
-        await asyncio.shield(self._decoding)
+    async def decode(self, scope: Scope) -> None:
+        """Fill `records`. The work continues in `scope` if the caller is cancelled."""
+        if self._decoding is None or self._decoding.cancelled():
+            self._decoding = scope.spawn(self._decode(), "decoder")
+        await shared_result(self._decoding)
 
-    def _decode(self) -> None:
-        self.records = {record.offset: record for record in self._batch}
+    async def _decode(self) -> None:
+        decoded = await decode_in_thread(self._batch)
+        self.records = {record.offset: record for record in decoded.records}
 
 
 class EncodedRecord(ShareRecord[bytes, bytes]):

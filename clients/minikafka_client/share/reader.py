@@ -206,7 +206,7 @@ class ShareReader:
         record, deserializer = held.record, self._worker.settings.deserializer
         try:
             if isinstance(record, EncodedRecord):
-                await record.batch.decode()
+                await record.batch.decode(self._worker.cluster.scope)
                 record = held.record = record.restored()
             if deserializer is None:
                 return record

@@ -9,6 +9,7 @@ from harness.consumer_scenario import World, scenario, take
 from harness.waiting import eventually
 from simulation.workers.scenario import QUEUE_SETTINGS
 
+from minikafka.server.replication.reading import PartitionReader
 from minikafka.server.settings.keys.replication import RACK_AWARE
 from minikafka_client import Consumer, Producer, Service, ShareConsumer, ShareService, fetched
 from minikafka_client.share import worker
@@ -63,7 +64,17 @@ async def fill(world, partitions, count, value, **options):
 
 @pytest.mark.parametrize(("read_count", "rack"), [(4, None), (5, None), (4, "near")])
 @with_unclean_elections
-async def test_a_committed_offset_is_checked_for_truncation(world: World, read_count, rack):
+async def test_a_committed_offset_is_checked_for_truncation(
+    world: World, read_count, rack, monkeypatch
+):
+    read = PartitionReader.read
+
+    def redirect_before_validating(self, fetch, params, *args, **options):  # As Apache Kafka does.
+        if params.rack:
+            fetch.last_fetched_epoch = -1
+        return read(self, fetch, params, *args, **options)
+
+    monkeypatch.setattr(PartitionReader, "read", redirect_before_validating)
     await world.create(records=2)
     consumer = await world.member(auto_commit_ms=None)
     await take(consumer, 2)
