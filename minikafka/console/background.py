@@ -6,7 +6,8 @@ from typing import Self
 
 from minikafka.console.options import ConsoleOptions
 from minikafka.console.server import Console
-from minikafka.testing.client_loop import ClientLoop, result_of
+from minikafka.runtime.threads import result_of
+from minikafka.testing.client_loop import ClientLoop
 from minikafka.testing.cluster import Cluster
 
 

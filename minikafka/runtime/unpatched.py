@@ -7,10 +7,8 @@ because those tools patch different calls on each.
 
 import os
 import select
-import selectors
 import sys
 import time
-from concurrent.futures import Future
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
@@ -55,41 +53,12 @@ if sys.platform != "win32":
         poll.register(fd, select.POLLOUT if is_writing else select.POLLIN)
         return bool(poll.poll(timeout_s * 1000))
 
-    def wait_until_done(future: Future[Any]) -> None:
-        """Block the calling thread or greenlet until another thread has completed `future`.
-
-        This function uses no lock, because gevent's locks do not work well across threads, and the
-        blockbuster library forbids waiting for a lock inside an event loop.
-        """
-        readable, writable = real_os.pipe()
-
-        def wake(_: object) -> None:
-            # Closing is not enough, because a forked child may hold the pipe open.
-            real_os.write(writable, b".")
-            real_os.close(writable)
-            real_os.close(readable)
-
-        # Duplicate the descriptor, because `wake` may close the original before or long after the
-        # wait.
-        own = real_os.dup(readable)
-        try:
-            future.add_done_callback(wake)
-            with selectors.DefaultSelector() as selector:
-                selector.register(own, selectors.EVENT_READ)
-                while not selector.select():
-                    continue
-        finally:
-            real_os.close(own)
-
 else:
     import ctypes
     import math
-    from ctypes.wintypes import HANDLE
 
     _KERNEL32: Final = ctypes.WinDLL("kernel32")
-    _KERNEL32.CreateEventW.restype = HANDLE
     _TICKS_FROM_1601_TO_1970: Final = 116_444_736 * 10**9
-    _INTERRUPT_CHECK_MS: Final = 50
 
     def _read_int64(function: Any) -> int:
         value = ctypes.c_int64()
@@ -113,20 +82,6 @@ else:
     def wait_for_socket(fd: int, timeout_s: float, *, is_writing: bool) -> bool:
         sets = ((), (fd,)) if is_writing else ((fd,), ())
         return any(without_gevent("select", "select")(*sets, (), timeout_s))
-
-    def wait_until_done(future: Future[Any]) -> None:
-        event = HANDLE(_KERNEL32.CreateEventW(None, True, False, None))
-        try:
-            future.add_done_callback(lambda _: _KERNEL32.SetEvent(event))
-            # Python handles Ctrl-C only between the calls, and greenlets run only between them.
-            is_cooperative = _is_cooperative()
-            while _KERNEL32.WaitForSingleObject(
-                event, 0 if is_cooperative else _INTERRUPT_CHECK_MS
-            ):
-                if is_cooperative:
-                    block(0.001)
-        finally:
-            future.add_done_callback(lambda _: _KERNEL32.CloseHandle(event))
 
     def _is_cooperative() -> bool:
         monkey = sys.modules.get("gevent.monkey")

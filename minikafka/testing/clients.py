@@ -12,8 +12,9 @@ from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, overload
 
+from minikafka.runtime.threads import result_of
 from minikafka.testing.awaitable import in_thread, running_library
-from minikafka.testing.client_loop import ClientLoop, result_of
+from minikafka.testing.client_loop import ClientLoop
 from minikafka.testing.errors import WaitTimeout
 from minikafka.testing.other_tools import real_import
 from minikafka.testing.timing import Duration, timeout_s
@@ -81,15 +82,15 @@ class ClientProxy:
 
     def __next__(self) -> Any:
         try:
-            return self._wait(partial(_read, partial(anext, self._target), self._reader))
+            return self._loop.call(partial(_read, partial(anext, self._target), self._reader))
         except StopAsyncIteration:
             raise StopIteration from None
 
     def __enter__(self) -> Any:
-        return self._wrap(self._wait(self._target.__aenter__))
+        return self._wrap(self._loop.call(self._target.__aenter__))
 
     def __exit__(self, *error: object) -> Any:
-        return self._wait(partial(self._target.__aexit__, *error))
+        return self._loop.call(partial(self._target.__aexit__, *error))
 
     __iter__ = __aiter__
 
@@ -112,17 +113,10 @@ class ClientProxy:
         # The caller is a client callback, and waiting for the loop would deadlock.
         if self._loop.is_current:
             return function()
-        result = self._wait(call)
+        result = self._loop.call(call)
         if not inspect.isawaitable(result):
             return self._wrap(result, reader)
-        return _Pending(self._loop.submit(finish)) if running_library() else self._wait(finish)
-
-    def _wait(self, begin: Callable[[], Awaitable[Any]]) -> Any:
-        future = self._loop.submit(begin)
-        try:
-            return result_of(future)
-        finally:
-            future.cancel()  # This matters if Ctrl-C or a test timeout interrupted the wait.
+        return _Pending(self._loop.submit(finish)) if running_library() else self._loop.call(finish)
 
     def _wrap(self, value: Any, reader: ClientProxy | None = None) -> Any:
         needs_loop = isinstance(value, AsyncIterator) or hasattr(value, "__aenter__")

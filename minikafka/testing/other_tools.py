@@ -10,37 +10,12 @@ alone are in `minikafka.runtime.unpatched`.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from typing import Any
 
-from minikafka.runtime.unpatched import without_gevent
 from minikafka.testing.errors import ClusterError
-
-
-def has_green_threads() -> bool:
-    """Return whether gevent has patched `threading`, so that all threads would share one event
-    loop.
-    """
-    monkey = sys.modules.get("gevent.monkey")
-    return monkey is not None and monkey.is_module_patched("threading")
-
-
-def start_thread_beside_gevent(work: Callable[[], None]) -> None:
-    """Call `work` in a real operating system thread, even under gevent. When `work` returns,
-    destroy that thread's gevent hub.
-    """
-
-    def run() -> None:
-        try:
-            work()
-        finally:
-            sys.modules["gevent"].get_hub().destroy(destroy_loop=True)
-
-    # The first hub imports gevent's event loop, which fails if two threads do it at the same time.
-    sys.modules["gevent"].get_hub()
-    without_gevent("_thread", "start_new_thread")(run, ())
 
 
 @contextmanager

@@ -13,7 +13,8 @@ from uuid import UUID
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from minikafka.testing.client_loop import ClientLoop, result_of
+from minikafka.runtime.threads import result_of
+from minikafka.testing.client_loop import ClientLoop
 from minikafka_client.schema_registry import SchemaReference, SchemaRegistry
 from minikafka_client.serializers import Deserializer, SerializationContext, Serializer
 

@@ -23,12 +23,14 @@ from minikafka_client.admin.topics import TopicAdmin
 from minikafka_client.admin.transactions import TransactionAdmin
 from minikafka_client.admin.users import UserAdmin
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.lifetime import AsyncContext
 from minikafka_client.config import CallOptions, ClientConfig
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
 
 
 class Admin(
+    AsyncContext,
     TopicAdmin,
     PartitionAdmin,
     ReplicaAdmin,

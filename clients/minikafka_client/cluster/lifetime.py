@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Coroutine
 from contextvars import copy_context
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from minikafka.runtime.system import after_fork
 from minikafka.runtime.tasks import Scope
@@ -98,11 +98,41 @@ def check_loop(loop: asyncio.AbstractEventLoop) -> None:
     running = asyncio._get_running_loop()
     if running is not loop and (running is not None or loop.is_running() or loop.is_closed()):
         raise ClientError(
-            "the client belongs to the event loop that started it: from another thread, use "
-            "asyncio.run_coroutine_threadsafe; for another loop or after a fork, create a new "
+            "the client belongs to the event loop that started it: from threads, use the clients "
+            "in minikafka_client.blocking, or make the call inside an async function that you pass "
+            "to asyncio.run_coroutine_threadsafe; for another loop or after a fork, create a new "
             "client"
         )
     CHECKED.loop_id = id(running)
+
+
+class AsyncContext:
+    """Explains the mistake of using `with`. Type checkers still report it, too."""
+
+    if not TYPE_CHECKING:
+
+        def __enter__(self):
+            raise _needs_async("with")
+
+        def __exit__(self, *_):
+            raise _needs_async("with")
+
+
+class AsyncIteration:
+    """Explains the mistake of using `for`."""
+
+    if not TYPE_CHECKING:
+        # `for` falls back to this method. With `__iter__`, frameworks that accept both kinds of
+        # iterable could take the object for a synchronous one.
+        def __getitem__(self, _):
+            raise _needs_async("for")
+
+
+def _needs_async(statement: str) -> TypeError:
+    return TypeError(
+        f"this client is for asyncio and needs `async {statement}`: in synchronous code, import "
+        "the client from minikafka_client.blocking"
+    )
 
 
 async def shared_result(task: asyncio.Task[T]) -> T:

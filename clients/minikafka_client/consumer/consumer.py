@@ -16,6 +16,7 @@ from uuid import UUID
 from minikafka_client.assignors import Assignor
 from minikafka_client.checks import is_enabled
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.lifetime import AsyncContext, AsyncIteration
 from minikafka_client.config import CallOptions, ClientConfig, at_least
 from minikafka_client.consumer.hooks import RebalanceHook
 from minikafka_client.consumer.partition_state import PartitionState
@@ -45,7 +46,7 @@ from minikafka_client.options.renamed import accepts_old_keyword
 from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
 
 
-class Consumer(Generic[K, V]):
+class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
     """A client that reads records, alone or in a consumer group. Use it with `async with`.
 
     The consumer reads `topics` and the topics that match `pattern`, or else the partitions that are

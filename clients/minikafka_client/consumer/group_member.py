@@ -51,6 +51,7 @@ class GroupMember:
         self._subscriptions = subscriptions
         self._settings = settings
         self._scope = scope
+        self._is_leaving = False
         self._topics: list[str] = []
         coordinator.instance_id = settings.instance_id
         self._begin(ClassicMembership if settings.protocol == "classic" else ModernMembership)
@@ -103,12 +104,34 @@ class GroupMember:
 
         Return the exception that the application's `on_revoked` hook raised, or None.
         """
+        self._is_leaving = True
         await self._end_reconciliation(deadline - self._cluster.deadline(0))
         error = await self.handover.give_up(list(self._subscriptions.assigned), deadline)
         await _cancel(self._heartbeats)
         await self.handover.lost(deadline)
         await self._send_leave(deadline)
         return error
+
+    def leave_until(self, returned: asyncio.Event) -> None:
+        """Leave the group while the application hangs, and join again when `returned` is set."""
+        heartbeats, cluster = self._heartbeats, self._cluster
+
+        async def stay_away() -> None:
+            timeout_s = cluster.config.close_timeout_ms / 1000
+            await asyncio.wait([heartbeats, self._reconciliation])
+            await self.handover.abandon(cluster.deadline(timeout_s))
+            await self._send_leave(cluster.deadline(timeout_s))
+            await returned.wait()
+            await self.handover.lost()
+            if not self._is_leaving:
+                self._begin(type(self._membership))
+                await self._heartbeat()
+
+        if not self._is_leaving:
+            heartbeats.cancel()
+            self._reconciliation.cancel()
+            name = f"heartbeat of {self._coordinator.group_id}"
+            self._heartbeats = self._scope.spawn(stay_away(), name)
 
     async def _end_reconciliation(self, timeout_s: float) -> None:
         """Stop the rebalance task, after giving a running hook or JoinGroup request time to finish.

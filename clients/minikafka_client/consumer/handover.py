@@ -132,6 +132,12 @@ class PartitionHandover:
         self._remove(self._states(partitions))
         return error
 
+    async def abandon(self, deadline: float) -> None:
+        """Auto-commit and unassign all partitions, without waiting for the application."""
+        self._subscriptions.set_held(self._subscriptions.assigned.values(), True)
+        await self._committer.auto_commit(deadline)
+        self.fenced()
+
     def fenced(self) -> None:
         """Unassign all partitions without committing, because other members may already own
         them.

@@ -28,6 +28,17 @@ class HookTimeout(Timeout):
     retriable = False
 
 
+class QueuedHook:
+    """A hook that waits for a busy thread. Its time limit begins when it sets `started`."""
+
+    def __init__(self, hook: RebalanceHook) -> None:
+        self._hook = hook
+        self.started = asyncio.Event()
+
+    def __call__(self, partitions: list[TopicPartition]) -> Awaitable[object] | None:
+        return self._hook(partitions)
+
+
 class HookRunner:
     """Runs the application's rebalance hooks one at a time, each in a separate task."""
 
@@ -60,6 +71,9 @@ class HookRunner:
         self._running = object()
         task = self._scope.spawn(self._call(hook, list(partitions)), name)
         try:
+            if isinstance(hook, QueuedHook):
+                hook.started.clear()
+                await hook.started.wait()
             in_time, _ = await asyncio.wait([task], timeout=timeout_s)
         finally:
             if task.cancel():

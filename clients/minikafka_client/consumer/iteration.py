@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final, TypeVar
 
 from minikafka.runtime.tasks import call_in_loop
+from minikafka_client.cluster.lifetime import AsyncIteration
 
 logger = logging.getLogger(__name__)
 
@@ -60,7 +61,7 @@ class JoinWatch:
             )
 
 
-class ReadIterator(AsyncIterator[T]):
+class ReadIterator(AsyncIteration, AsyncIterator[T]):
     """An iterator that ends when it has waited for `timeout_ms` without receiving anything.
 
     It remains usable after a read was cancelled or has raised an error.

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from contextvars import copy_context
 from typing import Final, TypeAlias
 
@@ -94,6 +95,7 @@ class IncompleteBatches:
         """
         self._cluster = cluster
         self._buffer_bytes = buffer_bytes
+        self._is_space_reserved = False
         self._reporter = reporter
         self._loop = asyncio.get_running_loop()
         self._results: dict[ProduceResult, None] = {}
@@ -187,9 +189,18 @@ class IncompleteBatches:
         """Whether at least half of the producer's record buffer is free."""
         return self.size_bytes <= self._buffer_bytes // 2
 
+    @contextmanager
+    def space_reserved(self) -> Iterator[None]:
+        """Suspend BufferFull for records whose senders have already waited for space."""
+        self._is_space_reserved = True
+        try:
+            yield
+        finally:
+            self._is_space_reserved = False
+
     def check_not_full(self) -> None:
         """Raise BufferFull if the producer's unacknowledged records use all of `buffer_bytes`."""
-        if self.size_bytes >= self._buffer_bytes:
+        if self.size_bytes >= self._buffer_bytes and not self._is_space_reserved:
             raise BufferFull(
                 f"{self.size_bytes} bytes are waiting to be acknowledged (buffer_bytes is "
                 f"{self._buffer_bytes}): await producer.ready() before sending more"

@@ -114,7 +114,16 @@ class Pipeline:
         except BaseException:
             await cluster.close()
             raise
-        cluster.watch(self.accumulator.topics_in_use, self._on_change, self._on_replaced)
+        self._open()
+
+    def start_unconnected(self) -> None:
+        """Accept records at once. The first one makes the producer connect and obtain an id."""
+        assert isinstance(self._admission, Idempotence), "a transaction needs its id in advance"
+        self._admission.note_replaced(())
+        self._open()
+
+    def _open(self) -> None:
+        self.cluster.watch(self.accumulator.topics_in_use, self._on_change, self._on_replaced)
         self.is_open = True
 
     async def close(self, deadline: float) -> None:

@@ -15,6 +15,7 @@ from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Generic, Literal, Self, Unpack
 
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.lifetime import AsyncContext
 from minikafka_client.config import ClientConfig, ConnectionOptions
 from minikafka_client.errors import Closed
 from minikafka_client.fetched import TopicPartition
@@ -35,7 +36,7 @@ if TYPE_CHECKING:  # A program that only produces should not load the consumer.
     from minikafka_client.consumer import Consumer
 
 
-class Producer(Generic[K, V]):
+class Producer(AsyncContext, Generic[K, V]):
     """A client that writes records to any number of topics. Use it with `async with`.
 
     Several tasks may share one producer. By default it is idempotent and waits for all in-sync
@@ -152,9 +153,12 @@ class Producer(Generic[K, V]):
         async with self._starting:
             if self._pipeline is not None and self._pipeline.is_open:
                 return
-            cluster = Cluster(self._config, self._metrics)
-            self._pipeline = Pipeline(cluster, self._producer_config, self._serializer)
-            await self._pipeline.start()
+            await self._new_pipeline().start()
+
+    def _new_pipeline(self) -> Pipeline:
+        cluster = Cluster(self._config, self._metrics)
+        self._pipeline = Pipeline(cluster, self._producer_config, self._serializer)
+        return self._pipeline
 
     async def close(self, timeout_ms: float | None = None) -> None:
         """Deliver the pending records and disconnect. An open transaction is aborted.

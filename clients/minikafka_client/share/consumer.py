@@ -13,6 +13,7 @@ from typing import Any, Generic, Literal, Self, Unpack
 from minikafka_client.admin.share_groups import ShareOffset
 from minikafka_client.checks import is_enabled
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.lifetime import AsyncContext, AsyncIteration
 from minikafka_client.config import CallOptions, ClientConfig, at_least
 from minikafka_client.consumer.settings import idle_timeout_ms, one_of, topic_names
 from minikafka_client.errors import Closed, ConfigError
@@ -27,7 +28,7 @@ from minikafka_client.share.runtime import ShareRuntime
 from minikafka_client.share.settings import ACKNOWLEDGEMENT_MODES, ACQUIRE_MODES, ShareSettings
 
 
-class ShareConsumer(Generic[K, V]):
+class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
     """A member of a share group, which reads topics as queues. Use it with `async with`.
 
     The broker locks each record for one member at a time. That member accepts, releases or rejects

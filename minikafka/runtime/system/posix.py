@@ -254,6 +254,11 @@ def parent_exit_check() -> Callable[[], bool]:
     return lambda: os.getppid() != parent
 
 
+def around_fork(before: Callable[[], object], after: Callable[[], object]) -> None:
+    """Call `before` and `after` in this process whenever it forks."""
+    os.register_at_fork(before=before, after_in_parent=after)
+
+
 def after_fork(callback: Callable[[], object]) -> None:
     """Call `callback` in every child process that this process forks."""
     os.register_at_fork(after_in_child=callback)

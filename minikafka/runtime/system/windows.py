@@ -282,6 +282,10 @@ def _runs_any(process: int, programs: Sequence[str]) -> bool:
     return False
 
 
+def around_fork(before: Callable[[], object], after: Callable[[], object]) -> None:
+    """Do nothing, because Windows cannot fork."""
+
+
 def after_fork(callback: Callable[[], object]) -> None:
     """Do nothing, because Windows cannot fork."""
 

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from contextlib import AsyncExitStack, closing, contextmanager
 from itertools import count
 
+from minikafka.runtime.threads import result_of
 from minikafka.testing import Cluster
-from minikafka.testing.client_loop import ClientLoop, result_of
+from minikafka.testing.client_loop import ClientLoop
 from minikafka_client import Admin, Consumer, NewTopic, Producer
 
 ITEMS = ("espresso", "flat white", "croissant", "green tea", "cardamom bun")

@@ -1,0 +1,16 @@
+"""The SDK's clients for synchronous programs. See docs/client/blocking.md.
+
+    with Producer("localhost:9092") as producer:
+        producer.send("greetings", b"hello")
+
+Each client drives the asyncio client of the same name in a background thread. Records, errors and
+other types are imported from `minikafka_client`.
+"""
+
+from minikafka_client.blocking.admin import Admin
+from minikafka_client.blocking.consumer import Consumer
+from minikafka_client.blocking.producer import Producer
+from minikafka_client.blocking.service import run
+from minikafka_client.blocking.share_consumer import ShareConsumer
+
+__all__ = ["Admin", "Consumer", "Producer", "ShareConsumer", "run"]

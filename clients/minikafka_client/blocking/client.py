@@ -1,0 +1,171 @@
+"""What all blocking clients share: starting on first use, forwarding calls, and closing."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import weakref
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial, wraps
+from typing import Any, ClassVar, Concatenate, Generic, ParamSpec, Self, TypeVar, overload
+
+from minikafka_client.blocking.process import Process
+from minikafka_client.errors import ClientError, Closed
+
+P = ParamSpec("P")
+T = TypeVar("T")
+C = TypeVar("C", bound=Any)
+D = TypeVar("D", bound="Driver[Any]")
+
+
+class Driver(Generic[C]):
+    """Operates one asyncio client for the threads of one process.
+
+    The async methods run in the loop thread. A driver does not refer to its blocking client, so a
+    client that the application drops can be detected and closed.
+    """
+
+    closes_first: ClassVar[bool] = False
+
+    def __init__(self, client: C) -> None:
+        self.client = client
+        self.process = Process.current
+        self.is_used = self.is_started = self.is_closed = False
+        self._starting = asyncio.Lock()
+
+    def register(self) -> None:
+        """Make sure that the client is closed when the process exits."""
+        if not self.is_closed:
+            self.process.thread.clients[self] = None
+            self.is_used = True
+
+    def call(self, function: Callable[[], Any]) -> Any:
+        """Call `function` in the loop thread, await its result if necessary, and return that."""
+        self.register()
+        return self.wait(partial(self.perform, function))
+
+    def wait(self, begin: Callable[[], Awaitable[T]]) -> T:
+        self.process.thread.check_may_block()
+        return self.process.thread.call(begin)
+
+    async def perform(self, function: Callable[[], Any]) -> Any:
+        if not self.is_started:
+            if self.is_closed:
+                raise Closed("the client is closed")
+            await self.start_implicitly()
+        self.synchronize()
+        result = function()
+        return await result if inspect.isawaitable(result) else result
+
+    def synchronize(self) -> None:
+        """Tell the asyncio client what the application has done since its last call."""
+
+    async def start(self) -> None:
+        async with self._starting:
+            await self.client.start()
+            self.is_started = True
+
+    async def start_implicitly(self) -> None:
+        await self.start()
+
+    def close(self, *timeout_ms: float | None) -> None:
+        if self.is_used and not self.process.is_inherited:
+            self.wait(partial(self.shut_down, *timeout_ms))
+        self.is_closed = True
+
+    async def shut_down(self, *timeout_ms: float | None) -> None:
+        self.is_closed = True
+        try:
+            self.synchronize()
+            await self.client.close(*timeout_ms)
+        finally:
+            self.process.thread.clients.pop(self, None)
+
+    def begin_exit(self) -> Callable[[], object]:
+        return self.process.thread.submit(self.shut_down).result
+
+    def abandon(self) -> None:
+        """Close the client in the background, because the application has dropped it."""
+        if self.is_used and not (self.is_closed or self.process.is_inherited):
+            self.process.thread.submit(self.shut_down)
+
+
+class BlockingClient(Generic[D]):
+    """The base class of the blocking clients.
+
+    `create` returns a driver. It is called again in a forked child, unless `unforkable` names the
+    kind of client that cannot be used there.
+    """
+
+    def __init__(self, create: Callable[[], D], unforkable: str | None = None) -> None:
+        self._create = create
+        self._unforkable = unforkable
+        self._drivers: dict[Process, D] = {}
+        self._latest = self._add_driver(is_closed=False)
+
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._latest.close()
+
+    def start(self) -> None:
+        """Connect now, instead of on first use. Do nothing if the client is already running.
+
+        Raises:
+            Timeout: No broker responded within `connect_timeout_ms`.
+            ClientError: The other errors of the asyncio client's `start`.
+        """
+        driver = self._driver
+        if driver.is_closed:
+            driver.close()  # Another thread or a hook may still be closing it.
+            self._drivers.pop(Process.current, None)
+            driver = self._latest = self._add_driver(is_closed=False)
+        driver.register()
+        driver.wait(driver.start)
+
+    def metrics(self) -> dict[str, float]:
+        """Return the client's metrics by name, with latencies in milliseconds."""
+        return dict(self._driver.client.metrics())
+
+    @property
+    def _driver(self) -> D:
+        if self._latest.process.is_inherited:
+            if self._unforkable is not None:
+                raise ClientError(
+                    f"this {self._unforkable} was created before a fork and belongs to the parent "
+                    "process: create a new one in the child"
+                )
+            self._latest = self._add_driver(is_closed=self._latest.is_closed)
+        return self._latest
+
+    def _add_driver(self, *, is_closed: bool) -> D:
+        driver = self._create()
+        driver.is_closed = is_closed
+        weakref.finalize(self, driver.abandon).atexit = False
+        # If several threads get here at once, they all use the first driver.
+        return self._drivers.setdefault(Process.current, driver)
+
+
+@overload
+def forward(
+    method: Callable[Concatenate[Any, P], Awaitable[T]],
+) -> Callable[Concatenate[Any, P], T]: ...
+@overload
+def forward(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], T]: ...
+def forward(method: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a blocking method that runs an asyncio client's method in the loop thread."""
+
+    @wraps(method)
+    def call(self: BlockingClient[Any], /, *arguments: Any, **options: Any) -> Any:
+        driver = self._driver
+        return driver.call(partial(method, driver.client, *arguments, **options))
+
+    return call
+
+
+def options_for(client: type[Any], given: Mapping[str, Any]) -> dict[str, Any]:
+    """Select an asyncio client's options from the `locals()` of its blocking constructor."""
+    names = inspect.unwrap(client.__init__).__kwdefaults__
+    return {name: given[name] for name in names} | dict(given["options"])

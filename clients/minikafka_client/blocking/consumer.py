@@ -1,0 +1,218 @@
+"""The consumer for synchronous programs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import (
+    Callable,
+    Iterable,
+    Iterator,
+    Sequence,
+)
+from functools import partial
+from typing import Any, Generic, Literal, Unpack
+
+from minikafka_client.assignors import Assignor
+from minikafka_client.blocking.client import BlockingClient, forward, options_for
+from minikafka_client.blocking.consumer_driver import ConsumerDriver
+from minikafka_client.blocking.offers import Offer, Offers
+from minikafka_client.config import CallOptions, at_least
+from minikafka_client.consumer import Consumer as AsyncConsumer
+from minikafka_client.consumer.hooks import RebalanceHook
+from minikafka_client.consumer.reader import _deserialize
+from minikafka_client.consumer.settings import (
+    MAX_BUFFERED_BYTES,
+)
+from minikafka_client.consumer.stalls import Stall
+from minikafka_client.errors import DeserializationError
+from minikafka_client.fetched import ConsumerRecord, FetchedBatch, TopicPartition
+from minikafka_client.group.settings import GroupProtocol
+from minikafka_client.options import accepts_aliases
+from minikafka_client.serialization.records import DeserializerLike, K, V
+
+
+class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
+    """A blocking `minikafka_client.Consumer`, with the same options. It connects on first use.
+
+    A record counts as processed when the application asks for the next one or commits it. Only one
+    thread may read at a time. Hooks run in that thread, while it reads or closes the consumer.
+
+    Args:
+        max_poll_interval_ms: How long the application may take between two reads. After that, the
+            consumer leaves its group, and the next read calls `on_lost` and joins again.
+        rebalance_timeout_ms: Defaults to `max_poll_interval_ms`, because a hook has to wait until
+            the application reads again.
+
+    Raises:
+        ConfigError: An option is unknown or invalid.
+    """
+
+    @accepts_aliases("consumer")
+    def __init__(
+        self,
+        bootstrap: str | Iterable[str],
+        *topics: str | Iterable[str],
+        pattern: str | re.Pattern[str] | None = None,
+        start: Literal["earliest", "latest", "none"] = "latest",
+        on_out_of_range: Literal["earliest", "latest", "error"] | None = None,
+        isolation_level: Literal["read_uncommitted", "read_committed"] = "read_uncommitted",
+        key_deserializer: DeserializerLike[K] | None = None,
+        value_deserializer: DeserializerLike[V] | None = None,
+        on_deserialization_error: Callable[[DeserializationError], object] | None = None,
+        consumer_timeout_ms: float | None = None,
+        fetch_max_wait_ms: int = 500,
+        fetch_min_bytes: int = 1,
+        fetch_max_bytes: int = 50 << 20,
+        partition_max_bytes: int = 1 << 20,
+        max_buffered_bytes: int = MAX_BUFFERED_BYTES,
+        check_crcs: bool = True,
+        client_rack: str | None = None,
+        group: str | None = None,
+        group_protocol: GroupProtocol = "classic",
+        group_instance_id: str | None = None,
+        assignors: Sequence[str | Assignor] | None = None,
+        server_assignor: str | None = None,
+        session_timeout_ms: int | None = None,
+        heartbeat_interval_ms: int | None = None,
+        rebalance_timeout_ms: int | None = None,
+        drain_timeout_ms: float | None = None,
+        auto_commit_ms: float | None = 5_000,
+        on_assigned: RebalanceHook | None = None,
+        on_revoked: RebalanceHook | None = None,
+        on_lost: RebalanceHook | None = None,
+        max_poll_interval_ms: float = 300_000,
+        **options: Unpack[CallOptions],
+    ) -> None:
+        at_least("max_poll_interval_ms", max_poll_interval_ms, 1)
+        if rebalance_timeout_ms is None:
+            rebalance_timeout_ms = int(min(max_poll_interval_ms, (1 << 31) - 1))
+        chosen = options_for(AsyncConsumer, locals())
+        create = partial(ConsumerDriver, (bootstrap, *topics), chosen, max_poll_interval_ms)
+        super().__init__(create, "consumer")
+
+    def stop(self) -> None:
+        """End the `for` loop after its current record. Threads and signal handlers may call it."""
+        self._latest.stop()
+
+    def close(self, timeout_ms: float | None = None) -> None:
+        """Stop iterating, call `on_revoked`, auto-commit, leave the group and disconnect.
+
+        Args:
+            timeout_ms: The time limit for closing. Defaults to `close_timeout_ms`.
+        """
+        self._latest.close(timeout_ms)
+
+    def __iter__(self) -> Iterator[ConsumerRecord[K, V]]:
+        return self.records()
+
+    def records(self, timeout_ms: float | None = None) -> Iterator[ConsumerRecord[K, V]]:
+        """Iterate over the records until `stop` or `close` is called.
+
+        Args:
+            timeout_ms: End the iteration when no record has arrived for this long. Defaults to
+                `consumer_timeout_ms`.
+
+        Raises:
+            ClientError: The errors of the asyncio consumer's `records`.
+        """
+        driver = self._driver
+        if timeout_ms is None:
+            timeout_ms = driver.client._settings.consumer_timeout_ms
+        return _Records(self, driver.call(lambda: Offers(driver.client._open, timeout_ms)))
+
+    def batches(self, timeout_ms: float | None = None) -> Iterator[FetchedBatch[K, V]]:
+        """Iterate like `records`, but over batches, each of which is processed as a whole."""
+        batches = self._driver.call(partial(self._driver.client.batches, timeout_ms))
+        return iter(lambda: self._driver.read_batch(lambda: anext(batches, None)), None)
+
+    def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None:
+        """Wait for the next batch. Return None after `timeout_ms` or after `stop`."""
+        return self._driver.read_batch(partial(self._driver.client.next_batch, timeout_ms))
+
+    def unsubscribe(self, timeout_ms: float | None = None) -> None:
+        """Give up all topics and partitions, like the asyncio consumer's method."""
+        self._driver.call_with_hooks(partial(self._driver.client.unsubscribe, timeout_ms))
+
+    subscribe = forward(AsyncConsumer.subscribe)
+    assign = forward(AsyncConsumer.assign)
+    position = forward(AsyncConsumer.position)
+    seek = forward(AsyncConsumer.seek)
+    topic_id = forward(AsyncConsumer.topic_id)
+    seek_to_start = forward(AsyncConsumer.seek_to_start)
+    seek_to_end = forward(AsyncConsumer.seek_to_end)
+    seek_to_committed = forward(AsyncConsumer.seek_to_committed)
+    pause = forward(AsyncConsumer.pause)
+    resume = forward(AsyncConsumer.resume)
+    commit = forward(AsyncConsumer.commit)
+    committed = forward(AsyncConsumer.committed)
+    group_metadata = forward(AsyncConsumer.group_metadata)
+    consumed_offsets = forward(AsyncConsumer.consumed_offsets)
+    offsets_for_times = forward(AsyncConsumer.offsets_for_times)
+    beginning_offsets = forward(AsyncConsumer.beginning_offsets)
+    end_offsets = forward(AsyncConsumer.end_offsets)
+    partitions = forward(AsyncConsumer.partitions)
+    lag = forward(AsyncConsumer.lag)
+
+    def stalls(self) -> dict[TopicPartition, Stall]:
+        """Return the partitions from which the consumer is currently unable to return records."""
+        return self._driver.client.stalls()
+
+    def missing_topics(self) -> list[str]:
+        """Return the subscribed topics that do not exist."""
+        return self._driver.client.missing_topics()
+
+    @property
+    def assignment(self) -> list[TopicPartition]:
+        """The partitions that are currently assigned to this consumer."""
+        return self._driver.client.assignment
+
+    @property
+    def subscription(self) -> list[str]:
+        """The topics to which this consumer subscribes."""
+        return self._driver.client.subscription
+
+    @property
+    def failure(self) -> BaseException | None:
+        """The error that has permanently stopped the consumer, or None."""
+        return self._driver.client.failure
+
+
+class _Records(Iterator[ConsumerRecord[Any, Any]]):
+    """Takes records from offers. Unlike a generator, it remains usable after an error."""
+
+    def __init__(self, consumer: Consumer[Any, Any], offers: Offers) -> None:
+        self._consumer = consumer
+        self._driver = consumer._driver
+        self._offers = offers
+        self._offer: Offer | None = None
+        self._deserializer = self._driver.runtime.reader.deserializer
+
+    def __next__(self) -> ConsumerRecord[Any, Any]:
+        driver = self._driver
+        while True:
+            offer = self._offer
+            if (
+                offer is None
+                or offer.lease.interrupted
+                or driver.is_stopped
+                or driver.process.is_inherited
+            ):
+                self._offer = None
+                self._offer = self._consumer._driver.read(partial(driver.next_offer, self._offers))
+                if self._offer is None:
+                    raise StopIteration
+                continue
+            try:
+                record = offer.records.popleft()
+            except IndexError:
+                self._offer = None
+                continue
+            if self._deserializer is None:
+                return record
+            try:
+                return _deserialize(self._deserializer, record)
+            except DeserializationError as error:
+                driver.read(partial(driver.runtime.reader.skip_unreadable, offer.lease, error))
+            except BaseException:
+                self._offer, driver.unreceived = None, offer.lease
+                raise

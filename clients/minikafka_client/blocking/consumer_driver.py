@@ -1,0 +1,246 @@
+"""Connects the consuming thread to an asyncio consumer: reads, hooks and the poll interval."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import threading
+from collections.abc import Awaitable, Callable
+from concurrent.futures import Future
+from contextvars import Context, copy_context
+from functools import cached_property, partial
+from typing import Any, Final, TypeVar
+
+from minikafka.runtime.loop_thread import CallerTask, finish_call
+from minikafka.runtime.unpatched import monotonic_s
+from minikafka_client.blocking.client import Driver
+from minikafka_client.blocking.offers import Offer, Offers
+from minikafka_client.blocking.relay import Job, Relay
+from minikafka_client.callbacks import check_hook
+from minikafka_client.consumer import Consumer
+from minikafka_client.consumer.hooks import QueuedHook
+from minikafka_client.consumer.leases import Lease
+from minikafka_client.consumer.runtime import ConsumerRuntime
+from minikafka_client.errors import ClientError
+from minikafka_client.fetched import FetchedBatch
+
+T = TypeVar("T")
+
+logger = logging.getLogger(__name__)
+
+_HOOKS: Final = ("on_assigned", "on_revoked", "on_lost", "on_deserialization_error")
+_OFFER_S: Final = 0.05
+"""How long an offer stays open, and thus how far auto commit can lag behind the application."""
+
+
+class ConsumerDriver(Driver[Consumer[Any, Any]]):
+    """Represents the *consuming thread*, which is the one that read last, as one asyncio task."""
+
+    closes_first = True
+    runtime: ConsumerRuntime
+
+    def __init__(
+        self, arguments: tuple[Any, ...], options: dict[str, Any], max_poll_interval_ms: float
+    ) -> None:
+        hooks = {name: self._relayed(name, options[name]) for name in _HOOKS}
+        super().__init__(Consumer(*arguments, **options | hooks))
+        self.is_stopped = self._is_abandoned = False
+        self.unreceived: Lease | None = None
+        """The records of a read that has not returned them. After Ctrl-C they are read again."""
+        self._relay = Relay()
+        self._offer: tuple[Offer, asyncio.TimerHandle] | None = None
+        self._consuming_thread: int | None = None
+        self._reads: list[None] = []
+        self._hook_contexts: dict[int, Context] = {}
+        self._poll_interval_s = max_poll_interval_ms / 1000
+        self._busy_since: float | None = None
+        self._has_returned = asyncio.Event()
+
+    # --- in the application's threads
+
+    def read(self, function: Callable[[], Awaitable[T]]) -> T:
+        """Make a call that finishes the previous records, and run hooks while it waits."""
+
+        def begin() -> Awaitable[T]:
+            self._has_returned.set()
+            return function()
+
+        self.process.thread.check_may_block()
+        self.register()
+        try:
+            self._reads.append(None)
+            if len(self._reads) > 1:
+                raise ClientError(
+                    "the consumer is already being read: give each thread its own consumer, and do "
+                    "not read in a hook"
+                )
+            self._consuming_thread, self._busy_since = threading.get_ident(), None
+            try:
+                result: T = self._serve(self._submit(partial(self.perform, begin), is_read=True))
+                return result
+            finally:
+                self._busy_since = monotonic_s()
+        finally:
+            self._reads.pop()
+
+    def read_batch(
+        self, function: Callable[[], Awaitable[FetchedBatch[Any, Any] | None]]
+    ) -> FetchedBatch[Any, Any] | None:
+        async def take() -> FetchedBatch[Any, Any] | None:
+            if (batch := await function()) is not None:
+                self.unreceived = self.runtime.reader.leases.of(asyncio.current_task())
+            return batch
+
+        # A hook that ran during the read may have put the batch back or given up its partition.
+        while (batch := self.read(take)) is not None:
+            lease, self.unreceived = self.unreceived, None
+            if lease is not None and lease.version == lease.state.version:
+                break
+        return batch
+
+    def call_with_hooks(self, function: Callable[[], Any]) -> None:
+        """Make a call that may have to wait for a hook."""
+        self.register()
+        call = self._submit(partial(self.perform, function))
+        if self._reads:  # The thread that is reading runs the hooks.
+            finish_call(call)
+        else:
+            self._serve(call)
+
+    def wait(self, begin: Callable[[], Awaitable[T]]) -> T:
+        return finish_call(self._submit(begin))
+
+    def stop(self) -> None:
+        self.is_stopped = True
+        if not self.process.is_inherited:
+            self.client.stop()
+
+    def close(self, *timeout_ms: float | None) -> None:
+        if self.is_used and not self.process.is_inherited:
+            self._serve(self._submit(partial(self.shut_down, *timeout_ms)))
+        self.is_closed = True
+
+    def begin_exit(self) -> Callable[[], object]:
+        return self.close
+
+    def abandon(self) -> None:
+        self._is_abandoned = True
+        super().abandon()
+
+    @cached_property
+    def _task(self) -> CallerTask:
+        return CallerTask(self.process.thread)
+
+    def _submit(self, begin: Callable[[], Awaitable[T]], *, is_read: bool = False) -> Future[T]:
+        def begin_as_consumer() -> Awaitable[T]:
+            self.synchronize_fully()
+            if self.is_closed:
+                self._task.end()
+            return begin()
+
+        thread, caller = self.process.thread, threading.get_ident()
+        thread.check_may_block()
+        is_consumer = caller == self._consuming_thread
+        hook_context = self._hook_contexts.get(caller)
+        if is_read or (is_consumer and not self._reads and hook_context is None):
+            return self._task.submit(begin_as_consumer)
+        # The asyncio consumer recognizes the calls of a hook by their context variables.
+        context = copy_context() if hook_context is None else hook_context.copy()
+        return context.run(thread.submit, begin_as_consumer if is_consumer else begin)
+
+    def _serve(self, call: Future[T]) -> T:
+        try:
+            return self._relay.serve(call, self.process.thread.new_waiter(), self._run_hook)
+        finally:
+            call.cancel()
+
+    def _run_hook(self, job: Job) -> None:
+        caller, busy_since = threading.get_ident(), self._busy_since
+        self._hook_contexts[caller], self._busy_since = job.context, monotonic_s()
+        try:
+            job.run()
+        finally:
+            self._hook_contexts.pop(caller, None)
+            self._busy_since = busy_since
+            if busy_since is None:
+                self.process.thread.loop.call_soon_threadsafe(self._has_returned.set)
+
+    # --- in the loop thread
+
+    def _relayed(self, name: str, hook: Any) -> Any:
+        """Return a hook for the asyncio consumer that has the consuming thread call `hook`."""
+        if not callable(hook):
+            return hook
+        check_hook(hook)
+
+        def call(argument: object) -> object:
+            self.process.thread.loop.call_soon_threadsafe(queued.started.set)
+            return hook(argument)
+
+        async def relay(argument: object) -> None:
+            if self._is_abandoned:
+                queued.started.set()
+                return
+            calling = self._relay.call(partial(call, argument))
+            # The application must learn that partitions are gone, however late it returns.
+            await (asyncio.shield(calling) if name in ("on_revoked", "on_lost") else calling)
+
+        queued = QueuedHook(relay)
+        return queued
+
+    async def start(self) -> None:
+        await super().start()
+        if not hasattr(self, "runtime"):
+            self.runtime = self.client._open
+            self._busy_since = None if self._reads else monotonic_s()
+            self.runtime.cluster.scope.spawn(self._watch_poll_interval(), "poll interval")
+        if self.is_stopped:
+            self.client.stop()
+
+    async def shut_down(self, *timeout_ms: float | None) -> None:
+        if self.is_started and self.runtime.in_hook:
+            # This call only begins to close, so the exit handler may have to finish that.
+            self.is_closed = True
+            self.synchronize()
+            await self.client.close(*timeout_ms)
+            return
+        try:
+            await super().shut_down(*timeout_ms)
+        finally:
+            self._task.end()
+
+    async def next_offer(self, offers: Offers) -> Offer | None:
+        if (offer := await anext(offers, None)) is not None:
+            self._offer = offer, asyncio.get_running_loop().call_later(_OFFER_S, self.synchronize)
+        return offer
+
+    def synchronize(self) -> None:
+        if self._offer is not None:
+            (offer, timer), self._offer = self._offer, None
+            timer.cancel()
+            offer.settle()
+
+    def synchronize_fully(self) -> None:
+        """Also put back the records that a read has taken but not returned."""
+        self.synchronize()
+        lease, self.unreceived = self.unreceived, None
+        if lease is not None:
+            self.runtime.reader.leases.give_back(lease)
+
+    async def _watch_poll_interval(self) -> None:
+        while not self.is_closed:
+            since, member = self._busy_since, self.runtime.subscriber.member
+            busy_s = 0 if since is None or member is None else monotonic_s() - since
+            if member is None or busy_s < self._poll_interval_s:
+                await asyncio.sleep(self._poll_interval_s - busy_s)
+                continue
+            logger.warning(
+                "group %s: leaving the group until the next read, because the application has not "
+                "asked for a record within max_poll_interval_ms (%g)",
+                self.client._settings.group_id,
+                1000 * self._poll_interval_s,
+            )
+            self._has_returned.clear()
+            member.leave_until(self._has_returned)
+            await self._has_returned.wait()
+            self.runtime.reader.joining.extend(self.runtime.cluster.deadline())

@@ -1,0 +1,216 @@
+"""Passes records from the application's threads to an asyncio producer, many at a time."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import weakref
+from collections import deque
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextvars import Context, copy_context
+from functools import partial
+from typing import Any, Final
+
+from minikafka.runtime.clock import WALL_TIME_NS
+from minikafka.runtime.loop_thread import CallerTask, finish_call
+from minikafka_client.blocking.client import Driver
+from minikafka_client.errors import BufferFull, ClientError, Closed, ConfigError, Timeout
+from minikafka_client.producer import Delivery, HeadersLike, Producer, RecordMetadata
+from minikafka_client.producer.delivery import ProduceResult
+from minikafka_client.producer.record import (
+    RECORD_OVERHEAD_BYTES,
+    check_bytes,
+    check_headers,
+    check_partition,
+    check_timestamp,
+    check_topic,
+)
+
+_ALLOWANCE_BYTES: Final = 256 << 10
+"""How much the threads may queue before one of them waits for the loop thread to catch up."""
+
+_Record = tuple[str, bytes | None, bytes | None, HeadersLike, int | None, int]
+_Observer = Callable[[Delivery], None]
+
+
+class Outbox(Driver[Producer[Any, Any]]):
+    """Validates and serializes records in the calling thread, and queues them for the loop."""
+
+    def __init__(self, client: Producer[Any, Any], max_block_ms: float) -> None:
+        super().__init__(client)
+        self.serializer, client._serializer = client._serializer, None
+        config = client._producer_config
+        self._is_transactional = config.transactional_id is not None
+        self._needs_context = client._traced is not None or callable(config.partitioner)
+        self._buffer_bytes = config.buffer_bytes
+        self._max_block_ms = max_block_ms
+        self._time_ns = WALL_TIME_NS.get()
+        self._queue: deque[tuple[_Record, Context | None, _Observer | None]] = deque()
+        self._topics: set[str] = set()
+        self._allowance_bytes = 0
+        self._is_scheduled = False
+
+    # --- in the application's threads
+
+    def put(
+        self,
+        topic: str,
+        key: Any,
+        value: Any,
+        headers: HeadersLike,
+        partition: int | None,
+        timestamp_ms: int | None,
+        observer: _Observer | None = None,
+    ) -> None:
+        """Queue a record. `observer` will receive its `Delivery` in the loop thread."""
+        if topic not in self._topics:
+            self.prepare(topic)
+        if self.serializer is not None:
+            key, value = self.serializer.serialize(topic, key, value)
+        elif type(value) is not bytes or (key is not None and type(key) is not bytes):
+            key, value = check_bytes(key, "key"), check_bytes(value, "value")
+        size = RECORD_OVERHEAD_BYTES + len(key or b"") + len(value or b"")
+        headers = [*check_headers(headers)] if headers else ()
+        for name, data in headers:
+            size += len(name.encode()) + len(data or b"")
+        record = (
+            topic,
+            key,
+            value,
+            headers,
+            None if partition is None else check_partition(partition),
+            self._time_ns() // 1_000_000 if timestamp_ms is None else check_timestamp(timestamp_ms),
+        )
+        if self._allowance_bytes <= 0 or self.is_closed:
+            self._wait_for_space()
+        if self._is_transactional:
+            self.client._open().check_accepting()
+        self._allowance_bytes -= size
+        self._queue.append((record, copy_context() if self._needs_context else None, observer))
+        if not self._is_scheduled:
+            try:
+                self._is_scheduled = True
+                self.process.thread.loop.call_soon_threadsafe(self.synchronize)
+            except BaseException:  # Ctrl-C must not leave later records without a wake-up.
+                self._is_scheduled = False
+                raise
+        if self.is_closed:
+            raise Closed("the producer was closed during the call: the record may not be sent")
+
+    def submit(self, *record: Any) -> Future[RecordMetadata]:
+        """Call `put`, and return a future for the record's result."""
+        future = self.process.thread.new_future()
+        future.set_running_or_notify_cancel()  # A queued record cannot be cancelled.
+        self.put(*record, observer=partial(_report, future))  # type: ignore[misc]
+        return future
+
+    def prepare(self, topic: str) -> None:
+        """Check a topic's name, and wait until its serializers have their schemas."""
+        check_topic(topic)
+        if self.serializer is not None and not self.serializer.is_ready(topic):
+            self.call(partial(self._prepare_serializers, topic))
+        self._topics.add(topic)
+
+    def call_as_thread(self, function: Callable[[], Any]) -> Any:
+        """Make a call in the task that owns the calling thread's transactions."""
+        self.process.thread.check_may_block()
+        self.register()
+        local = self._local
+        if not hasattr(local, "task"):
+            local.task, local.marker = CallerTask(self.process.thread), _Marker()
+            weakref.finalize(local.marker, local.task.end).atexit = False
+        return finish_call(local.task.submit(partial(self.perform, function)))
+
+    @property
+    def _local(self) -> Any:
+        # It is created late, because gevent may patch `threading` after the producer is created.
+        return vars(self).setdefault("_locals", threading.local())
+
+    def _wait_for_space(self) -> None:
+        if self.is_closed:
+            raise Closed("the producer is closed")
+        if not self.process.thread.is_current:
+            self.call(self._until_space)
+            return
+        if not (self.is_started or self._is_transactional):
+            self.register()
+            self._start_unconnected()
+        if not self._renew_allowance():
+            raise BufferFull("the buffer is full, and a callback cannot wait for space")
+
+    # --- in the loop thread
+
+    async def start_implicitly(self) -> None:
+        if self._is_transactional or self._starting.locked():
+            await self.start()
+        else:
+            self._start_unconnected()
+
+    def _start_unconnected(self) -> None:
+        self.client._new_pipeline().start_unconnected()
+        self.is_started = True
+
+    async def _prepare_serializers(self, topic: str) -> None:
+        assert self.serializer is not None, "only serializers need preparation"
+        try:
+            async with asyncio.timeout(self._max_block_ms / 1000):
+                await self.serializer.prepare(topic)
+        except TimeoutError as error:
+            raise Timeout(f"{topic}: the serializers were not ready within max_block_ms") from error
+
+    async def _until_space(self) -> None:
+        if not self._renew_allowance():
+            try:
+                await self.client.ready(self._max_block_ms)
+            except BufferFull:
+                # `ready` waits for half of the buffer, but any free space is enough.
+                if not self._renew_allowance():
+                    raise
+
+    def _renew_allowance(self) -> bool:
+        free_bytes = self._buffer_bytes - self.client._open().incomplete.size_bytes
+        self._allowance_bytes = min(free_bytes, _ALLOWANCE_BYTES)
+        return free_bytes > 0
+
+    def synchronize(self) -> None:
+        """Pass the queued records to the asyncio producer."""
+        self._is_scheduled = False
+        pipeline, traced, queue = self.client._pipeline, self.client._traced, self._queue
+        if pipeline is None or not queue:
+            return
+        accept: Callable[..., Delivery]
+        accept = pipeline.accept if traced is None else partial(traced.send, pipeline)
+        with pipeline.incomplete.space_reserved():
+            for _ in range(len(queue)):
+                record, context, observer = queue.popleft()
+                try:
+                    delivery = accept(*record) if context is None else context.run(accept, *record)
+                except Exception as error:  # noqa: BLE001  # It becomes the record's result.
+                    delivery = self._reject(record, error)
+                if observer is not None:
+                    observer(delivery)
+
+    def _reject(self, record: _Record, error: Exception) -> Delivery:
+        pipeline, (topic, *_, partition, _) = self.client._pipeline, record
+        assert pipeline is not None, "only a started producer rejects records"
+        failure = error if isinstance(error, ClientError) else ConfigError(f"{topic}: {error!r}")
+        if pipeline.is_open:
+            return pipeline.incomplete.reject(topic, partition, failure)
+        result = ProduceResult(topic, -1, 0)  # `put` has already raised Closed for this record.
+        result.finish(failure)
+        return result.delivery(0)
+
+
+class _Marker:
+    """An object that is finalized when its thread ends."""
+
+
+def _report(future: Future[RecordMetadata], delivery: Delivery, _: object = None) -> None:
+    """Complete `future` when the record is acknowledged or has failed."""
+    if not delivery.done:
+        delivery.batch.wait().add_done_callback(partial(_report, future, delivery))
+    elif delivery.failure is not None:
+        future.set_exception(delivery.failure.with_traceback(None))
+    else:
+        future.set_result(delivery.batch.metadata(delivery.index))

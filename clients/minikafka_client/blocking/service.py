@@ -1,0 +1,144 @@
+"""Runs a service whose handler may block."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import operator
+import queue
+import signal
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from typing import Any
+
+from minikafka_client.blocking.process import Process
+from minikafka_client.blocking.relay import Job, Relay
+from minikafka_client.callbacks import check_hook
+from minikafka_client.errors import ConfigError
+from minikafka_client.fetched import ConsumerRecord
+from minikafka_client.serialization.records import DeserializerLike, K, V
+from minikafka_client.service import Service
+
+
+def run(
+    handler: Callable[[ConsumerRecord[K, V]], object],
+    bootstrap: str | Iterable[str],
+    *topics: str | Iterable[str],
+    group: str = "",
+    key_deserializer: DeserializerLike[K] | None = None,
+    value_deserializer: DeserializerLike[V] | None = None,
+    **options: Any,
+) -> None:
+    """Call a handler for each record, at least once, until a stop signal arrives.
+
+    The handler runs in up to `concurrency` threads, and rebalance hooks run in the calling thread.
+    A handler that exceeds `handler_timeout_ms` or `drain_timeout_ms` is abandoned but keeps
+    running, because a thread cannot be cancelled.
+
+    Args:
+        handler: A plain function that takes a `ConsumerRecord`.
+        bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a
+            list.
+        *topics: The topics to read.
+        group: The id of the consumer group. It is required.
+        key_deserializer: A function or `Deserializer` that converts keys.
+        value_deserializer: A function or `Deserializer` that converts values.
+        **options: The other arguments of `Service`.
+
+    Raises:
+        ClientError: See `Service` and `Service.run`.
+    """
+    if inspect.iscoroutinefunction(handler) or not callable(handler):
+        raise ConfigError(f"the handler is {handler!r}: pass a plain function")
+    relay, thread = Relay(), Process.current.thread
+    signals = options.pop("stop_signals", (signal.SIGTERM, signal.SIGINT))
+    for name in ("on_assigned", "on_revoked", "on_lost"):
+        if callable(options.get(name)):
+            options[name] = _relayed(relay, options[name])
+    options |= {"key_deserializer": key_deserializer, "value_deserializer": value_deserializer}
+    service: Service[K, V] = Service(
+        _relayed(relay, handler), bootstrap, *topics, group=group, stop_signals=(), **options
+    )
+    workers, waiter = _Workers(partial(_abort, service)), thread.new_waiter()
+
+    def dispatch(job: Job) -> None:
+        if isinstance(job.function, partial) and job.function.args[0] is handler:
+            workers.put(job)
+        else:
+            job.run()
+
+    with _on_signals(signals, partial(thread.loop.call_soon_threadsafe, service._signalled)):
+        running = thread.submit(service.run)
+        try:
+            relay.serve(running, waiter, dispatch)
+        finally:
+            if not running.done():  # An exception such as KeyboardInterrupt ended the wait.
+                thread.loop.call_soon_threadsafe(service.stop)
+                relay.serve(running, waiter, dispatch)
+            workers.close()
+
+
+async def _abort(service: Service[Any, Any]) -> None:
+    """Stop the service at once, so that the caller's record is neither finished nor retried."""
+    service.stop()
+    service._signalled()
+    await asyncio.Event().wait()
+
+
+def _relayed(relay: Relay, function: Callable[[Any], object]) -> Callable[[Any], Any]:
+    check_hook(function)
+    return lambda argument: relay.call(partial(operator.call, function, argument))
+
+
+class _Workers:
+    """A pool of daemon threads. With ThreadPoolExecutor, a hung handler would prevent the exit."""
+
+    def __init__(self, abort: Callable[[], object]) -> None:
+        self._abort = abort
+        self._jobs: queue.SimpleQueue[Job | None] = queue.SimpleQueue()
+        self._unfinished: list[Job] = []
+        self._count = 0
+        self._exit: BaseException | None = None
+
+    def put(self, job: Job) -> None:
+        self._unfinished = [each for each in (*self._unfinished, job) if not each.future.done()]
+        if len(self._unfinished) > self._count:
+            self._count += 1
+            threading.Thread(target=self._work, name="minikafka-handler", daemon=True).start()
+        self._jobs.put(job)
+
+    def close(self) -> None:
+        """End the threads. If a handler has raised SystemExit or the like, raise that here."""
+        for _ in range(self._count):
+            self._jobs.put(None)
+        if self._exit is not None:
+            raise self._exit
+
+    def _work(self) -> None:
+        while (job := self._jobs.get()) is not None:
+            job.context.run(job._replace(function=partial(self._call, job.function)).run)
+
+    def _call(self, handler: Callable[[], object]) -> object:
+        try:
+            return handler()
+        except (SystemExit, KeyboardInterrupt) as error:
+            self._exit = error
+            return self._abort()
+
+
+@contextmanager
+def _on_signals(numbers: Iterable[int], callback: Callable[[], object]) -> Iterator[None]:
+    process = Process.current
+
+    def handle(number: int, _: object) -> None:
+        if process.is_inherited:  # A child that a handler has forked must remain killable.
+            signal.signal(number, signal.SIG_DFL)
+            signal.raise_signal(number)
+        callback()
+
+    with ExitStack() as restore:
+        for number in numbers if threading.current_thread() is threading.main_thread() else ():
+            restore.callback(signal.signal, number, signal.signal(number, handle) or signal.SIG_DFL)
+        yield

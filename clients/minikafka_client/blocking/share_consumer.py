@@ -1,0 +1,132 @@
+"""The share consumer for synchronous programs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from functools import partial
+from typing import Any, Generic, Literal, Unpack
+
+from minikafka_client.blocking.client import BlockingClient, Driver, forward, options_for
+from minikafka_client.config import CallOptions
+from minikafka_client.fetched import TopicPartition
+from minikafka_client.options import accepts_aliases
+from minikafka_client.serialization.records import DeserializerLike, K, V
+from minikafka_client.share import ShareConsumer as AsyncShareConsumer
+from minikafka_client.share.record import ShareRecord
+
+
+class _ShareDriver(Driver[AsyncShareConsumer[Any, Any]]):
+    is_stopped = False
+
+    async def start(self) -> None:
+        await super().start()
+        if self.is_stopped:
+            self.client.stop(drain=True)
+
+
+class ShareConsumer(BlockingClient[_ShareDriver], Generic[K, V]):
+    """A blocking `minikafka_client.ShareConsumer`, with the same options.
+
+    It connects on first use. Several threads may read from it, each in its own `for` loop. Locks
+    are renewed while the application blocks, for up to `max_hold_ms`.
+    """
+
+    @accepts_aliases("share consumer")
+    def __init__(
+        self,
+        bootstrap: str | Iterable[str],
+        *topics: str | Iterable[str],
+        group: str = "",
+        start: Literal["earliest", "latest"] | str | None = None,
+        acknowledgement: Literal["implicit", "explicit"] = "implicit",
+        max_records: int = 500,
+        max_hold_ms: float = 300_000,
+        acquire_mode: Literal["record_limit", "batch_optimized"] = "record_limit",
+        key_deserializer: DeserializerLike[K] | None = None,
+        value_deserializer: DeserializerLike[V] | None = None,
+        consumer_timeout_ms: float | None = None,
+        fetch_max_wait_ms: int = 500,
+        fetch_min_bytes: int = 1,
+        fetch_max_bytes: int = 50 << 20,
+        check_crcs: bool = True,
+        client_rack: str | None = None,
+        **options: Unpack[CallOptions],
+    ) -> None:
+        chosen = options_for(AsyncShareConsumer, locals())
+        super().__init__(
+            lambda: _ShareDriver(AsyncShareConsumer(bootstrap, *topics, **chosen)), "share consumer"
+        )
+
+    def stop(self, *, drain: bool = False) -> None:
+        """End every `for` loop after its current record. Threads and signal handlers may call it.
+
+        Args:
+            drain: Whether the loops first receive the records that are already acquired.
+        """
+        driver = self._latest
+        driver.is_stopped = True
+        if not driver.process.is_inherited:
+            driver.client.stop(drain=drain)
+
+    def close(self, timeout_ms: float | None = None) -> None:
+        """Stop iterating, send pending acknowledgements, leave the group and disconnect.
+
+        Args:
+            timeout_ms: The time limit for closing. Defaults to `close_timeout_ms`.
+        """
+        self._latest.close(timeout_ms)
+
+    def __iter__(self) -> Iterator[ShareRecord[K, V]]:
+        return self.records()
+
+    def records(self, timeout_ms: float | None = None) -> Iterator[ShareRecord[K, V]]:
+        """Iterate until `stop` or `close` is called, or no record has arrived for `timeout_ms`."""
+        create = partial(self._driver.client.records, timeout_ms)
+        records = self._driver.call(create)
+
+        def read() -> ShareRecord[K, V] | None:
+            nonlocal records
+            # An interrupted read drops its iterator, which would otherwise accept a record that
+            # the application has never seen.
+            current, records = records or self._driver.call(create), None
+            record: ShareRecord[K, V] | None = self._driver.call(lambda: anext(current, None))
+            records = current
+            return record
+
+        return iter(read, None)
+
+    def next_batch(
+        self, timeout_ms: float | None = None, *, max_records: int | None = None
+    ) -> list[ShareRecord[K, V]]:
+        """Wait for records and return those that are available, like the asyncio method."""
+        read = partial(self._driver.client.next_batch, timeout_ms, max_records=max_records)
+        return list(self._driver.call(read))
+
+    subscribe = forward(AsyncShareConsumer.subscribe)
+    unsubscribe = forward(AsyncShareConsumer.unsubscribe)
+    accept = forward(AsyncShareConsumer.accept)
+    release = forward(AsyncShareConsumer.release)
+    reject = forward(AsyncShareConsumer.reject)
+    commit = forward(AsyncShareConsumer.commit)
+    backlog = forward(AsyncShareConsumer.backlog)
+    delivery_limit = forward(AsyncShareConsumer.delivery_limit)
+
+    @property
+    def assignment(self) -> list[TopicPartition]:
+        """The partitions that are currently assigned to this consumer."""
+        return self._driver.client.assignment
+
+    @property
+    def subscription(self) -> list[str]:
+        """The topics to which this consumer subscribes."""
+        return self._driver.client.subscription
+
+    @property
+    def failure(self) -> BaseException | None:
+        """The error that has permanently stopped the consumer, or None."""
+        return self._driver.client.failure
+
+    @property
+    def problem(self) -> str | None:
+        """A message if a topic does not exist or requests keep failing, or else None."""
+        return self._driver.client.problem
