@@ -1,4 +1,4 @@
-"""Compares the SDK with confluent-kafka and aiokafka on one broker.
+"""Compares the SDK with confluent-kafka, aiokafka and kafka-python on one broker.
 
     python -m bench.sdk               # starts Apache Kafka, or minikafka if Java is missing
     python -m bench.sdk HOST:PORT --only produce --rounds 9

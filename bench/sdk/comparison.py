@@ -16,7 +16,7 @@ from typing import NamedTuple
 from uuid import uuid4
 
 from bench import RESULTS
-from bench.sdk import consume, latency, produce
+from bench.sdk import blocking, consume, latency, produce
 from bench.sdk.workload import PARTITION_COUNT, KeyKind, Workload, make_orders, order_json
 from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.table import text_table
@@ -25,6 +25,8 @@ from minikafka_client import Admin, ClientError, NewTopic
 RECORD_COUNT = 200_000
 SENDS_PER_ROUND = 1_000
 CONFLUENT = "confluent-kafka"
+KAFKA_PYTHON = "kafka-python"
+BLOCKING, ASYNCIO = "blocking SDK", "asyncio SDK"
 
 
 class ClientVariant(NamedTuple):
@@ -64,6 +66,18 @@ CONSUMERS = {
     "SDK `batches()`": ClientVariant(consume.batches),
     "SDK `batches()`, only `values()`": ClientVariant(partial(consume.batches, values_only=True)),
     "aiokafka": ClientVariant(consume.aiokafka),
+}
+BLOCKING_PRODUCERS = {
+    BLOCKING: ClientVariant(blocking.post),
+    ASYNCIO: ClientVariant(produce.send),
+    KAFKA_PYTHON: ClientVariant(blocking.kafka_python_send, 0.1),
+    CONFLUENT: ClientVariant(produce.confluent),
+}
+BLOCKING_CONSUMERS = {
+    BLOCKING: ClientVariant(blocking.read),
+    ASYNCIO: ClientVariant(consume.async_for),
+    KAFKA_PYTHON: ClientVariant(blocking.kafka_python_read),
+    CONFLUENT: ClientVariant(consume.confluent),
 }
 
 
@@ -144,6 +158,22 @@ async def cpu_rows(
     ]
 
 
+async def blocking_rows(bootstrap: str, rounds: int) -> list[Row]:
+    """Compare the blocking clients with kafka-python and with the asyncio clients too."""
+    rows: list[Row] = []
+    for what, variants, goals in (
+        ("post", BLOCKING_PRODUCERS, {KAFKA_PYTHON: 0.25, ASYNCIO: 2.0}),
+        ("read", BLOCKING_CONSUMERS, {KAFKA_PYTHON: 0.5, ASYNCIO: 2.0}),
+    ):
+        measured = await cpu_rows(what, variants, bootstrap, rounds)
+        costs = {row.client: row.rounds_us for row in measured}
+        for baseline, goal in goals.items():
+            ratios = list(map(truediv, costs[BLOCKING], costs[baseline]))
+            rows.append(Row(what, BLOCKING, costs[BLOCKING], ratios, baseline, goal))
+        rows += measured
+    return rows
+
+
 async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
     """Measure the p50 and p99 send latency, over the sends of all rounds together."""
     rows: list[Row] = []
@@ -170,6 +200,7 @@ PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
     "uuid-keys": partial(cpu_rows, "produce, UUID keys", PRODUCERS_OF_UUID_KEYS, keys="uuid"),
     "consume": partial(cpu_rows, "consume", CONSUMERS),
     "latency": latency_rows,
+    "blocking": blocking_rows,
 }
 
 

@@ -8,7 +8,7 @@ from confluent_kafka import Producer as ConfluentProducer
 from bench.sdk.workload import Workload, start_stopwatch, us_per_record
 from minikafka_client import Producer
 
-_LINGER_MS = 5
+LINGER_MS = 5
 _QUEUED_AT_MOST = 40_000
 """The number of records that fill about 16 MiB.
 
@@ -21,7 +21,7 @@ async def send(load: Workload) -> float:
     record in microseconds. The producer waits for buffer space after every 500 records.
     """
     topic = load.topic
-    async with Producer(load.bootstrap, linger_ms=_LINGER_MS) as producer:
+    async with Producer(load.bootstrap, linger_ms=LINGER_MS) as producer:
         await producer.send(topic, b"{}")
         watch = start_stopwatch()
         for chunk in load.chunks():
@@ -40,7 +40,7 @@ async def send_many(load: Workload) -> float:
     This is less work than the other clients do, because all records share the same header.
     """
     keys, values, sent = zip(*load.orders, strict=True)
-    async with Producer(load.bootstrap, linger_ms=_LINGER_MS) as producer:
+    async with Producer(load.bootstrap, linger_ms=LINGER_MS) as producer:
         await producer.send(load.topic, b"{}")
         watch = start_stopwatch()
         await producer.send_many(load.topic, values, keys=keys, headers=[("sent", sent[0])])
@@ -53,7 +53,7 @@ async def aiokafka(load: Workload) -> float:
     """
     topic = load.topic
     async with AIOKafkaProducer(
-        bootstrap_servers=load.bootstrap, acks="all", enable_idempotence=True, linger_ms=_LINGER_MS
+        bootstrap_servers=load.bootstrap, acks="all", enable_idempotence=True, linger_ms=LINGER_MS
     ) as producer:
         await producer.send_and_wait(topic, b"{}")
         watch = start_stopwatch()
@@ -70,7 +70,7 @@ async def confluent(load: Workload, *, defaults: bool = False) -> float:
     With `defaults`, the producer is not idempotent and hashes keys with CRC-32.
     """
     topic = load.topic
-    equal = {"enable.idempotence": True, "partitioner": "murmur2_random", "linger.ms": _LINGER_MS}
+    equal = {"enable.idempotence": True, "partitioner": "murmur2_random", "linger.ms": LINGER_MS}
     producer = ConfluentProducer(
         {"bootstrap.servers": load.bootstrap} | ({} if defaults else equal)
     )

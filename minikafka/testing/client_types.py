@@ -186,16 +186,20 @@ class BlockingConsumer(ABC, Generic[K, V]):
         read_timeout: How long a read without `timeout_ms` waits for each record before it raises
             WaitTimeout. None selects the test kit's timeout.
         assignment: The partitions that are currently assigned to the consumer.
+        subscription: The topics to which the consumer subscribes.
         failure: The error that permanently stopped the consumer, or None.
     """
 
     read_timeout: Duration | None
     assignment: list[TopicPartition]
+    subscription: list[str]
     failure: BaseException | None
 
     start = _blocking(Consumer.start)
     stop = _plain(Consumer.stop)
     close = _blocking(Consumer.close)
+    subscribe = _blocking(Consumer.subscribe)
+    unsubscribe = _blocking(Consumer.unsubscribe)
     assign = _plain(Consumer.assign)
     position = _blocking(Consumer.position)
     seek = _plain(Consumer.seek)
@@ -274,18 +278,22 @@ class BlockingShareConsumer(ABC, Generic[K, V]):
         read_timeout: How long a read without `timeout_ms` waits for each record before it raises
             WaitTimeout. None selects the test kit's timeout.
         assignment: The partitions that are currently assigned to the consumer.
+        subscription: The topics to which the consumer subscribes.
         failure: The error that permanently stopped the consumer, or None.
         problem: A description of why the consumer cannot get records at the moment, or None.
     """
 
     read_timeout: Duration | None
     assignment: list[TopicPartition]
+    subscription: list[str]
     failure: BaseException | None
     problem: str | None
 
     start = _blocking(ShareConsumer.start)
     stop = _plain(ShareConsumer.stop)
     close = _blocking(ShareConsumer.close)
+    subscribe = _blocking(ShareConsumer.subscribe)
+    unsubscribe = _blocking(ShareConsumer.unsubscribe)
     accept = _plain(ShareConsumer.accept)
     release = _plain(ShareConsumer.release)
     reject = _plain(ShareConsumer.reject)
