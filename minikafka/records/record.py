@@ -171,11 +171,12 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
         while count:
             count -= 1
             if (length := short[data[at]]) >= 0:
-                name: bytes | None = data[at + 1 : (at := at + (length + 1))]
+                name = data[at + 1 : (at := at + (length + 1))]
             else:
-                name, at = read_bytes(data, at)
-                if name is None:
+                long_name, at = read_bytes(data, at)
+                if long_name is None:
                     raise MalformedRecordError("a record header has a null key")
+                name = long_name
             if (length := short[data[at]]) >= 0:
                 content: bytes | None = data[at + 1 : (at := at + (length + 1))]
             else:

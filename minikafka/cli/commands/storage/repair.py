@@ -18,12 +18,16 @@ from minikafka.cli.terminal.output import print_json
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES, RECOVERY_POINTS
+from minikafka.server.log.checkpoints import (
+    CLEAN_SHUTDOWN,
+    META_PROPERTIES,
+    METADATA_TOPIC,
+    RECOVERY_POINTS,
+)
 from minikafka.server.log.damage.repair import LogRepair, Loss
 from minikafka.server.log.directory import LOCK_FILE
 from minikafka.server.log.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.partition_directories import (
-    METADATA_TOPIC,
     FoundPartition,
     scan_partitions,
 )
