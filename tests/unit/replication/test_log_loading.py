@@ -43,3 +43,18 @@ async def test_recovery_logs_its_progress(simulated, caplog, monkeypatch):
     assert caplog.messages[0] == "recovering 2 logs after an unclean shutdown"
     assert "recovering log 2 of 2: /sim/data-0/orders-1" in caplog.messages
     assert caplog.messages[-1].startswith("finished recovering 2 logs in ")
+
+
+async def test_topic_deleted_during_recovery_keeps_its_own_deletion_delay(simulated):
+    simulated.create("t")
+    await simulated.close(clean=True)
+    delay = ConfigRecord(resource_type=2, resource_name="t", name="file.delete.delay.ms", value="0")
+    replay_record(simulated.image, delay)
+    replicas = simulated.replicas = simulated.fresh_replicas()
+    run_to_completion(replicas.recover_logs())
+    replay_record(simulated.image, simulated.delete_records("t"))
+    simulated.image.offset += 1
+    replicas.load()
+    for directory in replicas.log_manager.online_directories:
+        await directory.purge(simulated.wall_clock.now_ms())
+    assert not [name for name in simulated.disk.listdir("/sim/data-0") if name.startswith("t-0")]

@@ -117,7 +117,9 @@ class LogManager:
         found, self._found = self._found, {}
         removed = [key for key in found if not self._is_assigned(image, *key, found[key])]
         for key in removed:
-            self.delete_log(*key, configs.of(key[0]))
+            # The metadata no longer has the configs of a deleted topic, but its open log does.
+            log = self._directories[key].logs.get(key) if key in self._directories else None
+            self.delete_log(*key, configs.of(key[0]) if log is None else log.settings)
         being_moved = {key for d in self.online_directories for key in d.future_paths}
         self.absent.find(image, self._directories, being_moved.difference(removed))
         for directory in self.online_directories:
