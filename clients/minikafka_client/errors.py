@@ -197,6 +197,9 @@ class OffsetOutOfRange(BrokerError):
 class NoOffsetForPartition(ClientError):
     """Partitions have no committed offset, and the consumer's `start` option is `"none"`.
 
+    Args:
+        message: The text of the error.
+
     Attributes:
         partitions: The `(topic, partition)` pairs in which the application must seek.
     """
