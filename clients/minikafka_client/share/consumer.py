@@ -64,7 +64,7 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
         **options: The connection, security and timeout options in `CallOptions`.
 
     Raises:
-        ConfigError: The group or the topics are missing, or an option is unknown or invalid.
+        ConfigError: The group is missing, or an option is unknown or invalid.
     """
 
     @accepts_aliases("share consumer")
@@ -105,10 +105,6 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
             rack=client_rack or None,
             deserializer=RecordDeserializer.of(key_deserializer, value_deserializer),
         )
-        if not (group and isinstance(group, str) and self._settings.topics):
-            raise ConfigError(
-                "a share consumer needs a group and topics; patterns are not supported"
-            )
         self._metrics = Metrics()
         self._runtime: ShareRuntime | None = None
 

@@ -54,6 +54,9 @@ class ShareSettings:
     policy: DeliveryPolicy | None = None
 
     def __post_init__(self) -> None:
+        group: object = self.group
+        if not (group and isinstance(group, str)):
+            raise ConfigError("a share consumer needs a group")
         start = self.start
         if start not in (None, "earliest", "latest") and not str(start).startswith("by_duration:"):
             raise ConfigError(f"start is {start!r}: use 'earliest', 'latest' or 'by_duration:PT1H'")

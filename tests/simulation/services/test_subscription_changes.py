@@ -119,7 +119,9 @@ def test_a_failed_subscribe_changes_nothing():
 
 def test_a_share_consumer_releases_the_records_of_a_removed_topic():
     async def scenario(sim, producer):
-        async with ShareConsumer(sim.bootstrap, "a", group="g", start="earliest") as consumer:
+        async with ShareConsumer(sim.bootstrap, group="g", start="earliest") as consumer:
+            assert await read(consumer) == []
+            await consumer.subscribe("a")
             seen = []
             async for record in consumer.records(2000):
                 seen.append(f"{record.topic}{record.offset}")
