@@ -21,7 +21,7 @@ T = TypeVar("T")
 
 _INTERRUPT_CHECK_S: Final = 0.1
 """Ctrl-C does not end a wait on Windows, or if the signal was delivered to another thread."""
-real_lock: Final[Callable[[], Any]] = without_gevent("_thread", "RLock")
+real_lock: Any = without_gevent("_thread", "RLock")
 """Creates a reentrant lock that blocks the whole thread, even under gevent."""
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
@@ -79,12 +79,19 @@ class Waiter:
             self._event.clear()
 
 
+class _FutureLock(real_lock):  # type: ignore[misc]
+    """Replaces a future's `threading.Condition`, which Ctrl-C can leave locked forever."""
+
+    def notify_all(self) -> None:
+        """Do nothing, because a `ThreadFuture` wakes its readers through callbacks."""
+
+
 class ThreadFuture(Future[T]):
     """A future whose waits can be interrupted by Ctrl-C, and let other greenlets run."""
 
     def __init__(self, new_waiter: Callable[[], Waiter] = Waiter) -> None:
         super().__init__()
-        self._condition = threading.Condition(real_lock())
+        self._condition = _FutureLock()
         self._new_waiter = new_waiter
 
     def result(self, timeout: float | None = None) -> T:

@@ -106,6 +106,36 @@ def test_a_full_buffer_blocks_for_a_limited_time_while_the_broker_is_down():
     assert sum(failed) == 2
 
 
+def test_posting_and_closing_give_up_if_a_callback_blocks_the_background_thread(stage, monkeypatch):
+    blocked, released = threading.Event(), threading.Event()
+
+    def block(*_):
+        blocked.set()
+        released.wait(60)
+        return 0
+
+    other = Producer(stage.bootstrap, max_block_ms=0, close_timeout_ms=1)
+    with Producer(stage.bootstrap, partitioner=block) as producer:
+        producer.post(stage.topic, b"")
+        assert blocked.wait(30)
+        monkeypatch.setattr("minikafka_client.blocking.client._STUCK_AFTER_S", 0.01)
+        for call in (lambda: other.post(stage.topic, b""), other.close):
+            with pytest.raises(sdk.Timeout, match="background thread"):
+                call()
+        released.set()
+
+
+def test_records_wait_for_a_broker_that_starts_later(own_broker):
+    stage = Stage(own_broker.bootstrap)
+    own_broker.stop()
+    with closing(Producer(stage.bootstrap)) as producer, closing(Admin(stage.bootstrap)) as admin:
+        results = [producer.submit(stage.topic, b"") for _ in range(3)]
+        own_broker.start()
+        assert [each.result(60).offset for each in results] == [0, 1, 2]
+        (found,) = admin.describe_producers(stage.partition)
+        assert found.last_sequence == 2
+
+
 def test_a_dropped_producer_delivers_and_closes(stage):
     producer = Producer(stage.bootstrap, linger_ms=60_000)
     future, driver = producer.submit(stage.topic, b"0"), producer._driver

@@ -6,16 +6,19 @@ import asyncio
 import inspect
 import weakref
 from collections.abc import Awaitable, Callable, Mapping
+from concurrent.futures import Future
 from functools import partial, wraps
-from typing import Any, ClassVar, Concatenate, Generic, ParamSpec, Self, TypeVar, overload
+from typing import Any, ClassVar, Concatenate, Final, Generic, ParamSpec, Self, TypeVar, overload
 
 from minikafka_client.blocking.process import Process
-from minikafka_client.errors import ClientError, Closed
+from minikafka_client.errors import ClientError, Closed, Timeout
 
 P = ParamSpec("P")
 T = TypeVar("T")
 C = TypeVar("C", bound=Any)
 D = TypeVar("D", bound="Driver[Any]")
+
+_STUCK_AFTER_S: Final = 5.0
 
 
 class Driver(Generic[C]):
@@ -70,7 +73,8 @@ class Driver(Generic[C]):
 
     def close(self, *timeout_ms: float | None) -> None:
         if self.is_used and not self.process.is_inherited:
-            self.wait(partial(self.shut_down, *timeout_ms))
+            self.process.thread.check_may_block()
+            self.begin_close(*timeout_ms)()
         self.is_closed = True
 
     async def shut_down(self, *timeout_ms: float | None) -> None:
@@ -81,13 +85,26 @@ class Driver(Generic[C]):
         finally:
             self.process.thread.clients.pop(self, None)
 
-    def begin_exit(self) -> Callable[[], object]:
-        return self.process.thread.submit(self.shut_down).result
+    def begin_close(self, *timeout_ms: float | None) -> Callable[[], object]:
+        """Begin to close the client, and return a function that waits until it is closed."""
+        limits_ms = [each for each in timeout_ms if each is not None]
+        limit_ms = limits_ms[0] if limits_ms else self.client._config.close_timeout_ms
+        closing = self.process.thread.submit(partial(self.shut_down, *timeout_ms))
+        return partial(finish_in_time, closing, limit_ms)
 
     def abandon(self) -> None:
         """Close the client in the background, because the application has dropped it."""
         if self.is_used and not (self.is_closed or self.process.is_inherited):
             self.process.thread.submit(self.shut_down)
+
+
+def finish_in_time(call: Future[T], limit_ms: float) -> T:
+    """Wait for a call that has its own time limit, but give up if the loop thread is stuck."""
+    try:
+        call.exception(limit_ms / 1000 + _STUCK_AFTER_S)
+    except TimeoutError:
+        raise Timeout("a callback or logging handler is blocking the background thread") from None
+    return call.result()
 
 
 class BlockingClient(Generic[D]):

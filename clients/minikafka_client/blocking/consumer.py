@@ -204,15 +204,13 @@ class _Records(Iterator[ConsumerRecord[Any, Any]]):
                 continue
             try:
                 record = offer.records.popleft()
-            except IndexError:
-                self._offer = None
-                continue
-            if self._deserializer is None:
-                return record
-            try:
+                if self._deserializer is None:
+                    return record
                 return _deserialize(self._deserializer, record)
+            except IndexError:  # The offer is used up or withdrawn.
+                self._offer = None
             except DeserializationError as error:
                 driver.read(partial(driver.runtime.reader.skip_unreadable, offer.lease, error))
-            except BaseException:
+            except BaseException:  # After Ctrl-C, the record must be delivered again.
                 self._offer, driver.unreceived = None, offer.lease
                 raise

@@ -115,13 +115,9 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         if not self.process.is_inherited:
             self.client.stop()
 
-    def close(self, *timeout_ms: float | None) -> None:
-        if self.is_used and not self.process.is_inherited:
-            self._serve(self._submit(partial(self.shut_down, *timeout_ms)))
-        self.is_closed = True
-
-    def begin_exit(self) -> Callable[[], object]:
-        return self.close
+    def begin_close(self, *timeout_ms: float | None) -> Callable[[], object]:
+        # Closing needs this thread for the hooks, so it cannot begin before the wait.
+        return lambda: self._serve(self._submit(partial(self.shut_down, *timeout_ms)))
 
     def abandon(self) -> None:
         self._is_abandoned = True

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.loop_thread import CallerTask, finish_call
-from minikafka_client.blocking.client import Driver
+from minikafka_client.blocking.client import Driver, finish_in_time
 from minikafka_client.errors import BufferFull, ClientError, Closed, ConfigError, Timeout
 from minikafka_client.producer import Delivery, HeadersLike, Producer, RecordMetadata
 from minikafka_client.producer.delivery import ProduceResult
@@ -130,11 +130,13 @@ class Outbox(Driver[Producer[Any, Any]]):
     def _wait_for_space(self) -> None:
         if self.is_closed:
             raise Closed("the producer is closed")
-        if not self.process.thread.is_current:
-            self.call(self._until_space)
+        self.register()
+        if not (thread := self.process.thread).is_current:
+            finish_in_time(
+                thread.submit(partial(self.perform, self._until_space)), self._max_block_ms
+            )
             return
         if not (self.is_started or self._is_transactional):
-            self.register()
             self._start_unconnected()
         if not self._renew_allowance():
             raise BufferFull("the buffer is full, and a callback cannot wait for space")

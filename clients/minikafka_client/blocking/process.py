@@ -21,7 +21,7 @@ _PAUSE_S: Final = 2.0
 class OpenClient(Protocol):
     closes_first: ClassVar[bool]
 
-    def begin_exit(self) -> Callable[[], object]:
+    def begin_close(self) -> Callable[[], object]:
         """Begin to close the client, and return a function that waits until it is closed."""
 
 
@@ -90,7 +90,7 @@ class Process:
         with ExitStack() as waits:
             for client in list(self._thread.clients if self._thread else ()):
                 if client.closes_first == closes_first:
-                    waits.callback(client.begin_exit())
+                    waits.callback(client.begin_close())
 
     def pause(self) -> None:
         """Hold the loop between two callbacks, so that a child inherits no half-imported module."""
