@@ -181,8 +181,7 @@ class Outbox(Driver[Producer[Any, Any]]):
         pipeline, traced, queue = self.client._pipeline, self.client._traced, self._queue
         if pipeline is None or not queue:
             return
-        accept: Callable[..., Delivery]
-        accept = pipeline.accept if traced is None else partial(traced.send, pipeline)
+        accept: Any = pipeline.accept if traced is None else partial(traced.send, pipeline)
         with pipeline.incomplete.space_reserved():
             for _ in range(len(queue)):
                 record, context, observer = queue.popleft()
