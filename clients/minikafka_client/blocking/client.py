@@ -8,7 +8,7 @@ import weakref
 from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import Future
 from functools import partial, wraps
-from typing import Any, ClassVar, Concatenate, Final, Generic, ParamSpec, Self, TypeVar, overload
+from typing import Any, ClassVar, Concatenate, Final, Generic, ParamSpec, Self, TypeVar, cast
 
 from minikafka_client.blocking.process import Process
 from minikafka_client.errors import ClientError, Closed, Timeout
@@ -165,13 +165,14 @@ class BlockingClient(Generic[D]):
         return self._drivers.setdefault(Process.current, driver)
 
 
-@overload
 def forward(
     method: Callable[Concatenate[Any, P], Awaitable[T]],
-) -> Callable[Concatenate[Any, P], T]: ...
-@overload
-def forward(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], T]: ...
-def forward(method: Callable[..., Any]) -> Callable[..., Any]:
+) -> Callable[Concatenate[Any, P], T]:
+    """Return a blocking method that awaits an asyncio client's method in the loop thread."""
+    return cast("Callable[Concatenate[Any, P], T]", forward_plain(method))
+
+
+def forward_plain(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], T]:
     """Return a blocking method that runs an asyncio client's method in the loop thread."""
 
     @wraps(method)

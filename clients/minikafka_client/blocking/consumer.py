@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, Generic, Literal, Unpack
 
 from minikafka_client.assignors import Assignor
-from minikafka_client.blocking.client import BlockingClient, forward, options_for
+from minikafka_client.blocking.client import BlockingClient, forward, forward_plain, options_for
 from minikafka_client.blocking.consumer_driver import ConsumerDriver
 from minikafka_client.blocking.offers import Offer, Offers
 from minikafka_client.config import CallOptions, at_least
@@ -134,24 +134,24 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         self._driver.call_with_hooks(partial(self._driver.client.unsubscribe, timeout_ms))
 
     subscribe = forward(AsyncConsumer.subscribe)
-    assign = forward(AsyncConsumer.assign)
+    assign = forward_plain(AsyncConsumer.assign)
     position = forward(AsyncConsumer.position)
-    seek = forward(AsyncConsumer.seek)
-    topic_id = forward(AsyncConsumer.topic_id)
-    seek_to_start = forward(AsyncConsumer.seek_to_start)
-    seek_to_end = forward(AsyncConsumer.seek_to_end)
-    seek_to_committed = forward(AsyncConsumer.seek_to_committed)
-    pause = forward(AsyncConsumer.pause)
-    resume = forward(AsyncConsumer.resume)
+    seek = forward_plain(AsyncConsumer.seek)
+    topic_id = forward_plain(AsyncConsumer.topic_id)
+    seek_to_start = forward_plain(AsyncConsumer.seek_to_start)
+    seek_to_end = forward_plain(AsyncConsumer.seek_to_end)
+    seek_to_committed = forward_plain(AsyncConsumer.seek_to_committed)
+    pause = forward_plain(AsyncConsumer.pause)
+    resume = forward_plain(AsyncConsumer.resume)
     commit = forward(AsyncConsumer.commit)
     committed = forward(AsyncConsumer.committed)
-    group_metadata = forward(AsyncConsumer.group_metadata)
-    consumed_offsets = forward(AsyncConsumer.consumed_offsets)
+    group_metadata = forward_plain(AsyncConsumer.group_metadata)
+    consumed_offsets = forward_plain(AsyncConsumer.consumed_offsets)
     offsets_for_times = forward(AsyncConsumer.offsets_for_times)
     beginning_offsets = forward(AsyncConsumer.beginning_offsets)
     end_offsets = forward(AsyncConsumer.end_offsets)
     partitions = forward(AsyncConsumer.partitions)
-    lag = forward(AsyncConsumer.lag)
+    lag = forward_plain(AsyncConsumer.lag)
 
     def stalls(self) -> dict[TopicPartition, Stall]:
         """Return the partitions from which the consumer is currently unable to return records."""

@@ -181,12 +181,15 @@ class Outbox(Driver[Producer[Any, Any]]):
         pipeline, traced, queue = self.client._pipeline, self.client._traced, self._queue
         if pipeline is None or not queue:
             return
-        accept: Any = pipeline.accept if traced is None else partial(traced.send, pipeline)
+        accept = pipeline.accept if traced is None else partial(traced.send, pipeline)
         with pipeline.incomplete.space_reserved():
             for _ in range(len(queue)):
                 record, context, observer = queue.popleft()
                 try:
-                    delivery = accept(*record) if context is None else context.run(accept, *record)
+                    if context is None:
+                        delivery = accept(*record)
+                    else:
+                        delivery = context.run(partial(accept, *record))
                 except Exception as error:  # noqa: BLE001  # It becomes the record's result.
                     delivery = self._reject(record, error)
                 if observer is not None:

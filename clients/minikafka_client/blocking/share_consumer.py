@@ -6,7 +6,13 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any, Generic, Literal, Unpack
 
-from minikafka_client.blocking.client import BlockingClient, Driver, forward, options_for
+from minikafka_client.blocking.client import (
+    BlockingClient,
+    Driver,
+    forward,
+    forward_plain,
+    options_for,
+)
 from minikafka_client.config import CallOptions
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.options import accepts_aliases
@@ -104,9 +110,9 @@ class ShareConsumer(BlockingClient[_ShareDriver], Generic[K, V]):
 
     subscribe = forward(AsyncShareConsumer.subscribe)
     unsubscribe = forward(AsyncShareConsumer.unsubscribe)
-    accept = forward(AsyncShareConsumer.accept)
-    release = forward(AsyncShareConsumer.release)
-    reject = forward(AsyncShareConsumer.reject)
+    accept = forward_plain(AsyncShareConsumer.accept)
+    release = forward_plain(AsyncShareConsumer.release)
+    reject = forward_plain(AsyncShareConsumer.reject)
     commit = forward(AsyncShareConsumer.commit)
     backlog = forward(AsyncShareConsumer.backlog)
     delivery_limit = forward(AsyncShareConsumer.delivery_limit)
