@@ -121,6 +121,13 @@ def _holds_more(data: bytes, record_count: int, limit: int) -> bool:
     return count > limit
 
 
+def _read_header_name(data: bytes, at: int) -> tuple[bytes, int]:
+    name, at = read_bytes(data, at)
+    if name is None:
+        raise MalformedRecordError("a record header has a null key")
+    return name, at
+
+
 def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as decoding a field.
     kind: type[R], prefix: tuple[str, int] | tuple[()], data: bytes, header: BatchHeader
 ) -> list[R]:
@@ -173,10 +180,7 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
             if (length := short[data[at]]) >= 0:
                 name = data[at + 1 : (at := at + (length + 1))]
             else:
-                long_name, at = read_bytes(data, at)
-                if long_name is None:
-                    raise MalformedRecordError("a record header has a null key")
-                name = long_name
+                name, at = _read_header_name(data, at)
             if (length := short[data[at]]) >= 0:
                 content: bytes | None = data[at + 1 : (at := at + (length + 1))]
             else:
