@@ -6,9 +6,11 @@ import logging
 import pytest
 from harness.waiting import eventually
 
+from minikafka.server.settings.presets import DEV
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
+from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.loop import simulation
-from minikafka_client import Admin, Consumer, NewTopic
+from minikafka_client import Admin, Consumer, NewTopic, Producer
 
 SETTINGS = {
     "offsets.topic.num.partitions": "1",
@@ -61,3 +63,34 @@ def test_only_the_dead_member_loses_its_session(topology, busy_s, unread_s, capl
                 assert "fenced" not in caplog.text
 
         loop.run_until_complete(loop.machine("operator").start(scenario))
+
+
+def test_transaction_that_timed_out_meanwhile_is_aborted_at_once():
+    settings = (
+        SETTINGS | DEV | {"transaction.abort.timed.out.transaction.cleanup.interval.ms": "500"}
+    )
+    del settings["listeners"]
+    with simulation(1, limit_s=200) as loop:
+        (node,) = make_nodes(loop, TOPOLOGIES["1"], settings, dynamic_voters=False)
+
+        async def hang():
+            producer = Producer(node.address, transactional_id="id", transaction_timeout_ms=5000)
+            async with producer, producer.transaction():
+                await producer.send("t", b"never committed")
+                await asyncio.Event().wait()
+
+        async def scenario():
+            node.start()
+            await eventually(lambda: node.is_serving)
+            loop.machine("app").start(hang)
+            await asyncio.sleep(2)
+            (partition,) = [each for each in partitions_of(node.broker) if each.topic == "t"]
+            assert (partition.high_watermark, partition.last_stable_offset()) == (1, 0)
+            loop.machine("app").crash(power=True)
+            node.machine.pause()
+            await asyncio.sleep(6)
+            node.machine.resume()
+            await asyncio.sleep(0.3)
+            assert partition.last_stable_offset() == 2
+
+        loop.run_until_complete(scenario())

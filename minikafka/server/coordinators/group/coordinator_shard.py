@@ -53,6 +53,7 @@ class GroupCoordinatorShard:
     __slots__ = ("state",)
 
     schemas = GROUP
+    has_sessions = True
 
     def __init__(self, settings: BrokerSettings, random: Random, image: MetadataImage) -> None:
         self.state = GroupsState(settings, random, image)

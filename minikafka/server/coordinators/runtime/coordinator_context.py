@@ -382,7 +382,10 @@ class CoordinatorContext(Generic[ShardT]):
 
         def fired(due_s: float) -> None:
             until_ms = self.now().monotonic_ms
-            after_catching_up(due_s, lambda: self._expire_timers(until_ms))
+            if self._shard.has_sessions:
+                after_catching_up(due_s, lambda: self._expire_timers(until_ms))
+            else:
+                self._expire_timers(until_ms)
 
         self._timer = loop.call_later(delay_s, fired, loop.time() + delay_s)
 

@@ -23,6 +23,11 @@ class CoordinatorShard(Protocol):
         """The record types of the coordinator's internal topic."""
         ...
 
+    @property
+    def has_sessions(self) -> bool:
+        """Whether the coordinator's deadlines are extended by heartbeats."""
+        ...
+
     def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
         """Apply a record from the coordinator's log to its in-memory state. `wall_ms` is the
         record's timestamp.

@@ -60,6 +60,7 @@ class ShareCoordinatorShard:
     __slots__ = ("_image", "_next_offset", "_settings", "states")
 
     schemas = SHARE
+    has_sessions = False
 
     def __init__(self, settings: BrokerSettings, image: MetadataImage) -> None:
         self._settings = settings

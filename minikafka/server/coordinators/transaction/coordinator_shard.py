@@ -56,6 +56,7 @@ class TransactionCoordinatorShard:
     __slots__ = ("_next_check_ms", "_unchecked", "_unfinished", "state")
 
     schemas = TRANSACTION
+    has_sessions = False
 
     def __init__(self, rules: TransactionRules) -> None:
         self.state = TransactionsState(rules)
