@@ -115,6 +115,7 @@ def test_deletion_is_soft_unless_it_is_confirmed_as_permanent(cli):
     assert cli.answering("n", *delete, "--permanent").code == 1
     cli.run(*delete, "--version", 1)
     assert versions() == {1: True, 2: False, 3: False}
+    cli.run(*delete, "--version", "latest")
     cli.run(*delete, "--version", "latest", "--permanent")
     assert cli.json(*delete)["versions"] == [2]
     assert versions() == {1: True, 2: True}

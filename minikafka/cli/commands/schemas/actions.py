@@ -98,7 +98,8 @@ async def _delete(registry: SchemaRegistry, options: Namespace) -> None:
     versions = await registry.list_versions(subject, deleted=permanent)
     live = await _live_versions(registry, subject)
     if options.version is not None:
-        wanted = max(live or versions) if options.version == "latest" else options.version
+        # As in the registry, the latest version of a permanent deletion may be a soft-deleted one.
+        wanted = max(versions) if options.version == "latest" else options.version
         if wanted not in versions:
             raise ToolError(f"{subject} has no version {wanted}, only {joined(versions)}")
         versions = [wanted]
