@@ -238,6 +238,13 @@ def test_users_get_every_mechanism_and_no_default_user_is_added():
     assert (found.ignored, found.warnings) == ([], [])
 
 
+def test_inter_broker_user_without_a_password_keeps_its_client_password():
+    users = {"KAFKA_CLIENT_USERS": "app,admin", "KAFKA_CLIENT_PASSWORDS": "x,y"}
+    found = translated(SASL | users | {"KAFKA_INTER_BROKER_USER": "admin"})
+    assert BrokerSettings.parse(found.values).scram_users() == {"app": "x", "admin": "y"}
+    assert (plain_users(found)["admin"], found.ignored) == ("y", [])
+
+
 def test_default_user_is_announced_and_never_replaces_a_stored_password():
     found = translated(SASL)
     assert plain_users(found) == {"user": "bitnami"}

@@ -88,11 +88,16 @@ class Accounts:
             _account("KAFKA_CLIENT_USERS", *pair) for pair in zip(names, passwords, strict=True)
         ]
 
-    def _node_account(self, prefix: str, default_name: str) -> Account | None:
+    def _node_account(
+        self, prefix: str, default_name: str, clients: list[Account]
+    ) -> Account | None:
+        """Return the login of a node. Without a password, a client user keeps its own."""
         name, password = (self._draft.take(f"{prefix}_{each}") for each in ("USER", "PASSWORD"))
         if not (name or password):
             return None
-        return _account(f"{prefix}_USER", name or default_name, password or _DEFAULT_PASSWORD)
+        name = name or default_name
+        password = password or dict(clients).get(name, _DEFAULT_PASSWORD)
+        return _account(f"{prefix}_USER", name, password)
 
     def _broker_listener(self, name: str, clients: list[Account]) -> None:
         values = self._draft.values
@@ -101,7 +106,8 @@ class Accounts:
         login = None
         if name == values.get("inter.broker.listener.name", protocol).strip().upper():
             # The image would add its default user here, even beside the operator's own users.
-            login = self._node_account("KAFKA_INTER_BROKER", "user") or next(iter(clients), None)
+            login = self._node_account("KAFKA_INTER_BROKER", "user", clients)
+            login = login or next(iter(clients), None)
             if enabled:
                 values.setdefault("sasl.mechanism.inter.broker.protocol", enabled[0])
         for mechanism in enabled:
@@ -111,7 +117,7 @@ class Accounts:
         values = self._draft.values
         mechanism = values.setdefault("sasl.mechanism.controller.protocol", "PLAIN").strip()
         values.setdefault(f"listener.name.{name.lower()}.{_ENABLED}", mechanism)
-        login = self._node_account("KAFKA_CONTROLLER", "controller_user")
+        login = self._node_account("KAFKA_CONTROLLER", "controller_user", [])
         if login is None and not (self._has_file or _jaas_key(name, mechanism) in values):
             login = Account("controller_user", _DEFAULT_PASSWORD)
         if login is not None and mechanism in _MECHANISMS:
