@@ -2,6 +2,7 @@
 
 import _thread
 import inspect
+import signal
 import sys
 import threading
 import time
@@ -199,21 +200,6 @@ def test_hooks_run_in_the_consuming_thread_and_can_use_the_consumer(stage):
     assert threads == [threading.current_thread()] * 4
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
-def test_a_hanging_member_leaves_and_later_joins_again(stage, protocol):
-    stage.fill(30)
-    lost, options = [], {"group_protocol": protocol, "rebalance_timeout_ms": 30_000}
-    with stage.member(max_poll_interval_ms=500, on_lost=lost.extend, **options) as consumer:
-        records = iter(consumer)
-        assert [each.offset for each in islice(records, 10)] == list(range(10))
-        with Admin(stage.bootstrap) as admin:
-            wait_until(lambda: not admin.describe_group(stage.topic).members)
-        with stage.member(**options) as other:
-            assert [each.offset for each in islice(other, 3)] == [9, 10, 11]
-        assert next(records).offset == 11
-        assert lost == [stage.partition]
-
-
 @pytest.mark.parametrize("method", ["stop", "close"])
 def test_another_thread_ends_the_loop(stage, method):
     stage.fill(3)
@@ -232,7 +218,10 @@ def test_a_stop_before_the_first_use_is_remembered(stage):
         assert list(consumer) == []
 
 
-def test_ctrl_c_interrupts_calls_and_loses_nothing(stage):
+def test_ctrl_c_interrupts_calls_and_loses_nothing(stage, request):
+    # A shell starts background jobs with SIGINT ignored.
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    request.addfinalizer(lambda: signal.signal(signal.SIGINT, previous))
     down = f"127.0.0.1:{free_port()}"
     with stage.member() as consumer, closing(Producer(down, close_timeout_ms=1)) as producer:
         calls = [consumer.next_batch, iter(consumer).__next__, Admin(down).list_topics]

@@ -20,6 +20,7 @@ ROOT = Path(__file__).parents[2]
 OLDEST_SUPPORTED = (3, 11)
 QUICK_TESTS = (
     "tests/unit/runtime/test_tasks.py",
+    "tests/unit/runtime/test_thread_future.py",
     "tests/cluster/test_sdk_asyncio.py",
     "tests/cluster/test_sdk_dead_letters.py",
     "tests/cluster/test_sdk_observability.py",

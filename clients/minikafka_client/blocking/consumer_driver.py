@@ -7,8 +7,10 @@ import logging
 import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
+from contextlib import suppress
 from contextvars import Context, copy_context
 from functools import cached_property, partial
+from math import inf
 from typing import Any, Final, TypeVar
 
 from minikafka.runtime.loop_thread import CallerTask, finish_call
@@ -29,6 +31,7 @@ T = TypeVar("T")
 logger = logging.getLogger(__name__)
 
 _HOOKS: Final = ("on_assigned", "on_revoked", "on_lost", "on_deserialization_error")
+_READER_CHECK_S: Final = 0.1
 _OFFER_S: Final = 0.05
 """How long an offer stays open, and thus how far auto commit can lag behind the application."""
 
@@ -102,10 +105,11 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         """Make a call that may have to wait for a hook."""
         self.register()
         call = self._submit(partial(self.perform, function))
-        if self._reads:  # The thread that is reading runs the hooks.
-            finish_call(call)
-        else:
-            self._serve(call)
+        # Another thread runs the hooks for as long as it is reading.
+        while self._reads and self._consuming_thread != threading.get_ident() and not call.done():
+            with suppress(TimeoutError):
+                call.exception(_READER_CHECK_S)
+        self._serve(call)
 
     def wait(self, begin: Callable[[], Awaitable[T]]) -> T:
         return finish_call(self._submit(begin))
@@ -207,8 +211,18 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     async def next_offer(self, offers: Offers) -> Offer | None:
         if (offer := await anext(offers, None)) is not None:
-            self._offer = offer, asyncio.get_running_loop().call_later(_OFFER_S, self.synchronize)
+            self._keep_open(offer)
         return offer
+
+    def _keep_open(self, offer: Offer) -> None:
+        self._offer = offer, asyncio.get_running_loop().call_later(_OFFER_S, self._expire, offer)
+
+    def _expire(self, offer: Offer) -> None:
+        # Among busy threads or greenlets, the consuming thread may be too late for every offer.
+        if offer.is_untouched and not offer.lease.interrupted:
+            self._keep_open(offer)
+        else:
+            self.synchronize()
 
     def synchronize(self) -> None:
         if self._offer is not None:
@@ -238,5 +252,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
             )
             self._has_returned.clear()
             member.leave_until(self._has_returned)
+            # The next read checks the time limit for joining before this task runs again.
+            self.runtime.reader.joining.extend(inf)
             await self._has_returned.wait()
             self.runtime.reader.joining.extend(self.runtime.cluster.deadline())

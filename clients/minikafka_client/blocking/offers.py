@@ -39,6 +39,10 @@ class Offer:
                 self._add_later_batches(count)
         self.records: deque[ConsumerRecord] = deque(self._offered)
 
+    @property
+    def is_untouched(self) -> bool:
+        return len(self.records) == len(self._offered)
+
     def _add_later_batches(self, count: int) -> None:
         size_bytes = 0
         for batch in self.lease.state.batches:
@@ -64,7 +68,9 @@ class Offer:
         elif lease.version == state.version:
             lease.offset = self._offered[self.taken_count - 1].offset
             self._remove_through(lease.offset)
-            lease.batch = state.current or lease.batch
+            for batch in self._decoded:
+                if batch.first_offset <= lease.offset:
+                    lease.batch = batch
         self._offered, self._decoded = [], {}
 
     def _remove_through(self, offset: int) -> None:

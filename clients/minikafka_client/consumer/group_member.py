@@ -46,6 +46,8 @@ class GroupMember:
         scope: Scope,
     ) -> None:
         self.handover = handover
+        self.is_away = False
+        """Whether the member has left through `leave_until` and has not begun to join again."""
         self._cluster = cluster
         self._coordinator = coordinator
         self._subscriptions = subscriptions
@@ -73,6 +75,7 @@ class GroupMember:
     def _begin(self, protocol: type[Membership]) -> None:
         coordinator = self._coordinator
         coordinator.member_id, coordinator.generation = "", -1
+        self.is_away = False
         self._membership = protocol(self._cluster, coordinator, self._settings, self.handover)
         self._membership.subscribe(self._topics)
         self._reconciliation = self._scope.spawn(
@@ -128,6 +131,7 @@ class GroupMember:
                 await self._heartbeat()
 
         if not self._is_leaving:
+            self.is_away = True
             heartbeats.cancel()
             self._reconciliation.cancel()
             name = f"heartbeat of {self._coordinator.group_id}"

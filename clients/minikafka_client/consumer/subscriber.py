@@ -170,6 +170,8 @@ class Subscriber:
         """Return whether the group has yet to assign partitions for the current subscription."""
         if self.member is None or self._committer is None or not self.topics.subscribed():
             return False
+        if self.member.is_away:
+            return True
         coordinator, changed_in = self._committer.coordinator, self._changed_in_generation
         is_pending = coordinator.generation <= 0 or coordinator.is_joining
         if changed_in is None:

@@ -1,0 +1,140 @@
+"""A blocking consumer's reads are interrupted or delayed, or its subscription changes."""
+
+import asyncio
+import threading
+from itertools import islice
+
+import pytest
+from harness.blocking_clients import Stage
+from harness.waiting import wait_until
+
+from minikafka.runtime.threads import Waiter
+from minikafka_client.blocking import Admin, Consumer, consumer_driver
+
+
+@pytest.fixture
+def stage(shared_broker):
+    return Stage(shared_broker.bootstrap)
+
+
+def offsets(records, count):
+    return [each.offset for each in islice(records, count)]
+
+
+@pytest.mark.parametrize("batch_size", [1, 20])
+@pytest.mark.parametrize("meanwhile", ["nothing", "settled", "discarded"])
+def test_ctrl_c_after_a_record_was_taken_skips_nothing(stage, monkeypatch, batch_size, meanwhile):
+    interrupts = [b"5"]
+
+    async def disturb():
+        state = consumer._driver.runtime.subscriptions.get(stage.partition)
+        if meanwhile == "discarded":
+            state.refetch_from(state.position)
+        if meanwhile != "nothing":
+            consumer._driver.synchronize()
+
+    def deserialize(data):
+        if data in interrupts:
+            interrupts.clear()
+            consumer._driver.process.thread.call(disturb)
+            raise KeyboardInterrupt
+        return data
+
+    stage.fill(20, batch_size)
+    monkeypatch.setattr(consumer_driver, "_OFFER_S", 60)
+    with stage.member(value_deserializer=deserialize) as consumer:
+        records = iter(consumer)
+        assert offsets(records, 5) == [0, 1, 2, 3, 4]
+        with pytest.raises(KeyboardInterrupt):
+            next(records)
+        consumer.commit()
+        assert stage.committed() == 5
+        assert offsets(records, 3) == [5, 6, 7]
+
+
+def test_ctrl_c_after_a_batch_was_taken_skips_nothing(stage, monkeypatch):
+    stage.fill(4, 2)
+    with stage.member() as consumer:
+        read = consumer._driver.read
+
+        def interrupted(function):
+            read(function)
+            raise KeyboardInterrupt
+
+        monkeypatch.setattr(consumer._driver, "read", interrupted)
+        with pytest.raises(KeyboardInterrupt):
+            consumer.next_batch()
+        monkeypatch.undo()
+        assert consumer.next_batch().first_offset == 0
+
+
+def test_a_thread_that_always_wakes_up_late_still_receives_records(stage, monkeypatch):
+    stage.fill(3)
+    with stage.member() as consumer:
+        driver, read, reads = consumer._driver, consumer._driver.read, []
+
+        def read_late(function):
+            reads.append(read(function))
+            assert len(reads) < 10
+            driver.process.thread.call(lambda: asyncio.sleep(2 * consumer_driver._OFFER_S))
+            return reads[-1]
+
+        monkeypatch.setattr(driver, "read", read_late)
+        assert offsets(consumer, 3) == [0, 1, 2]
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_hanging_member_leaves_and_later_joins_again(stage, monkeypatch, protocol):
+    stage.fill(30)
+    now_s, lost, options = 0, [], {"group_protocol": protocol, "rebalance_timeout_ms": 30_000}
+    monkeypatch.setattr(consumer_driver, "monotonic_s", lambda: now_s)
+    with stage.member(max_poll_interval_ms=50, on_lost=lost.extend, **options) as consumer:
+        records = iter(consumer)
+        assert offsets(records, 10) == list(range(10))
+        assert consumer.position(stage.partition) == 10
+        now_s += 1
+        with Admin(stage.bootstrap) as admin:
+            wait_until(lambda: not admin.describe_group(stage.topic).members)
+        with stage.member(**options) as other:
+            assert offsets(other, 3) == [9, 10, 11]
+        # The time for joining again must not count towards `consumer_timeout_ms`.
+        driver = consumer._driver
+        assert driver.runtime.reader.joining.suspends_timeouts(1e12)
+        assert next(records).offset == 11
+        assert not driver.runtime.reader.joining.suspends_timeouts(0)
+        assert lost == [stage.partition]
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer", None])
+@pytest.mark.parametrize("unsubscribes", [False, True])
+def test_prefetched_records_of_a_removed_topic_are_neither_returned_nor_committed(
+    stage, protocol, unsubscribes
+):
+    other = Stage(stage.bootstrap)
+    stage.fill(100, 10)
+    other.fill(1)
+    options = {"group": stage.topic, "group_protocol": protocol} if protocol else {}
+    with Consumer(stage.bootstrap, stage.topic, start="earliest", **options) as consumer:
+        records = iter(consumer)
+        assert offsets(records, 18) == list(range(18))
+        if unsubscribes:
+            consumer.unsubscribe()
+        consumer.subscribe(other.topic)
+        assert next(records).topic == other.topic
+    # Whether the last record was finished before the revocation depends on the timing.
+    assert stage.committed() in ((17, 18) if protocol else (None,))
+
+
+def test_a_signal_handler_can_unsubscribe_during_a_read(stage, monkeypatch):
+    stage.fill(1)
+    threads = []
+
+    def handler(*_):
+        monkeypatch.undo()
+        consumer.unsubscribe()
+        consumer.stop()
+
+    with stage.member(on_revoked=lambda _: threads.append(threading.current_thread())) as consumer:
+        for _ in consumer:
+            monkeypatch.setattr(Waiter, "wait", handler)
+        assert (threads, stage.committed()) == ([threading.current_thread()], 1)

@@ -1,0 +1,25 @@
+"""`ThreadFuture` replaces a private attribute of `Future`, so this runs on several Pythons."""
+
+import asyncio
+from concurrent.futures import CancelledError, as_completed, wait
+
+import pytest
+
+from minikafka.runtime.threads import ThreadFuture
+
+
+async def test_thread_future_works_with_the_standard_library():
+    good, bad, cancelled = futures = [ThreadFuture() for _ in range(3)]
+    wrapped = asyncio.gather(*map(asyncio.wrap_future, futures), return_exceptions=True)
+    assert "pending" in repr(good)
+    assert not wait(futures, 0).done
+    with pytest.raises(TimeoutError):
+        good.result(0.001)
+    await asyncio.to_thread(good.set_result, 1)
+    bad.complete_with(lambda: 1 / 0)
+    assert cancelled.cancel()
+    assert (good.result(), type(bad.exception())) == (1, ZeroDivisionError)
+    with pytest.raises(CancelledError):
+        cancelled.result()
+    assert set(as_completed([good, bad])) == {good, bad}
+    assert list(map(type, await wrapped)) == [int, ZeroDivisionError, asyncio.CancelledError]
