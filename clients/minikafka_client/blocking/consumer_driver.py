@@ -211,16 +211,13 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     async def next_offer(self, offers: Offers) -> Offer | None:
         if (offer := await anext(offers, None)) is not None:
-            self._keep_open(offer)
+            self._offer = offer, self.process.thread.loop.call_later(_OFFER_S, self._expire, offer)
         return offer
-
-    def _keep_open(self, offer: Offer) -> None:
-        self._offer = offer, asyncio.get_running_loop().call_later(_OFFER_S, self._expire, offer)
 
     def _expire(self, offer: Offer) -> None:
         # Among busy threads or greenlets, the consuming thread may be too late for every offer.
         if offer.is_untouched and not offer.lease.interrupted:
-            self._keep_open(offer)
+            self._offer = offer, self.process.thread.loop.call_later(_OFFER_S, self._expire, offer)
         else:
             self.synchronize()
 
