@@ -52,6 +52,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/admin/client.py", rules.sizes, "Admin", _SDK),
     ("clients/minikafka_client/consumer/consumer.py", rules.sizes, "Consumer", _SDK),
     ("clients/*/consumer/consumer.py", rules.sizes, "__init__", "it only lists the options"),
+    ("clients/*/queue_consumer.py", rules.sizes, "QueueConsumer", "it inherits ShareConsumer's"),
     ("minikafka/cli/commands/consume/printing.py", rules.imports, "decoding", _OPTIONAL),
     ("minikafka/cli/commands/produce/command.py", rules.imports, "encoding", _OPTIONAL),
     ("minikafka/cli/connecting/schema_registry.py", rules.imports, "Schema", _OPTIONAL),

@@ -62,7 +62,7 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
     async def start(self) -> None:
         await super().start()
         await self.refresh_configs()
-        await _check_codecs(self)
+        await self._check_codecs()
 
     async def refresh_configs(self) -> None:
         runtime, keys = self._open, [DELIVERY_LIMIT, _WINDOW, _ISOLATION]
@@ -92,34 +92,33 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
         found = await try_list_offsets(cluster, asked, cluster.deadline(), self._isolation_level)
         return {key: each.offset for key, each in found.items() if isinstance(each, FoundOffset)}
 
+    async def _check_codecs(self) -> None:
+        """Raise ConfigError if the group's oldest unfinished records are compressed with a codec
+        that is not installed.
 
-async def _check_codecs(consumer: QueueConsumer) -> None:
-    """Raise ConfigError if the group's oldest unfinished records are compressed with a codec
-    that is not installed.
-
-    The check uses Fetch rather than ShareFetch, so it does not count as a delivery, however
-    often the failing process is restarted. Partitions that cannot be checked in time are
-    skipped.
-    """
-    if not (missing := _missing_codecs()):
-        return
-    cluster, by_leader = consumer._open.cluster, dict[int, dict[TopicPartition, int]]()
-    try:
-        backlog = await consumer.backlog(1000 * _LOOKUP_TIMEOUT_S)
-    except ClientError as error:
-        logger.debug(
-            "could not check whether the records that the share group has yet to process use "
-            "a compression codec that is not installed: %s",
-            error,
-        )
-        return
-    for partition, (start_offset, lag) in backlog.items():
-        if lag and start_offset is not None and (leader := cluster.leader(*partition)) >= 0:
-            by_leader.setdefault(leader, {})[partition] = start_offset
-    peeks = (_peek(cluster, leader, offsets, missing) for leader, offsets in by_leader.items())
-    for problem in await asyncio.gather(*peeks):
-        if problem is not None:
-            raise ConfigError(problem)
+        The check uses Fetch rather than ShareFetch, so it does not count as a delivery, however
+        often the failing process is restarted. Partitions that cannot be checked in time are
+        skipped.
+        """
+        if not (missing := _missing_codecs()):
+            return
+        cluster, by_leader = self._open.cluster, dict[int, dict[TopicPartition, int]]()
+        try:
+            backlog = await self.backlog(1000 * _LOOKUP_TIMEOUT_S)
+        except ClientError as error:
+            logger.debug(
+                "could not check whether the records that the share group has yet to process use "
+                "a compression codec that is not installed: %s",
+                error,
+            )
+            return
+        for partition, (start_offset, lag) in backlog.items():
+            if lag and start_offset is not None and (leader := cluster.leader(*partition)) >= 0:
+                by_leader.setdefault(leader, {})[partition] = start_offset
+        peeks = (_peek(cluster, leader, offsets, missing) for leader, offsets in by_leader.items())
+        for problem in await asyncio.gather(*peeks):
+            if problem is not None:
+                raise ConfigError(problem)
 
 
 async def _peek(

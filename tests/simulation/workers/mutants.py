@@ -10,6 +10,7 @@ from simulation.workers.scenario import BOUNDED, NONE_LOST, ONCE, PROMPT, SOUND,
 from minikafka_client.service import queue_workers
 from minikafka_client.service.deliveries import DeliveryBudget, Isolation, Stage
 from minikafka_client.service.outages import LastAttempts, Slowdown
+from minikafka_client.service.queue_consumer import QueueConsumer
 from minikafka_client.service.queue_workers import QueueWorkers
 from minikafka_client.share import locks, worker
 from minikafka_client.share.holdings import Holdings
@@ -45,7 +46,7 @@ def release_unreadable_records(patch: pytest.MonkeyPatch) -> None:
             workers.consumer.release(record)
         return record.value is not None
 
-    patch.setattr("minikafka_client.service.queue_consumer._check_codecs", skip)
+    patch.setattr(QueueConsumer, "_check_codecs", skip)
     patch.setattr(QueueWorkers, "_keeps", keeps)
 
 
