@@ -23,8 +23,17 @@ def open_descriptors() -> dict[int, os.stat_result]:
 
 
 def open_files() -> set[tuple[int, int]]:
-    """Return the descriptor and the inode number of each open regular file."""
-    return {(fd, each.st_ino) for fd, each in open_descriptors().items() if S_ISREG(each.st_mode)}
+    """Return the descriptor and the inode number of each regular file that is open for writing.
+
+    Read-only files do not count, because libraries cache some, such as matplotlib's fonts.
+    """
+    found = set()
+    for fd, status in open_descriptors().items():
+        if S_ISREG(status.st_mode):
+            with suppress(OSError):
+                os.write(fd, b"")
+                found.add((fd, status.st_ino))
+    return found
 
 
 @contextmanager
