@@ -77,7 +77,9 @@ _PROBES: Final = (
         "append",
         ends=_refused_with(ErrorCode.NOT_ENOUGH_REPLICAS),
     ),
-    _Probe("out of range", LogReader, "read", ends=_refused_with(ErrorCode.OFFSET_OUT_OF_RANGE)),
+    _Probe(
+        "out of range", LogReader, "check_range", ends=_refused_with(ErrorCode.OFFSET_OUT_OF_RANGE)
+    ),
     _Probe("duplicate answered from the window", ProducerStates, "check", ends=_is_something),
     _Probe("coordinator loading", CoordinatorContext, "write", begins=_is_loading),
     _Probe("torn log cut at the start", Segment, "truncate_file"),
