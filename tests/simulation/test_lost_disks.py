@@ -12,7 +12,7 @@ import pytest
 
 from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.raft_runtime.committed import COMMITTED_FILE
-from minikafka.sim.cluster.lost_disks import DISK_FAULTS, run_lost_disks
+from minikafka.sim.cluster.lost_disks import DISK_FAULTS, GROWN, LostDisksScenario, run_lost_disks
 from minikafka.sim.cluster.metadata_checker import DIRECTORY
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.cluster.watcher import quorum_of
@@ -224,3 +224,17 @@ def test_running_broker_does_not_register_with_an_empty_controller() -> None:
         assert not quorum_of(controller.broker).image.brokers
 
     play("1+3", scenario)
+
+
+@pytest.mark.parametrize(("topology", "is_safe"), [("3+3", True), ("3", False)])
+def test_only_new_voters_without_topics_may_adopt_the_original_metadata(
+    topology, is_safe, monkeypatch
+):
+    async def all_have_the_original_topics(scenario):
+        await scenario._start(scenario._nodes)
+        scenario._topics = await scenario._make_history(list(scenario._nodes), "old")
+        await scenario._until_known(scenario._nodes)
+        scenario._require_conflict()
+
+    monkeypatch.setattr(LostDisksScenario, "run", all_have_the_original_topics)
+    assert (run_lost_disks(1, topology=topology, faults=[GROWN]).violations == []) == is_safe

@@ -7,7 +7,8 @@ history). Its epochs and offsets may be below, equal to or above those of the or
 The other checkers assume a single history, so this workload has its own checks:
 
 - No node discards one of the original topics.
-- Either all nodes with the old history or all nodes with the new history stop and report why.
+- Either all nodes with the old history or all nodes with the new history stop and report why. Only
+  a new history without topics may be given up instead.
 - The documented recovery procedure works.
 - No node stops if a majority of the voters has kept its disks.
 """
@@ -132,12 +133,14 @@ class LostDisksScenario:
 
         One side consists of the old nodes, which have the original metadata log, and the other of
         the nodes that started with empty disks. Usually the old nodes stop. If an old node wins the
-        election, the new nodes stop instead.
+        election, the new nodes stop instead. If none of them is a broker, their log has no topics
+        to lose, and they may also replace it with the original metadata (ADR 39).
         """
         stopped = self._conflicts()
-        has_side_stopped = any(
-            stopped.keys() >= set(side) for side in (self._survivors, self._affected)
-        )
+        new_side = set(self._affected)
+        if not any(self._plans[node_id].is_broker for node_id in new_side):
+            new_side = {each for each in new_side if self._known_topics(each) != self._topics}
+        has_side_stopped = stopped.keys() >= set(self._survivors) or stopped.keys() >= new_side
         self._findings.require(
             has_side_stopped,
             KEPT,
