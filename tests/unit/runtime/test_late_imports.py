@@ -7,10 +7,11 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 from py_compile import PycInvalidationMode, compile
+from stat import S_ISREG
 from types import ModuleType
 
 import pytest
-from harness.descriptors import open_files
+from harness.descriptors import open_descriptors
 
 from minikafka.runtime.late_imports import pin_modules
 
@@ -27,10 +28,11 @@ def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
     importlib.import_module("lately.early")
-    before = open_files()
+    before = open_descriptors()
     yield path
-    for descriptor, _ in open_files() - before:  # Pinned modules stay open until the process exits.
-        os.close(descriptor)
+    for descriptor, status in open_descriptors().items():
+        if descriptor not in before and S_ISREG(status.st_mode):
+            os.close(descriptor)  # Pinned modules stay open until the process exits.
     for name in [name for name in sys.modules if name.partition(".")[0] == "lately"]:
         del sys.modules[name]
 
