@@ -66,6 +66,18 @@ async def close_while_joining(world: World, timeout_ms: float) -> AsyncIterator[
         yield each.close
 
 
+@trial("Consumer.subscribe")
+async def subscribe(world: World, timeout_ms: float) -> AsyncIterator[Call]:
+    async with world.member() as consumer:
+        yield lambda: consumer.subscribe(world.fresh("other"), timeout_ms=timeout_ms)
+
+
+@trial("Consumer.unsubscribe")
+async def unsubscribe(world: World, timeout_ms: float) -> AsyncIterator[Call]:
+    async with world.member() as consumer:
+        yield lambda: consumer.unsubscribe(timeout_ms)
+
+
 @trial("Consumer.commit")
 async def commit(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     async with world.member(auto_commit_ms=None) as consumer:

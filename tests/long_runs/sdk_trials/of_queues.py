@@ -39,6 +39,23 @@ async def close(world: World, timeout_ms: float) -> AsyncIterator[Call]:
         yield call
 
 
+@trial("ShareConsumer.subscribe")
+async def subscribe(world: World, timeout_ms: float) -> AsyncIterator[Call]:
+    async with holding(world) as (consumer, _):
+        yield lambda: consumer.subscribe(world.fresh("other"), timeout_ms=timeout_ms)
+
+
+@trial("ShareConsumer.unsubscribe")
+async def unsubscribe(world: World, timeout_ms: float) -> AsyncIterator[Call]:
+    async with holding(world) as (consumer, record):
+
+        async def call() -> None:
+            consumer.release(record)
+            await consumer.unsubscribe(timeout_ms)
+
+        yield call
+
+
 @trial("ShareConsumer.commit")
 async def commit(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     async with holding(world) as (consumer, record):
