@@ -12,13 +12,14 @@ from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, TypeVar, TypeVarTuple
 
 from minikafka.runtime.event_loop import SelectorLoop
 from minikafka.runtime.threads import ThreadFuture, Waiter, result_of, start_thread
 from minikafka.runtime.unpatched import monotonic_s, without_gevent
 
 T = TypeVar("T")
+Ts = TypeVarTuple("Ts")
 
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
@@ -35,7 +36,9 @@ class _BackgroundLoop(SelectorLoop):
         resolve = partial(without_gevent("socket", "getaddrinfo"), host, port, **options)
         return await self.run_in_executor(None, resolve)
 
-    def run_in_executor(self, executor: Any, func: Any, *args: Any) -> Any:
+    def run_in_executor(
+        self, executor: Any, func: Callable[[*Ts], T], *args: *Ts
+    ) -> asyncio.Future[T]:
         """Replace the default executor with one thread per call.
 
         That executor refuses work once the main thread has ended, and under gevent its greenlets
