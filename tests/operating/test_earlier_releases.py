@@ -15,7 +15,7 @@ from long_runs.cluster_kills.run import TOPIC
 from minikafka.server.metadata.features import BOOTSTRAP_LEVELS
 from minikafka_client import Admin
 
-RELEASES = ("8d163eb", "be63304", "cba1dfb")
+RELEASES = ("8d163eb", "be63304", "cba1dfb", "d23e514")
 """The commits of the releases, oldest first."""
 
 
@@ -45,9 +45,10 @@ def test_directory_of_an_earlier_release_opens(release: str, tmp_path: Path) -> 
         assert len(read(broker.bootstrap, "orders")) == 2 * len(records)
 
 
-async def test_rolling_upgrade_under_load_loses_nothing(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("release", "level"), [("cba1dfb", 30), ("d23e514", 33)])
+async def test_rolling_upgrade_under_load_loses_nothing(release: str, level: int, tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path, software=Software.MINIKAFKA)
-    packages = check_out(RELEASES[-1], tmp_path / "release")
+    packages = check_out(release, tmp_path / "release")
     for node in cluster.nodes:
         node.packages = packages
     with cluster, loaded(cluster) as load:
@@ -59,7 +60,7 @@ async def test_rolling_upgrade_under_load_loses_nothing(tmp_path: Path) -> None:
             cluster.wait_in_sync(TOPIC)
         async with Admin(cluster.bootstrap) as admin:
             features = await admin.describe_features()
-            assert features["metadata.version"].finalized == 30
+            assert features["metadata.version"].finalized == level
             await admin.update_features(dict(BOOTSTRAP_LEVELS))
         load.wait_for_progress()
         load.verify()
