@@ -105,11 +105,17 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         """Make a call that may have to wait for a hook."""
         self.register()
         call = self._submit(partial(self.perform, function))
-        # Another thread runs the hooks for as long as it is reading.
-        while self._reads and self._consuming_thread != threading.get_ident() and not call.done():
-            with suppress(TimeoutError):
-                call.exception(_READER_CHECK_S)
-        self._serve(call)
+        try:
+            # Another thread runs the hooks for as long as it is reading.
+            while self._reads and self._consuming_thread != threading.get_ident():
+                with suppress(TimeoutError):
+                    call.exception(_READER_CHECK_S)
+                if call.done():
+                    call.result()
+                    return
+            self._serve(call)
+        finally:
+            call.cancel()
 
     def wait(self, begin: Callable[[], Awaitable[T]]) -> T:
         return finish_call(self._submit(begin))
