@@ -1,4 +1,4 @@
-"""Finds out whether a node on this machine is waiting for a disk, without using that disk.
+"""Finds out whether a node on this machine is waiting for a disk.
 
 The node's metrics give the full answer. If they are disabled, /proc still shows whether one of the
 node's threads is stuck in the kernel.
@@ -27,12 +27,13 @@ _POLL_S: Final = 0.1
 
 
 async def observe_stalls(settings: BrokerSettings, timeout_s: float) -> Stalls:
-    """Observe the node with the given settings. Each of the two sources may take `timeout_s`."""
+    """Observe the node with the given settings. Reading its metrics may take `timeout_s`."""
     if (stalls := await _from_metrics(settings, timeout_s)) is not None:
         return stalls
     metadata_directory = settings.metadata_log_dir or settings.log_dirs[0]
     process = find_process(metadata_directory)
-    if process is not None and await _has_stuck_thread(process.pid, timeout_s):
+    stall_ms = settings.minikafka_disk_stall_timeout_ms or settings.broker_session_timeout_ms
+    if process is not None and await _has_stuck_thread(process.pid, stall_ms / 1000):
         return Stalls(tuple(dict.fromkeys((*settings.log_dirs, metadata_directory))))
     return Stalls()
 
