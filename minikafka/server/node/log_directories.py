@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from minikafka.protocol.errors import KafkaError
 from minikafka.runtime.slices import Wait, in_slices
 from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.metadata.directory_ids import is_real_directory
 from minikafka.server.raft_runtime.storage import (
     Storage,
@@ -236,7 +237,7 @@ class LogDirectories:
                 await in_slices(self._loading_steps)
                 loading.load()
                 self._replicas = loading
-            except (KafkaError, OSError) as error:
+            except (KafkaError, LogDirectoryError, OSError) as error:
                 _LOG.error("the logs were not closed cleanly: %s", error)
         replicas, self._replicas = self._replicas, None
         if replicas is not None:
