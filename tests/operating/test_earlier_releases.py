@@ -46,7 +46,9 @@ def test_directory_of_an_earlier_release_opens(release: str, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(("release", "level"), [("cba1dfb", 30), ("d23e514", 33)])
-async def test_rolling_upgrade_under_load_loses_nothing(release: str, level: int, tmp_path: Path) -> None:
+async def test_rolling_upgrade_under_load_loses_nothing(
+    release: str, level: int, tmp_path: Path
+) -> None:
     cluster = RunningCluster(tmp_path, software=Software.MINIKAFKA)
     packages = check_out(release, tmp_path / "release")
     for node in cluster.nodes:
