@@ -370,3 +370,21 @@ def test_tasks_are_sent_again_after_a_lost_response(bench: Bench) -> None:
     two.beat()
     assert two.active == given
     assert two.beat().active_tasks is None
+
+
+def test_heartbeat_with_the_previous_epoch_only_repeats_the_assignment(bench: Bench) -> None:
+    one, two, three = (Thread(bench, name) for name in ("one", "two", "three"))
+    settle(one, two)
+    earlier = one.epoch, one.active
+    two.beat(member_epoch=-1)
+    one.beat()
+    everything = one.active
+    assert len(everything) == 4
+    three.beat()
+    for one.epoch, one.active in (earlier, (earlier[0], everything)):
+        assert one.beat().active_tasks is not None
+        assert one.active == everything
+        three.beat()
+        assert three.active == set()
+    settle(one, three)
+    assert len(one.active) == len(three.active) == 2

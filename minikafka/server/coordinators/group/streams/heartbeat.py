@@ -109,8 +109,10 @@ def heartbeat(
     assignment.begin_epoch_if_changed(state, draft, has_member_changed=has_changed)
     delayed_by = assignment.assign_if_due(state, draft, now)
     member = draft.group.members[member_id]
-    reached = membership.next_assignment(draft.group, member, owned)
-    membership.set_assignment(state, draft, member, reached, now)
+    # A heartbeat with the previous epoch may be a delayed duplicate, whose tasks are out of date.
+    if request.member_epoch in (JOIN_EPOCH, member.assignment.epoch):
+        reached = membership.next_assignment(draft.group, member, owned)
+        membership.set_assignment(state, draft, member, reached, now)
     state.extend_modern_session(draft.group, member, now.monotonic_ms)
     response = _response(state, draft.group, request, before, delayed_by, owned)
     if client.version >= _MISSING_TAGS_SINCE:
@@ -269,6 +271,8 @@ def _response(
     )
     if (
         known is None
+        # The member missed a response, which may have withdrawn a task that it is about to start.
+        or request.member_epoch != known.assignment.epoch
         or not current.has_same_partitions(known.assignment)
         or (owned is not None and _differ(owned, current.partitions))
     ):
