@@ -35,6 +35,7 @@ REQUIREMENTS: Final = {
         *_SECURITY,
         "aiokafka>=0.12",
         "confluent-kafka>=2.13",
+        "kafka-python>=2.2",
         "matplotlib>=3.9",
         "pip",
         "py-spy>=0.4; platform_system == 'Linux'",

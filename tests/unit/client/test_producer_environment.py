@@ -49,7 +49,7 @@ async def test_every_send_from_another_thread_is_refused(scripted):
     async with Producer(scripted.bootstrap) as producer:
         await producer.send(TOPIC, b"1")
         producer.post(TOPIC, b"2")
-        with ThreadPoolExecutor() as pool, pytest.raises(ClientError, match="another thread"):
+        with ThreadPoolExecutor() as pool, pytest.raises(ClientError, match="from threads"):
             pool.submit(producer.post, TOPIC, b"3").result()
     assert scripted.stored == [b"1", b"2"]
 
