@@ -1,4 +1,4 @@
-"""`python -m minikafka.settings` prints the configuration reference, docs/configuration.md.
+"""`python -m minikafka.settings` prints docs/reference/configuration.md.
 
 The settings are declared in `minikafka.server.settings`.
 """

@@ -3,7 +3,7 @@
     async with Producer("localhost:9092") as producer:
         await producer.send("greetings", b"hello")
 
-The clients work with minikafka and with Apache Kafka. See docs/client.md.
+The clients work with minikafka and with Apache Kafka. See docs/client/README.md.
 
 The marker PYTEST_DONT_REWRITE stops pytest from warning when this package is imported before pytest
 has loaded the minikafka plugin.

@@ -103,7 +103,10 @@ async def examine_node(
 def _wrong_setting(file: str, error: Exception) -> Finding:
     problem = f"A node cannot start with {file}: {str(error).removesuffix('.')}."
     return Finding(
-        "wrong-setting", problem, "See docs/configuration.md for a list of all settings.", (file,)
+        "wrong-setting",
+        problem,
+        "See docs/reference/configuration.md for a list of all settings.",
+        (file,),
     )
 
 

@@ -2,7 +2,7 @@
 
 check FILE.jsonl[.gz]…   Check the codecs against test vectors. Print the first differences, then
                          `N passed, N failed`. Exit with status 1 if any vector failed.
-table                    Print the tables of docs/protocol.md.
+table                    Print the tables of docs/reference/protocol.md.
 show CLASS VERSION       Print the generated decoder and encoder of a message.
 """
 

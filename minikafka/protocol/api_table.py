@@ -1,4 +1,4 @@
-"""Generates the tables in docs/protocol.md from the API tables and schemas in the code."""
+"""Generates the tables in docs/reference/protocol.md from the API tables and schemas."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The command `python -m minikafka.sim`, which runs one deterministic simulation per random seed.
 
 For each failing seed, the command prints the violated guarantees and a command line that repeats
-the run. `docs/simulation.md` describes the options and has examples.
+the run. `docs/internals/simulation.md` describes the options and has examples.
 """
 
 import argparse

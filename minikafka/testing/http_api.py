@@ -1,5 +1,5 @@
 """Exposes the methods of a `Cluster` over HTTP, for tests in other languages
-(docs/testing-http.md).
+(docs/testing/http.md).
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Tests an application's services against three simulated brokers, in virtual time and with faults.
 
-See docs/testing-services.md. Only the `kafka_simulation` fixture imports this module.
+See docs/testing/services.md. Only the `kafka_simulation` fixture imports this module.
 """
 
 import asyncio

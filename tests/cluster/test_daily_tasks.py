@@ -1,4 +1,4 @@
-"""Runs the twenty tasks of docs/cli.md with `--json` on three nodes, and then with nodes down.
+"""Runs the tasks of docs/reference/cli.md with `--json` on three nodes, and then with nodes down.
 
 The test also runs on Apache Kafka (`MINIKAFKA_INTEROP_TARGET=kafka`). All tasks share one cluster
 and run in the order of `TASKS`, because starting three nodes takes longer than all the commands.

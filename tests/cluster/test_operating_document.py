@@ -1,4 +1,4 @@
-"""Sets up, backs up and restores one node with the commands of docs/operating.md.
+"""Sets up, backs up and restores one node with the commands of docs/operating/README.md.
 
 `make operating` runs the page's other commands.
 """

@@ -1,4 +1,4 @@
-"""Runs the examples in docs/client.md and in the pages on producing, transactions and services."""
+"""Runs the examples in the SDK's overview and its pages on producing, transactions and services."""
 
 import asyncio
 import signal
@@ -30,7 +30,7 @@ async def first_value(broker: RunningBroker, topic: str) -> bytes | None:
 
 
 async def test_introductory_service_example(broker: RunningBroker) -> None:
-    service = asyncio.create_task(load_examples("client.md").main(broker.bootstrap))
+    service = asyncio.create_task(load_examples("client/README.md").main(broker.bootstrap))
     async with Producer(broker.bootstrap) as producer:
         await producer.send_many("orders", [b"no JSON", b'{"price": 5, "quantity": 3}'])
     assert await first_value(broker, "invoices") == b'{"total":15}'

@@ -1,4 +1,4 @@
-"""Runs the ten commands of docs/security.md in a shell, changing only the ports."""
+"""Runs the ten commands of docs/operating/security.md in a shell, changing only the ports."""
 
 import os
 import re
@@ -31,7 +31,7 @@ def free_stem() -> str:
 @pytest.mark.slow
 def test_ten_commands_lead_to_three_secured_nodes(tmp_path: Path) -> None:
     (script,) = re.findall(
-        r"```bash\n(.*?)```", (PROJECT / "docs/security.md").read_text(), re.DOTALL
+        r"```bash\n(.*?)```", (PROJECT / "docs/operating/security.md").read_text(), re.DOTALL
     )
     assert re.findall(r"^# (\d+)\.", script, re.MULTILINE) == [
         str(number) for number in range(1, 11)
@@ -69,7 +69,7 @@ def test_ten_commands_lead_to_three_secured_nodes(tmp_path: Path) -> None:
 
 def test_no_example_leaves_the_controller_listener_open() -> None:
     examples = re.findall(
-        r"```\w+\n(.*?)```", (PROJECT / "docs/security.md").read_text(), re.DOTALL
+        r"```\w+\n(.*?)```", (PROJECT / "docs/operating/security.md").read_text(), re.DOTALL
     )
     protocols = [
         (found[1], each) for each in examples if (found := re.search(r"CONTROLLER:(\w+)", each))

@@ -44,7 +44,7 @@ def shell(tmp_path):
     return run
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/getting-started.md"])
+@pytest.mark.parametrize("page", ["README.md", "docs/getting-started/README.md"])
 def test_first_commands_can_be_pasted_into_zsh(page):
     """The default shell of macOS passes a pasted comment to the command as arguments."""
     blocks = re.findall(r"```sh\n(.*?)```", (PROJECT / page).read_text("utf-8"), re.DOTALL)
@@ -63,7 +63,7 @@ def test_single_node_serves_a_consumer_group(shell):
 
 
 def test_three_nodes_of_getting_started_survive_the_loss_of_the_leader(shell):
-    page = (PROJECT / "docs/getting-started.md").read_text("utf-8")
+    page = (PROJECT / "docs/getting-started/README.md").read_text("utf-8")
     section = page.partition("## Starting three brokers by hand")[2]
     script = "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL))
     *_, before, after, survivors = shell(f"{script}ls node-?.pid | wc -l").split()

@@ -1,10 +1,10 @@
-"""The tables in docs/protocol.md match the schemas in the code."""
+"""The tables in docs/reference/protocol.md match the schemas in the code."""
 
 from pathlib import Path
 
 from minikafka.protocol.api_table import api_table, record_table
 
-DOCUMENT = Path(__file__).parents[2] / "docs" / "protocol.md"
+DOCUMENT = Path(__file__).parents[2] / "docs" / "reference" / "protocol.md"
 
 
 def section(name: str) -> str:

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/operating.md on fake machines.
+"""Runs the commands of docs/operating/README.md on fake machines.
 
 Each machine is a directory and a loopback address.
 """
@@ -28,7 +28,7 @@ _USER = re.compile(r"(?:(?<=User=)|(?<=-o ))minikafka")
 
 
 def block(heading: str, number: int = 0) -> str:
-    return shell_blocks("operating.md", heading)[number]
+    return shell_blocks("operating/README.md", heading)[number]
 
 
 class Machine:

@@ -67,7 +67,8 @@ def main() -> int:
     os.environ["PYRIGHT_PYTHON_IGNORE_WARNINGS"] = "1"  # Skip the version check on PyPI.
     docs = PROJECT / "docs"
     with tempfile.TemporaryDirectory() as directory:
-        for page in (docs / "client.md", *docs.glob("client/*.md")):
+        # The migration guide uses other clients, which lack annotations.
+        for page in set(docs.glob("client/*.md")) - {docs / "client/migrating.md"}:
             source = examples(str(page.relative_to(docs)))
             Path(directory, f"{page.stem.replace('-', '_')}_examples.py").write_text(source)
         Path(directory, "inference.py").write_text(INFERENCE)

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/cluster.md in a shell, exactly as the page shows them."""
+"""Runs the commands of docs/operating/cluster.md in a shell, exactly as the page shows them."""
 
 import json
 import shutil
@@ -19,7 +19,7 @@ UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
 
 def run_step(machine: Machine, heading: str, number: int = 0) -> str:
     """Run one block of the page, with the machine's user and the addresses of all three nodes."""
-    script = shell_blocks("cluster.md", heading)[number]
+    script = shell_blocks("operating/cluster.md", heading)[number]
     script = script.replace("chown -R minikafka", f"chown -R {machine.user}")
     # The stand-in for systemctl does not start units at boot, so it has nothing to disable.
     script = script.replace("systemctl disable --now", "systemctl stop")

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/operating.md in a shell, exactly as the page shows them."""
+"""Runs the commands of docs/operating/README.md in a shell, exactly as the page shows them."""
 
 import re
 import shutil
@@ -116,7 +116,7 @@ async def test_an_earlier_release_is_installed_and_upgraded() -> None:
         machine.run(block("Upgrade"))
         machine.run(block("Install", 2).replace("enable --now", "restart"))
         assert "disabled" in machine.run("minikafka doctor")
-        page = (PROJECT / "docs/upgrading.md").read_text()
+        page = (PROJECT / "docs/operating/upgrading.md").read_text()
         machine.run(re.findall(r"^(minikafka cluster features .*)", page, re.MULTILINE)[0])
         await write_orders(machine, b"3")
         await assert_orders(machine, b"1", b"2", b"3")

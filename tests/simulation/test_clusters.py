@@ -2,7 +2,7 @@
 
 Any change of timing changes the run that a seed produces, so a seed cannot pin a fixed bug. Such
 bugs are pinned by unit tests, by mutants and in test_cluster_regressions.py. To run more seeds, use
-`python -m minikafka.sim --nodes any --minutes 30`. See docs/simulation.md.
+`python -m minikafka.sim --nodes any --minutes 30`. See docs/internals/simulation.md.
 """
 
 import sys

@@ -1,4 +1,4 @@
-"""A smoke test of the `queues` workload. docs/simulation.md explains how to run more seeds."""
+"""A smoke test of the `queues` workload. See docs/internals/simulation.md for more seeds."""
 
 from functools import cache
 

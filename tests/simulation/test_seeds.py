@@ -1,6 +1,6 @@
 """A smoke test of the simulation with a single broker.
 
-To run more seeds, use `python -m minikafka.sim --seeds 2000`. See docs/simulation.md.
+To run more seeds, use `python -m minikafka.sim --seeds 2000`. See docs/internals/simulation.md.
 """
 
 import sys

@@ -1,4 +1,4 @@
-"""A smoke test of the `transactions` workload. See docs/simulation.md for longer runs."""
+"""A smoke test of the `transactions` workload. See docs/internals/simulation.md for longer runs."""
 
 from functools import cache
 

@@ -33,7 +33,7 @@ def examples() -> dict[str, str]:
 
 def recipe(name: str) -> str:
     """Return a file from the docs that is not written to every project."""
-    text = (ROOT / "docs/testing.md").read_text("utf-8")
+    text = (ROOT / "docs/testing/README.md").read_text("utf-8")
     return re.findall(rf"```(?:py|ini)\n# {name}\n(.*?)```", text, re.DOTALL)[0]
 
 

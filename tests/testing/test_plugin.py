@@ -77,7 +77,7 @@ def test_the_examples_pass_and_a_failure_shows_the_events(project):
 def test_documented_failure_prints_the_timeout_and_the_events(project):
     file = project.write("test_orders.py", recipe("test_orders.py"))
     output = project.run(*project.pytest(file), code=1)
-    page = (ROOT / "docs/testing.md").read_text("utf-8")
+    page = (ROOT / "docs/testing/README.md").read_text("utf-8")
     for text in (
         "WaitTimeout: timed out after 2 s: topic orders has only 1 of 2 expected records",
         "- Kafka cluster events -",

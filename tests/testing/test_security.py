@@ -205,7 +205,7 @@ def test_invalid_options_raise_helpful_errors(security, message):
 def test_the_flag_and_the_marker_secure_the_fixtures(tmp_path):
     project = Project(tmp_path)
     command = project.pytest("--minikafka-security=scram", project.write("test_it.py", MARKED))
-    blocks = (ROOT / "docs/testing.md").read_text("utf-8").split("```")[1::2]
+    blocks = (ROOT / "docs/testing/README.md").read_text("utf-8").split("```")[1::2]
     example = next(block for block in blocks if "mark.kafka(security=" in block)
     command.append(project.write("test_manual.py", example.removeprefix("python")))
     assert "2 passed" in project.run(*command)

@@ -1,7 +1,8 @@
 """Logs each metadata change that the active controller makes, and who requested it.
 
 The log lines are derived from the metadata records that the controller writes, so no request can
-make an unlogged change. Passwords, keys and sensitive values are never logged. See docs/logging.md.
+make an unlogged change. Passwords, keys and sensitive values are never logged.
+See docs/operating/logging.md.
 """
 
 from __future__ import annotations

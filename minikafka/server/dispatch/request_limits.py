@@ -2,7 +2,7 @@
 
 The elements of most requests are independent of each other, so the request can be split into parts.
 The other requests are atomic and have a lower limit instead. `protocol/decoding.py` defines what
-counts as an element, and docs/operating.md lists the limits for operators.
+counts as an element, and docs/operating/README.md lists the limits for operators.
 """
 
 from __future__ import annotations

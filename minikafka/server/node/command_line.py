@@ -9,7 +9,7 @@ usage: minikafka-broker [server.properties] [options]
 Run a Kafka broker and controller. The file uses the same settings as Apache Kafka's. Without a
 file, the broker runs as a single-node cluster on port 9092 and stores its data in ./data.
 For a cluster, give each node its own node.id, listeners and log.dirs, and give all nodes the same
-controller.quorum.voters. See docs/getting-started.md#starting-three-brokers-by-hand.
+controller.quorum.voters. See docs/getting-started/README.md#starting-three-brokers-by-hand.
 
   --override KEY=VALUE   override a setting from the file or the environment; can be repeated
   --cluster-id ID        the cluster id with which to format an empty data directory

@@ -15,5 +15,5 @@ DescribeConfigs, and whether it can be changed at run time.
 | `derived`, `consistency` | values that are computed from other keys; invalid combinations |
 | `alter`, `describe` | IncrementalAlterConfigs and DescribeConfigs as pure functions |
 | `properties`, `environment` | parsers for `server.properties` and `KAFKA_*` variables |
-| `document` | the generator of docs/configuration.md |
+| `document` | the generator of docs/reference/configuration.md |
 """

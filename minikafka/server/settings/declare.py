@@ -200,7 +200,7 @@ def setting(
         key: The name of the key.
         default: The value if the key is not set.
         kind: The value type.
-        doc: The description for docs/configuration.md and for DescribeConfigs.
+        doc: The description for docs/reference/configuration.md and for DescribeConfigs.
         at_least: The minimum value.
         at_most: The maximum value.
         one_of: The allowed values, or the allowed elements of a list.

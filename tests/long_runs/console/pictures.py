@@ -90,7 +90,7 @@ def _front_page(browser: Browser, url: str, cluster: Cluster) -> None:
         with cluster.faults.slow(leader, peers=follower, latency="0.25s"):
             page.wait_for_timeout(3000)
             expect(page.locator(".mark.reader")).to_have_count(6)
-            page.screenshot(path=ROOT / "docs/console.png", animations="disabled")
+            page.screenshot(path=ROOT / "docs/getting-started/console.png", animations="disabled")
 
 
 def _healthy(page: Page, url: str) -> None:

@@ -1,4 +1,7 @@
-"""A pytest plugin that skips the tests that cannot run under Wine. docs/windows.md lists them."""
+"""A pytest plugin that skips the tests that cannot run under Wine.
+
+docs/operating/windows.md lists them.
+"""
 
 from fnmatch import fnmatchcase
 

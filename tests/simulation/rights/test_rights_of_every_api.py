@@ -1,4 +1,4 @@
-"""Every API declares its required permissions, docs/security.md lists them, and the broker enforces
+"""Every API declares its required permissions, the manual lists them, and the broker enforces
 each.
 
 A new API is covered automatically. The test sends its request for resources named `r`, as a user
@@ -365,7 +365,7 @@ def test_handler_must_declare_its_permissions():
 
 
 def test_docs_list_the_permissions_of_every_api():
-    text = (Path(__file__).parents[3] / "docs/security.md").read_text()
+    text = (Path(__file__).parents[3] / "docs/operating/security.md").read_text()
     table = text.partition("| Permission | APIs |\n")[2].partition("\n\n")[0]
     listed = {
         (operation, resource, api)

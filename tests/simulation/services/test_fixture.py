@@ -30,7 +30,7 @@ def run_service(main, *args, seed=0):
 
 
 def test_the_documented_example_passes(kafka_simulation):
-    load_examples("testing-services.md").test_every_order_is_billed(kafka_simulation)
+    load_examples("testing/services.md").test_every_order_is_billed(kafka_simulation)
 
 
 def test_the_printed_command_repeats_a_failure_exactly(tmp_path):
@@ -114,7 +114,7 @@ def test_the_manuals_services_shut_down_on_a_simulated_sigterm():
         await asyncio.Event().wait()
 
     mains = (
-        load_examples("client.md").main,
+        load_examples("client/README.md").main,
         load_examples("client/consuming.md").serve,
         cancelling,
     )

@@ -110,7 +110,7 @@ def test_every_finding_code_is_documented() -> None:
     source = "".join(path.read_text() for path in (PROJECT / "minikafka/doctor").rglob("*.py"))
     codes = set(re.findall(r'Finding\(\s*"([a-z-]+)"', source))
     codes |= {each.name.lower().replace("_", "-") for each in Obstacle}
-    cells = re.findall(r"\| `([a-z -]+)` \|", (PROJECT / "docs/doctor.md").read_text())
+    cells = re.findall(r"\| `([a-z -]+)` \|", (PROJECT / "docs/operating/doctor.md").read_text())
     assert set(" ".join(cells).split()) == codes
 
 

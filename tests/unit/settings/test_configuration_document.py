@@ -1,4 +1,4 @@
-"""docs/configuration.md is current, and lists every key that is declared or read."""
+"""docs/reference/configuration.md is current, and lists every key that is declared or read."""
 
 import re
 from collections.abc import Iterable
@@ -14,7 +14,7 @@ from minikafka.server.settings.resources import client_metrics_settings, group_s
 from minikafka.server.settings.topic import TopicSettings
 
 ROOT = Path(__file__).parents[3]
-DOCUMENT = ROOT / "docs" / "configuration.md"
+DOCUMENT = ROOT / "docs" / "reference" / "configuration.md"
 
 # The ways in which the server looks up a setting by its name instead of by its attribute.
 LOOKUPS = (
@@ -34,7 +34,7 @@ def listed_keys(heading: str | None = None) -> list[str]:
 
 
 def test_document_is_up_to_date() -> None:
-    """If this fails, run `python -m minikafka.settings > docs/configuration.md`."""
+    """If this fails, run `python -m minikafka.settings > docs/reference/configuration.md`."""
     assert DOCUMENT.read_text(encoding="utf-8") == configuration_document()
 
 

@@ -1,7 +1,7 @@
 """Checks each setting's `acted_upon` flag against the source code that reads the settings.
 
 If a test here fails, add `acted_upon=False` to the declaration or remove it. Then run `python -m
-minikafka.settings > docs/configuration.md`.
+minikafka.settings > docs/reference/configuration.md`.
 """
 
 import re

@@ -84,7 +84,8 @@ def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
     for path in (Path(each).resolve(strict=True) for each in paths):
         if path.name.startswith(f"{METADATA_TOPIC}-"):
             raise ToolError(
-                f"{path}: records of the metadata log cannot be skipped; see docs/durability.md"
+                f"{path}: records of the metadata log cannot be skipped; "
+                "see docs/operating/durability.md"
             )
         if (path / META_PROPERTIES).exists():
             wanted.setdefault(str(path), set()).add("")

@@ -137,7 +137,8 @@ def replace_zookeeper(draft: Draft) -> bool:
         draft.values["authorizer.class.name"] = STANDARD_AUTHORIZER
     draft.warnings.append(
         f"{name} is set, but minikafka does not use ZooKeeper. This node runs standalone, as a "
-        "cluster of one broker; several brokers need the KRaft settings in docs/containers.md"
+        "cluster of one broker; several brokers need the KRaft settings in "
+        "docs/getting-started/containers.md"
     )
     return True
 
@@ -165,7 +166,8 @@ def _kraft_advice(draft: Draft, reason: str) -> str:
         f"{prefix}CONTROLLER_LISTENER_NAMES=CONTROLLER and "
         f"{prefix}CONTROLLER_QUORUM_VOTERS=1@HOST1:9093,2@HOST2:9093,3@HOST3:9093, add "
         f"CONTROLLER://:9093 to {prefix}LISTENERS, and add CONTROLLER:PLAINTEXT to "
-        f"{prefix}LISTENER_SECURITY_PROTOCOL_MAP. See docs/containers.md#several-brokers"
+        f"{prefix}LISTENER_SECURITY_PROTOCOL_MAP. "
+        "See docs/getting-started/containers.md#several-brokers"
     )
 
 
