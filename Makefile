@@ -7,7 +7,8 @@ BIN := $(VENV)/bin
 INSTALL := $(BIN)/python -m pip install --quiet --disable-pip-version-check $(PIP_ARGS)
 PYTEST := $(BIN)/python -m pytest --quiet
 # Many tests wait for broker processes, so four workers keep two cores busy.
-PARALLEL_PYTEST := $(PYTEST) -p no:anyio -n 4 --dist loadfile --no-loadscope-reorder
+WORKERS := -p no:anyio -n 4 --dist loadfile --no-loadscope-reorder
+PARALLEL_PYTEST := $(PYTEST) $(WORKERS)
 LONG_PYTEST := $(PYTEST) --timeout=3600
 # These unit tests start processes, or try every version of every API or every codec.
 NOT_QUICK := node/test_main_process.py node/test_process_logging.py api/test_every_version.py \
@@ -24,7 +25,7 @@ MYPY_FOR = $(BIN)/mypy --platform $(1) --cache-dir .mypy_cache/$(1) --follow-imp
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools metrics test-kit windows image bench answers clean
+.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools metrics test-kit windows image coverage bench answers clean
 
 ##@ Every day
 
@@ -148,6 +149,13 @@ image: $(VENV)/.test  ## build the container image and run it with public compos
 	PYTHONPATH=tests $(BIN)/python -m long_runs.image $(PYTEST_ARGS)
 
 ##@ Measurements
+
+coverage: $(VENV)/.test  ## report the lines and branches that `make test` does not reach; fastest on Python 3.14
+	$(INSTALL) 'pip>=25.1'
+	$(INSTALL) --group coverage
+	rm -rf build/coverage
+	$(BIN)/coverage run -m pytest --quiet $(WORKERS) -m 'not slow' --timeout=900 $(PYTEST_ARGS); status=$$?; \
+		$(BIN)/coverage combine --quiet && $(BIN)/coverage report && $(BIN)/coverage html && exit $$status
 
 bench: $(VENV)/.bench  ## benchmark against Apache Kafka and write an HTML report; about 25 minutes
 	$(BIN)/python -m bench --report $(BENCH_ARGS)

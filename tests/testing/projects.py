@@ -27,7 +27,7 @@ CLIENTS = {
 
 def examples() -> dict[str, str]:
     """Return the example programs of the docs, keyed by the file name in their first line."""
-    text = "".join(page.read_text("utf-8") for page in sorted(ROOT.glob("docs/testing*.md")))
+    text = "".join(page.read_text("utf-8") for page in sorted(ROOT.glob("docs/testing/*.md")))
     return dict(re.findall(r"```(?:python|java)\n(?:#|//) (\S+)\n(.*?)```", text, re.DOTALL))
 
 
