@@ -19,7 +19,7 @@ REQUIREMENTS: Final = {
     "schema-registry": (_HTTP,),
     "avro": (_HTTP, "fastavro>=1.9"),
     "json-schema": (_HTTP, "jsonschema>=4.18"),
-    "protobuf": (_HTTP, "protobuf>=4.25"),
+    "protobuf": (_HTTP, "googleapis-common-protos>=1.70", "protobuf>=4.25"),
     "opentelemetry": ("opentelemetry-api>=1.20",),
     "security": _SECURITY,
     "console": (_HTTP,),

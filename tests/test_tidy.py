@@ -105,7 +105,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/testing/cluster.py", rules.sizes, "Cluster", _SDK),
     ("minikafka/scripts/admin.py", rules.sizes, "ScriptAdmin", "it inherits those of Admin"),
     ("minikafka/operations/schema_codecs/*", rules.imports, "inside", _OPTIONAL),
-    ("minikafka/operations/schema_codecs/protobuf.py", rules.imports, "import_module", _OPTIONAL),
+    ("clients/*/schema_registry/protobuf_files.py", rules.imports, "import_module", _OPTIONAL),
     ("minikafka/registry/formats/parsing.py", rules.imports, "import_module", _OPTIONAL),
     ("minikafka/commands.py", rules.imports, "main import main", "Ctrl-C may come during imports"),
     ("minikafka/sim/*", rules.supervised, "", "it is the loop itself"),

@@ -4,7 +4,7 @@ import logging
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar, Unpack
+from typing import Any, TypeVar, Unpack
 
 from minikafka_client.checks import is_enabled
 from minikafka_client.errors import ConfigError
@@ -19,6 +19,7 @@ from minikafka_client.schema_registry.message_indexes import (
     read_indexes,
     write_indexes,
 )
+from minikafka_client.schema_registry.protobuf_files import IN_EVERY_REGISTRY
 from minikafka_client.schema_registry.reading import Decode, RegistryDeserializer
 from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema, SchemaReference
 from minikafka_client.schema_registry.subjects import (
@@ -38,19 +39,6 @@ with requires_extra("protobuf"):
 M = TypeVar("M", bound=Message)
 
 logger = logging.getLogger("minikafka_client")
-
-_BUILT_IN_FILES: Final = frozenset(
-    f"{folder}/{name}.proto"
-    for folder, names in {
-        "confluent": "meta type/decimal type/variant",
-        "google/protobuf": "any api descriptor duration empty field_mask source_context struct "
-        "timestamp type wrappers",
-        "google/type": "calendar_period color date datetime dayofweek decimal expr fraction "
-        "interval latlng money month phone_number postal_address quaternion timeofday",
-    }.items()
-    for name in names.split()
-)
-"""The imported files that Confluent's registry knows without a schema reference."""
 
 
 class ProtobufSerializer(Serializer[M]):
@@ -117,7 +105,7 @@ class ProtobufSerializer(Serializer[M]):
 
         `known` caches the imports that have already been handled.
         """
-        imports = [each for each in file.dependencies if each.name not in _BUILT_IN_FILES]
+        imports = [each for each in file.dependencies if each.name not in IN_EVERY_REGISTRY]
         for each in imports:
             if each.name not in known:
                 target = self._subject_of_import(each.name)

@@ -8,11 +8,9 @@ from __future__ import annotations
 
 import inspect
 import json
-import re
 from base64 import b64decode
 from collections.abc import Sequence
 from contextlib import suppress
-from importlib import import_module
 from typing import Any, Final
 
 from minikafka_client.extras import requires_extra
@@ -22,6 +20,7 @@ from minikafka_client.schema_registry.message_indexes import (
     read_indexes,
     write_indexes,
 )
+from minikafka_client.schema_registry.protobuf_files import built_in_file
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
 with requires_extra("protobuf"):
@@ -33,7 +32,6 @@ with requires_extra("protobuf"):
     from google.protobuf.message_factory import GetMessageClass
     from google.protobuf.unknown_fields import UnknownFieldSet
 
-_STANDARD_FILE: Final = re.compile(r"(google/(?:protobuf|type)/[a-z_]+)\.proto")
 # Protobuf 5.26 renamed this option.
 _WITH_DEFAULTS: Final = (
     "including_default_value_fields"
@@ -122,22 +120,8 @@ class ProtobufFormat:
         file = FileDescriptorProto.FromString(descriptor)
         file.name = name
         for each in file.dependency:
-            self._add(each, _standard_file(each), loaded)
+            self._add(each, built_in_file(each).SerializeToString(), loaded)
         self._pool.AddSerializedFile(file.SerializeToString())
-
-
-def _standard_file(name: str) -> bytes:
-    """Return the serialized descriptor of a standard Google `.proto` file if it is installed, or
-    else an empty descriptor.
-
-    An empty descriptor is enough if the importing schema uses only the options that the file
-    defines, as is usual with `confluent/meta.proto`.
-    """
-    if found := _STANDARD_FILE.fullmatch(name):
-        with suppress(ImportError):
-            module = import_module(f"{found[1].replace('/', '.')}_pb2")
-            return bytes(module.DESCRIPTOR.serialized_pb)
-    return b""
 
 
 def _numbered_fields(message: bytes) -> dict[int, object]:

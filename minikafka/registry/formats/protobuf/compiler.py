@@ -29,6 +29,7 @@ from minikafka.registry.formats.schema import (
     SchemaTooLargeError,
     inside,
 )
+from minikafka_client.schema_registry.protobuf_files import CONFLUENT_FILES, built_in_file
 
 _ROOT_NAME: Final = "<schema>"
 _MAX_DESCRIPTOR_BYTES: Final = 4 * MAX_TOTAL_BYTES
@@ -117,8 +118,8 @@ def _restore_map_entries(file: FileDescriptorProto) -> None:
 def _run_protoc(
     directory: Path, sources: Mapping[str, str | FileDescriptorProto]
 ) -> list[FileDescriptorProto]:
-    paths = {name: path for name, path in _built_in_files().items() if name not in sources}
-    descriptors = FileDescriptorSet()
+    paths = {name: path for name, path in _google_sources().items() if name not in sources}
+    descriptors = FileDescriptorSet(file=map(built_in_file, CONFLUENT_FILES.keys() - sources))
     for number, (name, source) in enumerate(sources.items()):
         if isinstance(source, str):
             paths[name] = f"{number}.source"
@@ -126,9 +127,8 @@ def _run_protoc(
         else:
             descriptors.file.append(source)
     arguments = [f"--proto_path={name}={path}" for name, path in paths.items()]
-    if descriptors.file:
-        (directory / "input").write_bytes(descriptors.SerializeToString())
-        arguments.append("--descriptor_set_in=input")
+    (directory / "input").write_bytes(descriptors.SerializeToString())
+    arguments.append("--descriptor_set_in=input")
     arguments += ["--descriptor_set_out=output", "--include_imports", "--retain_options"]
     status = shared_process().run(directory, [*arguments, _ROOT_NAME])
     if status is None:
@@ -164,11 +164,8 @@ def _errors(messages: Path, names: Mapping[str, str]) -> str:
 
 
 @cache
-def _built_in_files() -> Mapping[str, str]:
-    directories = {
-        "google/protobuf": Path(grpc_tools.__file__).parent / "_proto/google/protobuf",
-        "confluent": Path(__file__).parent / "confluent",
-    }
+def _google_sources() -> Mapping[str, str]:
+    directories = {"google/protobuf": Path(grpc_tools.__file__).parent / "_proto/google/protobuf"}
     # The package googleapis-common-protos has these files.
     if (spec := find_spec("google.type")) and spec.submodule_search_locations:
         directories["google/type"] = Path(next(iter(spec.submodule_search_locations)))
