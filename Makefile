@@ -60,6 +60,7 @@ format: $(VENV)/.check  ## format the code and apply safe lint fixes
 	$(BIN)/ruff check --fix --exit-zero --quiet .
 	$(BIN)/ruff format .
 	PYTHONPATH=tests $(BIN)/python -m harness.page_checks --write
+	PYTHONPATH=tests $(BIN)/python -m harness.tour_links
 
 clean:  ## remove everything that was built, but keep ./data
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache

@@ -6,6 +6,9 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
+import pytest
+from harness.tour_links import DEFINITION, TOUR, refreshed
+
 ROOT = Path(__file__).parents[1]
 FOLDERS = ("bench", "clients", "docs", "minikafka", "tests")
 # A source path in the docs may start at any package, as long as a file's path ends with it.
@@ -94,3 +97,20 @@ def test_a_missing_page_or_heading_is_noticed(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
     page.write_text("# Rolling `restart`\n[a](#rolling-restart) [b](#restart) [c](other.md)\n")
     assert [exists(*link) for link in links(page)] == [True, False, False]
+
+
+def test_the_tour_links_to_the_current_lines_of_its_functions() -> None:
+    text = TOUR.read_text(encoding="utf-8")
+    used = set(re.findall(r"\[`([\w.]+)`\](?!\()", DEFINITION.sub("", text)))
+    assert sorted(used) == sorted(name for name, _ in DEFINITION.findall(text))
+    assert text == refreshed(TOUR), "run `make format` to update the line numbers"
+
+
+def test_a_moved_or_renamed_function_is_noticed(tmp_path: Path) -> None:
+    page, source = tmp_path / "page.md", tmp_path / "log.py"
+    page.write_text("[`Log.roll`]: log.py#L1-L1\n")
+    source.write_text("def roll(): ...\nclass Log:\n    def roll(self):\n        pass\n")
+    assert refreshed(page) == "[`Log.roll`]: log.py#L3-L4\n"
+    source.write_text("def roll(): ...\nclass Log:\n    def seal(self): ...\n")
+    with pytest.raises(LookupError, match=r"does not define Log\.roll"):
+        refreshed(page)
