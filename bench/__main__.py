@@ -42,6 +42,11 @@ def parser() -> argparse.ArgumentParser:
         found.add_argument(f"--{name}", **definition)
     main_only = found.add_argument_group("options of the suites everyday, micro and tls")
     main_only.add_argument(
+        "--check",
+        action="store_true",
+        help="exit with status 1 if a ratio to Apache Kafka exceeds its regression bound",
+    )
+    main_only.add_argument(
         "--warm-up",
         type=float,
         metavar="FACTOR",
@@ -85,7 +90,7 @@ def _run_suite(suite: Suite, names: Sequence[str | None], options: argparse.Name
     """Run a suite's own program with those of the given options that it accepts."""
     print(f"\nSuite {suite.name}: {suite.description}\n", flush=True)
     words = ["--rounds=1"] if options.quick and "rounds" in suite.options else []
-    for name in (*SHARED_OPTIONS, "warm-up", "report"):
+    for name in (*SHARED_OPTIONS, "check", "warm-up", "report"):
         value = getattr(options, name.replace("-", "_"))
         if value and name in suite.options:
             words.append(f"--{name}" if value is True else f"--{name}={value}")

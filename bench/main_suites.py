@@ -153,4 +153,6 @@ def run_selection(selection: Selection, options: argparse.Namespace) -> int:
         print(f"\nThe report was written to {PAGE}")
         if len(answers) < len(experiments):
             return 1
+    if options.check and (reason := report.why_check_fails(run.finished, run.results, run.names)):
+        sys.exit(reason)
     return run.exit_status()

@@ -1,4 +1,4 @@
-"""Reports benchmark results as a table and as JSON, with medians, ratios and goals."""
+"""Reports benchmark results as a table and as JSON, with medians, ratios, goals and bounds."""
 
 import json
 import operator
@@ -12,12 +12,16 @@ from os import cpu_count
 from pathlib import Path
 
 from harness import apache
+from harness.broker import Software
 
 from bench import RESULTS
+from bench.bounds import RATIO_BOUNDS
 from bench.comparison import BASELINE, FLOOR, Results
 from bench.scenario import Figure, Figures, ReportedScenario
 from minikafka.experiments.lab.meters import cpu_model
 from minikafka.experiments.table import Table, text_table
+
+NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
 
 
 def median(rounds: list[dict[str, float]], key: str) -> float:
@@ -67,8 +71,14 @@ def _ratio_to(
     return ratio(rounds[names[0]], rounds[other], figure.key)
 
 
+def _bound(bound: float | None, to_kafka: float | None) -> str:
+    if bound is None or to_kafka is None:
+        return ""
+    return f"≤ {bound} × {'ok' if to_kafka <= bound else 'EXCEEDED'}"
+
+
 def _cells(
-    figure: Figure, rounds: dict[str, list[Figures]], names: Sequence[str]
+    scenario: str, figure: Figure, rounds: dict[str, list[Figures]], names: Sequence[str]
 ) -> dict[str, str]:
     medians = {name: median(rounds[name], figure.key) for name in names}
     cells = {"figure": figure.label, "unit": figure.unit}
@@ -82,6 +92,8 @@ def _cells(
     cells["spread"] = f"{_show(own[0])}–{_show(own[-1])}"
     # Goals are relative to Apache Kafka, so they do not apply to a comparison with a baseline.
     cells["goal"] = "" if BASELINE in names[:2] else _goal(figure, medians[names[0]], ratios[0])
+    to_kafka = ratios[0] if list(names[:2]) == list(NAMES.values()) else None
+    cells["bound"] = _bound(RATIO_BOUNDS.get((scenario, figure.key)), to_kafka)
     return cells
 
 
@@ -95,13 +107,17 @@ def rows(
     of a minimal server, is omitted if no scenario was run against that server.
     """
     found = [
-        {"scenario": "" if index else scenario.name} | _cells(figure, results[scenario.name], names)
+        {"scenario": "" if index else scenario.name}
+        | _cells(scenario.name, figure, results[scenario.name], names)
         for scenario in scenarios
         for index, figure in enumerate(scenario.figures)
     ]
     if not any(results[scenario.name].get(FLOOR) for scenario in scenarios):
         for row in found:
             del row[FLOOR]
+    if not any(row["bound"] for row in found):
+        for row in found:
+            del row["bound"]
     return found
 
 
@@ -118,6 +134,17 @@ def closing_line(rounds: int, path: Path) -> str:
 
 def missed(scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]) -> int:
     return sum("MISSED" in row["goal"] for row in rows(scenarios, results, names))
+
+
+def why_check_fails(
+    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]
+) -> str | None:
+    """Return why a run does not show that minikafka is within its bounds, or None if it does."""
+    checked = [row["bound"] for row in rows(scenarios, results, names) if row.get("bound")]
+    if not checked:
+        return "No bound was checked: --check needs Apache Kafka and a scenario that has a bound."
+    exceeded = sum("EXCEEDED" in cell for cell in checked)
+    return f"{exceeded} of {len(checked)} bounds were exceeded." if exceeded else None
 
 
 def _package(name: str) -> str | None:
@@ -153,6 +180,7 @@ def write_json(
                         "ratio_below": figure.ratio_below,
                         "ratio_at_least": figure.ratio_at_least,
                         "at_most": figure.at_most,
+                        "ratio_bound": RATIO_BOUNDS.get((scenario.name, figure.key)),
                         "median": {
                             name: median(results[scenario.name][name], figure.key) for name in names
                         },

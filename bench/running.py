@@ -18,6 +18,7 @@ from bench.cluster.comparison import ClusterComparison
 from bench.command_line import not_installed
 from bench.comparison import BASELINE, BrokerComparison, Results
 from bench.everyday.rounds import LoadFailed
+from bench.report import NAMES
 from bench.scenario import ReportedScenario
 from minikafka.experiments.lab.meters import OtherLoad
 from minikafka.experiments.report.markdown import table_markdown
@@ -25,7 +26,6 @@ from minikafka.experiments.report.page import load_notices
 from minikafka.experiments.runner import interrupt_on_termination
 from minikafka.runtime.system import raise_descriptor_limit
 
-NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
 _LOAD_SAMPLE_S = 0.5
 
 

@@ -6,7 +6,7 @@ The partitions-* scenarios run only if --only selects them.
 from collections.abc import Sequence
 
 from bench.cluster.comparison import ClusterComparison
-from bench.cluster.failover import KillController, KillFollower, KillLeader
+from bench.cluster.failover import KillController, KillFollower, KillLeader, SilentLeader
 from bench.cluster.partitions import ReplicatedPartitions
 from bench.cluster.scenario import ClusterScenario
 from bench.cluster.start import StartUp
@@ -26,6 +26,7 @@ def usual_scenarios() -> list[ClusterScenario]:
         KillLeader(),
         KillFollower(),
         KillController(),
+        SilentLeader(),
     ]
 
 

@@ -1,4 +1,4 @@
-"""Measures how long writes stall after `kill -9` of a node, and how soon the node rejoins."""
+"""Measures how long writes stall when a node dies or goes silent, and how soon the node rejoins."""
 
 import threading
 import time
@@ -17,7 +17,6 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
 _INTERVAL_S = 0.02
-_REQUEST_TIMEOUT_S = 20.0
 _STEADY_S = 2.0
 _WRITER_RATE = 200
 # This is longer than the failure timeouts of Apache Kafka, so only a hang reaches it.
@@ -31,7 +30,8 @@ class Probe:
     `acked` holds the thread's start time, followed by the time of each acknowledgement.
     """
 
-    def __init__(self, cluster: RunningCluster, topic: str) -> None:
+    def __init__(self, cluster: RunningCluster, topic: str, request_timeout_s: float) -> None:
+        self._request_timeout_s = request_timeout_s
         self._cluster = cluster
         self._topic = topic
         self._batch = batch_of(b"x" * 100)
@@ -43,7 +43,7 @@ class Probe:
     def _run(self) -> None:
         while not self._stopped.is_set():
             try:
-                with self._leader().peer(_REQUEST_TIMEOUT_S) as peer:
+                with self._leader().peer(self._request_timeout_s) as peer:
                     self._produce(Topic(peer, self._topic))
             except OSError:
                 pass  # The leader is dead or unreachable, so look up the new leader.
@@ -116,7 +116,8 @@ class Failover(ClusterScenario):
     """
 
     role: ClassVar[str]
-    figures = (
+    request_timeout_s: ClassVar[float] = 20.0
+    figures: tuple[Figure, ...] = (
         Figure("gap_ms", "longest write outage, probed every 20 ms", "ms", at_most=1000),
         Figure("librdkafka_ms", "longest write outage for librdkafka", "ms"),
         Figure(
@@ -132,13 +133,13 @@ class Failover(ClusterScenario):
         roles = Roles(cluster)
         victim: Node = getattr(roles, self.role)
         writer = Writer("confluent", cluster.bootstrap, roles.topic, 1, _WRITER_RATE)
-        probe = Probe(cluster, roles.topic)
+        probe = Probe(cluster, roles.topic, self.request_timeout_s)
         try:
             self._wait_until_steady(lambda: writer.acked > 0)
             probe.wait_for_ack_after(time.monotonic())
             writer.longest_gap_ms()
             killed = time.monotonic()
-            victim.kill()
+            self._fail(victim)
             metadata_ms = topic_creation_outage_ms(cluster, killed)
             # A leader is slow to notice a dead follower. Once the ISR has shrunk, no request is
             # waiting for the killed node any more.
@@ -150,6 +151,7 @@ class Failover(ClusterScenario):
         finally:
             probe.stop()
             writer.kill()
+        victim.kill()
         started = time.monotonic()
         victim.spawn()
         cluster.wait_in_sync(roles.topic)
@@ -161,6 +163,9 @@ class Failover(ClusterScenario):
             "metadata_ms": metadata_ms,
             "rejoin_s": rejoin_s,
         }
+
+    def _fail(self, victim: Node) -> None:
+        victim.kill()
 
     def _wait_until_steady(self, condition: Callable[[], bool]) -> None:
         deadline = time.monotonic() + _TIMEOUT_S
@@ -182,3 +187,20 @@ class KillFollower(Failover):
 
 class KillController(Failover):
     role = "controller"
+
+
+class SilentLeader(KillLeader):
+    """Pauses the leader, which imitates a host or container that has vanished.
+
+    No connection is closed or refused, so both implementations wait for the broker session to
+    expire.
+    """
+
+    request_timeout_s = 0.5
+    figures = (Figure("gap_ms", "longest write outage, probed every 0.5 s", "ms"),)
+
+    def __init__(self) -> None:
+        self.name = "silent-leader"
+
+    def _fail(self, victim: Node) -> None:
+        victim.pause()

@@ -5,7 +5,9 @@ from types import SimpleNamespace
 import pytest
 
 from bench import report
+from bench.bounds import RATIO_BOUNDS
 from bench.comparison import BASELINE, FLOOR, is_warm, round_order
+from bench.main_suites import scenarios_of
 from bench.scenario import Figure
 from minikafka.experiments.report.markdown import table_markdown
 
@@ -61,3 +63,25 @@ def test_equal_results_miss_a_goal_of_below_the_reference():
 )
 def test_jvm_is_warm_only_after_two_rounds_with_little_compilation(shares, warm):
     assert is_warm(shares) is warm
+
+
+def test_bounds_name_real_figures_and_cover_every_load():
+    loads = [*scenarios_of("everyday"), *scenarios_of("tls")]
+    scenarios = [*loads, *scenarios_of("micro")]
+    figures = {(each.name, figure.key) for each in scenarios for figure in each.figures}
+    assert {(each.name, each.figures[0].key) for each in loads} <= set(RATIO_BOUNDS) <= figures
+
+
+@pytest.mark.parametrize(
+    ("other", "cpu", "reason"),
+    [
+        ("Apache Kafka", 7, ""),
+        ("Apache Kafka", 9, "1 of 1 bounds were exceeded."),
+        (BASELINE, 7, "No bound was checked"),
+    ],
+)
+def test_check_ignores_missed_goals_but_not_exceeded_bounds(monkeypatch, other, cpu, reason):
+    monkeypatch.setitem(RATIO_BOUNDS, ("load", "cpu"), 0.8)
+    results = {"load": {"minikafka": [{"cpu": cpu}], other: [{"cpu": 10}]}}
+    found = report.why_check_fails([SCENARIO], results, ["minikafka", other]) or ""
+    assert found.partition(":")[0] == reason

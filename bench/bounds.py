@@ -1,0 +1,31 @@
+"""The bounds that minikafka meets today, so that exceeding one signals a regression.
+
+A goal says where the project wants to be, and several goals are missed in every run. A bound lies
+about a third above the measured ratio to Apache Kafka, which leaves room for the noise of a shared
+machine. Latencies vary too much to have bounds. Lower a bound when its ratio improves.
+"""
+
+from collections.abc import Mapping
+
+RATIO_BOUNDS: Mapping[tuple[str, str], float] = {
+    ("orders-plain", "cpu_us"): 1.0,
+    ("orders-lz4", "cpu_us"): 1.0,
+    ("services", "cpu_us"): 1.05,
+    ("flushed-orders", "cpu_us"): 1.35,
+    ("confluent-orders", "cpu_us"): 1.05,
+    ("trickle-confluent", "cpu_us"): 0.5,
+    ("trickle-aiokafka", "cpu_us"): 0.6,
+    ("idle-consumers", "cores"): 0.7,
+    ("orders-rf3", "cpu_us"): 1.3,
+    ("bulk-franz-go", "cpu_us"): 1.7,
+    ("bulk-lz4", "cpu_us"): 0.6,
+    ("bulk-librdkafka", "cpu_us"): 1.7,
+    ("perf-test", "cpu_us"): 1.25,
+    ("perf-test-100b", "cpu_us"): 1.15,
+    ("tls-orders", "cpu_us"): 1.1,
+    ("tls-services", "cpu_us"): 1.05,
+    ("tls-bulk", "cpu_us"): 2.0,
+    ("start", "first_answer_ms"): 0.12,
+    ("start", "idle_rss_mb"): 0.12,
+}
+"""The highest acceptable ratio to Apache Kafka, by scenario name and figure key."""
