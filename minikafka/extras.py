@@ -25,7 +25,6 @@ REQUIREMENTS: Final = {
     "console": (_HTTP,),
     "registry": (
         _HTTP,
-        "avro>=1.12",
         "googleapis-common-protos>=1.70",
         "grpcio-tools>=1.86",
         "jsonschema>=4.18",
@@ -44,7 +43,7 @@ REQUIREMENTS: Final = {
 }
 """The requirements of each extra. A test checks that they match pyproject.toml."""
 
-_MODULES: Final = {"registry": ("aiohttp", "avro", "grpc_tools", "jsonschema")}
+_MODULES: Final = {"registry": ("aiohttp", "grpc_tools", "jsonschema")}
 
 
 def missing_package(extra: str) -> str | None:

@@ -1,7 +1,4 @@
-"""Checks that the default value of each Avro field matches the field's type.
-
-The `avro` library does not check this.
-"""
+"""Checks that the default value of each Avro field matches the field's type."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, Final

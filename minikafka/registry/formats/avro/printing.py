@@ -4,10 +4,14 @@ from collections.abc import Mapping
 from decimal import Decimal
 from typing import Final
 
-from avro.constants import PRIMITIVE_TYPES
-
 from minikafka.registry.formats import json_text
-from minikafka.registry.formats.avro.reading import ELEMENT_KEYS, NAMED_TYPES, Node, namespace_of
+from minikafka.registry.formats.avro.reading import (
+    ELEMENT_KEYS,
+    NAMED_TYPES,
+    PRIMITIVE_TYPES,
+    Node,
+    namespace_of,
+)
 
 _KEYWORDS: Final = frozenset({*PRIMITIVE_TYPES, *NAMED_TYPES, *ELEMENT_KEYS, "union"})
 

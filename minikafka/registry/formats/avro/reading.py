@@ -1,15 +1,11 @@
 """Parses an Avro schema into JSON in which all names are fully qualified and the keys are in the
 order that Java's Avro library prints.
-
-The Python `avro` library loses custom properties and the null namespace, so the text to store
-cannot be generated from its objects. This module also performs the validation that the Java library
-does and the Python library omits.
 """
 
 import re
+from collections import Counter
+from collections.abc import Iterable
 from typing import Any, Final
-
-from avro.constants import PRIMITIVE_TYPES
 
 from minikafka.registry.formats import json_text
 from minikafka.registry.formats.limits import check_name_length
@@ -19,10 +15,8 @@ Node = Any
 """A type in JSON form: a name, a list for a union, or a dictionary."""
 
 MAX_FIELD_COUNT: Final = 10_000
-"""The limit for the fields of one record, because the `avro` library takes quadratic time for
-them.
-"""
 
+PRIMITIVE_TYPES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 RECORD_TYPES: Final = ("record", "error")
 NAMED_TYPES: Final = (*RECORD_TYPES, "enum", "fixed")
 ELEMENT_KEYS: Final = {"array": "items", "map": "values"}
@@ -54,6 +48,7 @@ class SchemaReader:
     """Parses one Avro schema, and adds the named types that it defines to `definitions`.
 
     `definitions` initially holds the types from the schemas that this one refers to.
+    `used_early` collects the full names of the types that are used before their definition.
     """
 
     def __init__(self, definitions: dict[str, Node], *, normalize: bool, strict: bool) -> None:
@@ -62,9 +57,16 @@ class SchemaReader:
         self._strict = strict
         self._own_names: set[str] = set()
         self.fields: list[Node] = []
+        self.used_early: list[str] = []
 
     def read(self, text: str) -> Node:
-        return self._type(json_text.load(text, allow_comments=True), "")
+        root = self._type(json_text.load(text, allow_comments=True), "")
+        for name in self.used_early:
+            if name not in self._definitions:
+                raise InvalidSchemaError(
+                    f"The type {name!r} is undefined. Define it, or add a reference."
+                )
+        return root
 
     def _type(self, source: Any, namespace: str) -> Node:
         if isinstance(source, str):
@@ -89,17 +91,14 @@ class SchemaReader:
         for candidate in (_full_name(name, namespace), name):
             if candidate in self._definitions:
                 return candidate
-        raise InvalidSchemaError(
-            f"The type {name!r} is undefined. Define it before its first use, or add a reference."
-        )
+        self.used_early.append(_full_name(name, namespace))
+        return self.used_early[-1]
 
     def _union(self, source: list[Any], namespace: str) -> Node:
         branches = [self._type(branch, namespace) for branch in source]
-        seen = set()
-        for name in map(type_name, branches):
-            if name in seen:
-                raise InvalidSchemaError(f"A union contains the type {name!r} twice.")
-            seen.add(name)
+        if any(isinstance(branch, list) for branch in branches):
+            raise InvalidSchemaError("A union cannot contain other unions.")
+        _require_distinct(map(type_name, branches), "A union contains the type")
         return branches
 
     def _named(self, source: dict[str, Any], namespace: str) -> Node:
@@ -125,7 +124,7 @@ class SchemaReader:
         node |= self._body(source, namespace_of(name))
         if aliases := self._aliases(source, namespace_of(name)):
             node["aliases"] = aliases
-        if earlier != node:
+        if earlier is not node and _outline(earlier) != _outline(node):
             raise InvalidSchemaError(f"A referenced schema defines the type {name!r} differently.")
         return node
 
@@ -134,16 +133,26 @@ class SchemaReader:
             body = {"symbols": _strings(source, "symbols")}
             for symbol in body["symbols"]:
                 self._check_name(symbol)
+            enum = f"enum {source['name']!r}"
+            _require_distinct(body["symbols"], f"The {enum} has the symbol")
             if isinstance(source.get("default"), str):
+                if source["default"] not in body["symbols"]:
+                    raise InvalidSchemaError(
+                        f"The default of the {enum} is not one of its symbols."
+                    )
                 body["default"] = source["default"]
             return body | self._properties(source, _TYPE_KEYS | {"default"})
         properties = self._properties(source, _TYPE_KEYS)
         if source["type"] == "fixed":
-            return {"size": _required(source, "size", int), **properties}
+            if _required(source, "size", int) < 0:
+                raise InvalidSchemaError(f"The size of {source['name']!r} is negative.")
+            return {"size": source["size"], **properties}
         fields = _required(source, "fields", list)
         if len(fields) > MAX_FIELD_COUNT:
             raise SchemaTooLargeError(f"A record has more than {MAX_FIELD_COUNT:,} fields.")
-        return {"fields": [self._field(field, namespace) for field in fields], **properties}
+        fields = [self._field(field, namespace) for field in fields]
+        _require_distinct((each["name"] for each in fields), f"{source['name']!r} has the field")
+        return {"fields": fields, **properties}
 
     def _field(self, source: Any, namespace: str) -> Node:
         if not isinstance(source, dict):
@@ -155,6 +164,8 @@ class SchemaReader:
         if "default" in source:
             field["default"] = self._value(_default(source["default"], field["type"]))
         if "order" in source and (order := _required(source, "order", str).lower()) != "ascending":
+            if order not in ("descending", "ignore"):
+                raise InvalidSchemaError(f"The order {order!r} of the field {name!r} is invalid.")
             field["order"] = order
         if aliases := self._aliases(source):
             field["aliases"] = aliases
@@ -188,6 +199,27 @@ class SchemaReader:
 
 def _full_name(name: str, namespace: str) -> str:
     return (name if "." in name else f"{namespace}.{name}").removeprefix(".")
+
+
+def _require_distinct(names: Iterable[str], owner: str) -> None:
+    for name, count in Counter(names).items():
+        if count > 1:
+            raise InvalidSchemaError(f"{owner} {name!r} twice.")
+
+
+def _outline(node: Node, *, is_nested: bool = False) -> Node:
+    """Return a type without its docs, and with only the names of the named types inside it."""
+    if isinstance(node, list):
+        return [_outline(branch, is_nested=True) for branch in node]
+    if isinstance(node, str) or (is_nested and "name" in node):
+        return type_name(node)
+    if key := ELEMENT_KEYS.get(node["type"]):
+        return node | {key: _outline(node[key], is_nested=True)}
+    fields = [
+        field | {"doc": None, "type": _outline(field["type"], is_nested=True)}
+        for field in node.get("fields", ())
+    ]
+    return node | {"doc": None, "fields": fields}
 
 
 def _doc(source: dict[str, Any]) -> dict[str, str]:

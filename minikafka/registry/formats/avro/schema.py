@@ -3,12 +3,11 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from avro.schema import Schema
-
+from minikafka.registry.formats import json_text
 from minikafka.registry.formats.avro.defaults import check_defaults
 from minikafka.registry.formats.avro.printing import print_schema
 from minikafka.registry.formats.avro.reading import Node, SchemaReader
-from minikafka.registry.formats.avro.resolution import SchemaBuilder, resolution_failures
+from minikafka.registry.formats.avro.resolution import Resolution
 from minikafka.registry.formats.limits import bounded_reasons, bounded_recursion
 from minikafka.registry.formats.schema import Dependency, ParsedSchema, inside, type_changed
 
@@ -19,7 +18,6 @@ class AvroSchema:
     text: str
     root: Node
     definitions: Mapping[str, Node]
-    resolvable: Schema
 
     def formatted(self, format: str) -> str:
         if format != "resolved":
@@ -30,22 +28,24 @@ class AvroSchema:
     def incompatibilities(self, writer: ParsedSchema) -> list[str]:
         if not isinstance(writer, AvroSchema):
             return [type_changed(self, writer)]
-        return bounded_reasons(lambda: resolution_failures(self.resolvable, writer.resolvable))
+        resolution = Resolution(self.definitions, writer.definitions)
+        return bounded_reasons(lambda: resolution.failures(self.root, writer.root))
 
 
 def parse(
     text: str, dependencies: Sequence[Dependency], *, normalize: bool, strict: bool
 ) -> ParsedSchema:
     definitions: dict[str, Node] = {}
-    builder = SchemaBuilder()
     for dependency in dependencies:
         with inside(dependency):
-            reader = SchemaReader(definitions, normalize=normalize, strict=False)
-            builder.build(reader.read(dependency.text))
+            SchemaReader(definitions, normalize=normalize, strict=False).read(dependency.text)
     reader = SchemaReader(definitions, normalize=normalize, strict=strict)
     root = reader.read(text)
-    resolvable = builder.build(root)
     # Confluent's registry checks defaults only when it normalizes, so many schemas have wrong ones.
     if strict and normalize:
         check_defaults(reader.fields, definitions)
-    return AvroSchema(print_schema(root, inlined={}), root, definitions, resolvable)
+    # Like Java, this moves a definition to the type's first use, where every parser accepts it.
+    printed = print_schema(root, inlined={name: definitions[name] for name in reader.used_early})
+    if reader.used_early:  # The stored text is nested more deeply, and must be valid too.
+        json_text.load(printed)
+    return AvroSchema(printed, root, definitions)

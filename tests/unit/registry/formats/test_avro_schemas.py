@@ -4,6 +4,10 @@ import json
 from typing import Any
 
 import pytest
+from avro.compatibility import ReaderWriterCompatibilityChecker
+from avro.errors import AvroException
+from avro.schema import parse
+from harness.avro_pairs import similar_pair
 
 from minikafka.registry.formats.parsing import parse_schema
 from minikafka.registry.formats.schema import (
@@ -76,7 +80,7 @@ def test_normalization_sorts_properties_and_aliases_but_not_fields() -> None:
         (["int", "int"], "'int' twice"),
         ([fixed(1), "F"], "'F' twice"),
         (["int", ["long"]], "cannot contain other unions"),
-        (record(("a", "int"), ("a", "long")), "a already in use"),
+        (record(("a", "int"), ("a", "long")), "field 'a' twice"),
         (record(("a-b", "int")), "'a-b' is invalid"),
         (record(name="1st"), "'1st' is invalid"),
         (record(name="int"), "cannot have the name"),
@@ -84,9 +88,10 @@ def test_normalization_sorts_properties_and_aliases_but_not_fields() -> None:
         (record(name="a.b-c"), "'b-c' is invalid"),
         (record(namespace="a b"), "'a b' is invalid"),
         (record(aliases="A"), '"aliases" must be an array'),
-        (enum("AA"), "duplicate symbol"),
+        (enum("AA"), "symbol 'A' twice"),
         (enum("A", default="B"), "not one of its symbols"),
-        (fixed(-1), "positive integer"),
+        (fixed(-1), "is negative"),
+        (record() | {"fields": [{"name": "a", "type": "int", "order": "up"}]}, "order 'up'"),
         (fixed(True), "must be an integer"),
     ],
 )
@@ -202,3 +207,34 @@ def test_large_union_can_be_extended() -> None:
 
 def test_normalization_sorts_aliases_by_their_full_names() -> None:
     assert '["A","B"]' in avro(record(name="z.R", aliases=["B", "z.A"]), normalize=True).text
+
+
+def test_references_may_document_a_shared_type_differently() -> None:
+    def holder(name: str) -> Any:
+        shared = record(("e", ["null", enum("A", doc=name)]), name="Shared", doc=name)
+        return record(("f", shared), name=name)
+
+    assert avro(["L", "R"], holder("L"), holder("R")).text == '["L","R"]'
+
+
+def test_definition_is_moved_to_the_first_use_of_its_type() -> None:
+    late = avro(record(("a", ["null", "E"]), ("b", enum("A")), namespace="n"))
+    early = avro(record(("a", ["null", enum("A")]), ("b", "E"), namespace="n"))
+    assert (late.text, late.incompatibilities(early)) == (early.text, [])
+
+
+@pytest.mark.filterwarnings("ignore::avro.errors.IgnoredLogicalType")
+def test_verdicts_agree_with_apaches_library() -> None:
+    verdicts = []
+    for seed in range(300):
+        texts = [t.replace(r"\u00e9", "e").replace(r"\u00dc", "U") for t in similar_pair(seed)]
+        try:
+            reader, writer = (parse_schema("AVRO", text) for text in texts)
+            theirs = ReaderWriterCompatibilityChecker().get_compatibility(*map(parse, texts))
+        except (InvalidSchemaError, AvroException):
+            continue
+        # The library does not qualify a type's alias with its namespace.
+        if "name_mismatch" not in str(theirs.incompatibilities):
+            verdicts.append(theirs.compatibility.name == "compatible")
+            assert verdicts[-1] == (not reader.incompatibilities(writer)), texts
+    assert min(verdicts.count(True), verdicts.count(False)) > 30

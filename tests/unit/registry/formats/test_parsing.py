@@ -71,9 +71,8 @@ def test_schemas_of_different_types_are_incompatible() -> None:
 def test_avro_works_without_the_libraries_of_the_other_formats() -> None:
     program = """if True:
         import sys
-        sys.modules.update(dict.fromkeys(["jsonschema", "grpc_tools", "google"]))
+        sys.modules.update(dict.fromkeys(["avro", "jsonschema", "grpc_tools", "google"]))
         from minikafka.registry.formats.parsing import parse_schema
-        assert "avro" not in sys.modules
         print(parse_schema("AVRO", '{"type": "int"}').text)
         parse_schema("JSON", "{}")
     """
