@@ -63,6 +63,14 @@ def test_response_follows_a_rename_and_never_reads_another_file(
         assert not region.intact
 
 
+def test_response_never_reads_the_file_that_was_renamed_over_its_own(device: SimDisk) -> None:
+    disk = device.mount()
+    region = closed_file_with_region(disk)
+    disk.replace("/logs/t-0/a.log.swap", b"new")
+    disk.rename("/logs/t-0/a.log.swap", "/logs/t-0/a.log")
+    assert not region.intact
+
+
 async def test_directory_is_removed_while_a_response_reads_from_it(device: SimDisk) -> None:
     disk = device.mount()
     region = closed_file_with_region(disk)

@@ -234,6 +234,22 @@ async def test_a_lower_size_limit_of_the_topics_leader_loses_no_dead_letter(queu
     assert [each[3] for each in await letters(queue)] == [*values[:2], None, b"small"]
 
 
+@pytest.mark.parametrize("leader", [1, 2], ids=["on the same broker", "on another broker"])
+@queue_scenario(simulated="1+3", settings=REPLICATED)
+async def test_a_record_is_finished_only_when_its_dead_letter_is_replicated(queue, world, leader):
+    await queue.create(NewTopic(queue.name, assignments={0: [1]}))
+    await name_topic(queue, configs={"min.insync.replicas": "2"}, assignments={0: [leader, 3]})
+    await queue.put(1)
+    world.nodes[2].crash(power=True)
+    await asyncio.sleep(20)
+    await reject_all(queue, 1)
+    await asyncio.sleep(20)
+    assert await queue.finished() == 0
+    world.nodes[2].start()
+    await until_finished(queue, 1)
+    assert await letters(queue) == [(0, 1, REJECTED, None)]
+
+
 @pytest.mark.parametrize("is_denied", [False, True])
 @simulated(None, SETTINGS | {"super.users": "", "allow.everyone.if.no.acl.found": "true"})
 async def test_acls_apply_to_the_brokers_principal(stage, caplog, is_denied):
