@@ -7,16 +7,15 @@ follow redirects.
 
 import asyncio
 import ssl
-import threading
 import time
 from collections.abc import Mapping
-from concurrent.futures import Future
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from minikafka import __version__
+from minikafka.runtime.pipes import wait_in_thread
 
 _BODY_MAX_BYTES: Final = 1 << 20
 _USER_AGENT: Final = {"User-Agent": f"minikafka/{__version__}"}
@@ -45,25 +44,20 @@ async def send(request: HttpRequest) -> tuple[int, bytes]:
 
     Raises `OSError` if the request fails or exceeds its timeout.
     """
-    outcome: Future[tuple[int, bytes]] = Future()
-    # Mark the future as running, so that it is not cancelled with the caller while the thread uses
-    # it.
-    outcome.set_running_or_notify_cancel()
-    threading.Thread(target=_run, args=(request, outcome), name="http", daemon=True).start()
     try:
         async with asyncio.timeout(request.timeout_s):
-            return await asyncio.wrap_future(outcome)
+            return await wait_in_thread(lambda: _run(request))
     except TimeoutError:
         raise TimeoutError(f"no HTTP response within {request.timeout_s:g} s") from None
 
 
-def _run(request: HttpRequest, outcome: Future[tuple[int, bytes]]) -> None:
+def _run(request: HttpRequest) -> tuple[int, bytes]:
     try:
-        outcome.set_result(_exchange(request))
-    except OSError as error:
-        outcome.set_exception(error)
+        return _exchange(request)
+    except OSError:
+        raise  # A certificate error is also a ValueError, and its message is worth keeping.
     except (HTTPException, ValueError) as error:
-        outcome.set_exception(OSError(f"the HTTP request failed ({type(error).__name__})"))
+        raise OSError(f"the HTTP request failed ({type(error).__name__})") from None
 
 
 def _exchange(request: HttpRequest) -> tuple[int, bytes]:

@@ -1,12 +1,12 @@
 """The table that says, for each API, how a request with very many elements is served.
 
-The elements of most requests are independent of each other, so the request can be split into parts.
-The other requests are atomic and have a lower limit instead. `protocol/decoding.py` defines what
-counts as an element, and docs/operating/README.md lists the limits for operators.
+`protocol/decoding.py` defines what counts as an element, and docs/operating/README.md lists the
+limits for operators.
 """
 
 from __future__ import annotations
 
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.protocol.apis import ApiKey
@@ -21,18 +21,28 @@ MAX_ENTRIES: Final = 12_000
 """The maximum number of topics, ACLs or other outermost elements in a controller command, and of
 the elements within one entry of a request that is split.
 """
+ALL_LEVELS: Final = 3
+"""The depth at which a request is split into its innermost elements."""
 _AT_ONCE: Final = 3000
 _ELEMENTS_PER_REPLICA: Final = 8
+
+
+class Strategy(Enum):
+    """How a request is served if it has too many elements for one event loop iteration."""
+
+    SPLIT = auto()
+    """Its elements are independent of each other, so the handler serves it in parts."""
+    ATOMIC = auto()
+    """It must be handled as a whole, so it is refused beyond a limit."""
+    HANDLER = auto()
+    """The handler takes the whole request, because it yields or does little for each element."""
 
 
 class Limits(NamedTuple):
     """The limits on the size of one API's requests, counted in array elements.
 
-    An *atomic* request must be handled as a whole. Other requests can be split into parts.
-
     Attributes:
-        atomic_max: The maximum number of elements in an atomic request, or None if the API's
-            requests can be split.
+        atomic_max: The maximum number of elements in an atomic request.
         depth: The number of levels of nested arrays that can be split. An atomic request is split
             only to build its error response.
         at_once: The largest number of elements that is decoded and handled in one event loop
@@ -47,7 +57,8 @@ class Limits(NamedTuple):
         may_wait: Whether a response can wait for records or for other clients.
     """
 
-    atomic_max: int | None
+    strategy: Strategy
+    atomic_max: int = _AT_ONCE
     depth: int = 1
     at_once: int = _AT_ONCE
     is_command: bool = False
@@ -57,16 +68,15 @@ class Limits(NamedTuple):
     may_wait: bool = False
 
 
-_UNLIMITED: Final = 2**31
-SMALL: Final = Limits(_AT_ONCE)
+SMALL: Final = Limits(Strategy.ATOMIC)
 """The limits of every API that is not in the table."""
-HANDSHAKE: Final = Limits(300, at_once=300)
+HANDSHAKE: Final = Limits(Strategy.ATOMIC, 300, at_once=300)
 """The limits of the APIs that clients send before they have authenticated."""
-_SPLIT: Final = Limits(None, depth=3)
-_DESCRIPTION: Final = Limits(None, depth=3, drops_repeats=True)
-_COMMAND: Final = Limits(30_000, is_command=True)
-_PARTITIONS_COMMAND: Final = Limits(50_000, is_command=True)
-_MEMBER: Final = Limits(20_000, grows=True)
+_SPLIT: Final = Limits(Strategy.SPLIT, depth=ALL_LEVELS)
+_DESCRIPTION: Final = Limits(Strategy.SPLIT, depth=ALL_LEVELS, drops_repeats=True)
+_COMMAND: Final = Limits(Strategy.ATOMIC, 30_000, is_command=True)
+_PARTITIONS_COMMAND: Final = Limits(Strategy.ATOMIC, 50_000, is_command=True)
+_MEMBER: Final = Limits(Strategy.ATOMIC, 20_000, grows=True)
 
 _LIMITS: Final[dict[ApiKey, Limits]] = {
     ApiKey.API_VERSIONS: HANDSHAKE,
@@ -74,21 +84,21 @@ _LIMITS: Final[dict[ApiKey, Limits]] = {
     ApiKey.SASL_AUTHENTICATE: HANDSHAKE,
     # Partitions
     ApiKey.PRODUCE: _SPLIT,
-    ApiKey.FETCH: Limits(_UNLIMITED, at_once=20_000, may_wait=True),  # The handler yields.
+    ApiKey.FETCH: Limits(Strategy.HANDLER, at_once=20_000, may_wait=True),
     ApiKey.LIST_OFFSETS: _SPLIT,
     ApiKey.OFFSET_FOR_LEADER_EPOCH: _SPLIT,
     ApiKey.DELETE_RECORDS: _SPLIT,
     ApiKey.DESCRIBE_PRODUCERS: _DESCRIPTION,
     ApiKey.ALTER_REPLICA_LOG_DIRS: _SPLIT,
-    ApiKey.DESCRIBE_LOG_DIRS: Limits(_UNLIMITED),  # The handler yields.
+    ApiKey.DESCRIBE_LOG_DIRS: Limits(Strategy.HANDLER),
     # Metadata
     ApiKey.METADATA: _DESCRIPTION._replace(handler_drops_repeats=True),
-    ApiKey.DESCRIBE_TOPIC_PARTITIONS: Limits(_UNLIMITED),  # The handler yields.
+    ApiKey.DESCRIBE_TOPIC_PARTITIONS: Limits(Strategy.HANDLER),
     ApiKey.FIND_COORDINATOR: _SPLIT,
     ApiKey.DESCRIBE_CONFIGS: _DESCRIPTION._replace(depth=1),
     ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: _SPLIT,
     # Groups
-    ApiKey.SYNC_GROUP: Limits(_UNLIMITED, may_wait=True),  # The handler only builds a dict.
+    ApiKey.SYNC_GROUP: Limits(Strategy.HANDLER, may_wait=True),
     ApiKey.LEAVE_GROUP: _SPLIT,
     ApiKey.CONSUMER_GROUP_HEARTBEAT: _MEMBER,
     ApiKey.SHARE_GROUP_HEARTBEAT: _MEMBER,
@@ -110,7 +120,7 @@ _LIMITS: Final[dict[ApiKey, Limits]] = {
     ApiKey.DELETE_SHARE_GROUP_OFFSETS: _SPLIT,
     ApiKey.INITIALIZE_SHARE_GROUP_STATE: _SPLIT,
     ApiKey.READ_SHARE_GROUP_STATE: _SPLIT,
-    ApiKey.WRITE_SHARE_GROUP_STATE: Limits(None, depth=2),
+    ApiKey.WRITE_SHARE_GROUP_STATE: Limits(Strategy.SPLIT, depth=2),
     ApiKey.DELETE_SHARE_GROUP_STATE: _SPLIT,
     ApiKey.READ_SHARE_GROUP_STATE_SUMMARY: _SPLIT,
     # Transactions
@@ -118,12 +128,12 @@ _LIMITS: Final[dict[ApiKey, Limits]] = {
     ApiKey.TXN_OFFSET_COMMIT: _SPLIT,
     ApiKey.WRITE_TXN_MARKERS: _SPLIT,
     ApiKey.DESCRIBE_TRANSACTIONS: _DESCRIPTION,
-    ApiKey.LIST_TRANSACTIONS: Limits(_UNLIMITED),  # The handler yields.
+    ApiKey.LIST_TRANSACTIONS: Limits(Strategy.HANDLER),
     # The controller
     ApiKey.CREATE_TOPICS: _PARTITIONS_COMMAND,
     ApiKey.CREATE_PARTITIONS: _PARTITIONS_COMMAND,
     ApiKey.ALTER_PARTITION_REASSIGNMENTS: _PARTITIONS_COMMAND._replace(depth=2),
-    ApiKey.LIST_PARTITION_REASSIGNMENTS: Limits(None, depth=2),
+    ApiKey.LIST_PARTITION_REASSIGNMENTS: Limits(Strategy.SPLIT, depth=2),
     ApiKey.ELECT_LEADERS: _COMMAND._replace(depth=2),
     ApiKey.DELETE_TOPICS: _COMMAND,
     ApiKey.CREATE_ACLS: _COMMAND,
@@ -133,7 +143,7 @@ _LIMITS: Final[dict[ApiKey, Limits]] = {
     ApiKey.ALTER_CLIENT_QUOTAS: _COMMAND,
     ApiKey.ALTER_USER_SCRAM_CREDENTIALS: _COMMAND,
     # The controller decides each partition of these requests independently.
-    ApiKey.ALTER_PARTITION: Limits(None, depth=2),
+    ApiKey.ALTER_PARTITION: Limits(Strategy.SPLIT, depth=2),
     ApiKey.ASSIGN_REPLICAS_TO_DIRS: _SPLIT,
 }
 
@@ -180,7 +190,7 @@ def atomic_refusal(
 
     `count` is the number of array elements in the request.
     """
-    if limits.atomic_max is None:
+    if limits.strategy is not Strategy.ATOMIC:
         return None
     # POLICY_VIOLATION is Kafka's error for a command that would write too many records.
     code = ErrorCode.POLICY_VIOLATION if limits.is_command else ErrorCode.INVALID_REQUEST

@@ -25,11 +25,13 @@ from minikafka.server.dispatch.handlers import Api, Result, respond
 from minikafka.server.dispatch.merged_response import MergedResponse
 from minikafka.server.dispatch.part_exchange import PartExchange
 from minikafka.server.dispatch.request_limits import (
+    ALL_LEVELS,
     BETWEEN_NODES,
     HANDSHAKE,
     MAX_ENTRIES,
     SMALL,
     Limits,
+    Strategy,
     allowance_for_cluster,
     atomic_refusal,
     limits_of,
@@ -152,7 +154,7 @@ class WideRequests:
                 logger.info(line, api.key.name, context.client_description, error.message)
                 parts = split(request, limits.depth)
                 await self._serve_parts(_refusing(api, error), context, request, parts)
-            elif limits.atomic_max is None:
+            elif limits.strategy is Strategy.SPLIT:
                 await in_slices(_prepare_for_splitting(request, limits, image))
                 await self._serve_parts(api, context, request, split(request, limits.depth))
             elif limits.may_wait:
@@ -273,7 +275,7 @@ def _api_for_part(api: Api, context: NodeContext, part: Any) -> Api:
     with a long list of config keys, return a copy of `api` that responds with INVALID_REQUEST.
     """
     limits = _limits(context)
-    has_whole_elements = limits.atomic_max is None and limits.depth < 3
+    has_whole_elements = limits.strategy is Strategy.SPLIT and limits.depth < ALL_LEVELS
     if has_whole_elements and count_elements(part, MAX_ENTRIES) > MAX_ENTRIES:
         text = f"An entry of the request has more than {MAX_ENTRIES} elements."
         return _refusing(api, KafkaError(ErrorCode.INVALID_REQUEST, text))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
-from uuid import UUID
 
 from minikafka.protocol.metadata_records import decode_record
 from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
@@ -17,6 +16,7 @@ from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.snapshots import ProducerSnapshots, encode_snapshot
 from minikafka.server.metadata.topic_names import METADATA_TOPIC
 from minikafka.server.raft_core.control_records import decode_control_record, voter_set_of
+from minikafka.server.raft_core.leader_and_epoch import METADATA_TOPIC_ID
 from minikafka.server.raft_core.snapshots import Snapshot, parse_snapshot_name, snapshot_name
 from minikafka.server.settings.topic import TopicSettings
 
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from minikafka.server.raft_core.voters import VoterSet
     from minikafka.server.settings.broker import BrokerSettings
 
-METADATA_TOPIC_ID = UUID(int=1)
 _READ_BYTES = 1 << 20
 
 

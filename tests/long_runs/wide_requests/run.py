@@ -14,7 +14,12 @@ from long_runs.wide_requests.frames import TOPIC, Target, filled_frame
 from long_runs.wide_requests.node import MeasuredNode
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
-from minikafka.server.dispatch.request_limits import MAX_ENTRIES, SMALL, limits_of
+from minikafka.server.dispatch.request_limits import (
+    MAX_ENTRIES,
+    SMALL,
+    Strategy,
+    limits_of,
+)
 from minikafka.server.settings.keys.requests import DEFAULT_MAX_REQUEST_ELEMENTS
 
 MAX_BLOCKED_S = 2.0
@@ -86,12 +91,12 @@ def limit_of(target: Target) -> int:
     """Return the number of elements in the target array up to which a request is served."""
     is_raft_fetch = target.on_controller and target.key == ApiKey.FETCH
     limits = SMALL if is_raft_fetch else limits_of(target.key)
-    if limits.atomic_max is None:
+    if limits.strategy is Strategy.SPLIT:
         is_split = sum(field.is_array for field in target.path) <= limits.depth
         return DEFAULT_MAX_REQUEST_ELEMENTS if is_split else MAX_ENTRIES
     if limits.is_command and len(target.path) == 1:
         return MAX_ENTRIES
-    return min(limits.atomic_max, DEFAULT_MAX_REQUEST_ELEMENTS)
+    return limits.atomic_max if limits.strategy is Strategy.ATOMIC else DEFAULT_MAX_REQUEST_ELEMENTS
 
 
 @contextmanager

@@ -23,7 +23,7 @@ from minikafka.protocol.types import Buffer, Message
 from minikafka.server.api.served_apis import SERVED_BY_CONTROLLER
 from minikafka.server.dispatch.context import ControllerContext, ForwardedContext
 from minikafka.server.dispatch.handlers import Api, handles
-from minikafka.server.dispatch.request_limits import SMALL, atomic_refusal, limits_of
+from minikafka.server.dispatch.request_limits import SMALL, Strategy, atomic_refusal, limits_of
 from minikafka.server.security.authorizer.caller import Caller
 from minikafka.server.security.authorizer.permissions import Permission
 
@@ -88,10 +88,8 @@ def _unpack(
     header, position = split_request(data)
     limits = limits_of(key)
     # A request that can be split arrives in parts, unless an Apache Kafka broker forwards it.
-    decode = limited_decoder(
-        request_class(key), version, limits.atomic_max or _MAX_UNSPLIT_ELEMENTS
-    )
-    request, _ = decode(data, position)
+    limit = limits.atomic_max if limits.strategy is Strategy.ATOMIC else _MAX_UNSPLIT_ELEMENTS
+    request, _ = limited_decoder(request_class(key), version, limit)(data, position)
     if error := atomic_refusal(limits, request, 0, context.services.image):
         raise error
     inner = ForwardedContext(
