@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from minikafka_client.schema_registry import SchemaRegistry
+
 LOOPBACK: Final = "127.0.0.1"
 
 
@@ -16,7 +18,8 @@ class ConsoleOptions:
     `client` holds the SDK's connection options, such as those for TLS and SASL. Port 0 selects a
     free port. If `host` is not a loopback address and no `token` is given, the console generates an
     access token. After `idle_s` seconds without an HTTP request, the console assumes that no
-    browser has it open and disconnects from the cluster.
+    browser has it open and disconnects from the cluster. `registry_client` holds the options of
+    the `SchemaRegistry` client for the URL `schema_registry`, such as its credentials.
     """
 
     bootstrap: str
@@ -27,3 +30,9 @@ class ConsoleOptions:
     read_only: bool = False
     schema_registry: str | None = field(default=None, repr=False)
     idle_s: float = 10.0
+    registry_client: Mapping[str, Any] = field(default_factory=dict, repr=False)
+
+    def new_registry(self) -> SchemaRegistry | None:
+        """Return a client for the schema registry, if there is one. Raises ConfigError."""
+        given = {"timeout_ms": 3000, "max_lag_ms": 0, **self.registry_client}
+        return None if (url := self.schema_registry) is None else SchemaRegistry(url, **given)

@@ -30,7 +30,6 @@ from minikafka.runtime.entropy import new_nonce
 from minikafka.runtime.web_server import WebServer
 from minikafka.testing.cluster import Cluster
 from minikafka_client import Admin, ClientError
-from minikafka_client.schema_registry import SchemaRegistry
 
 _PAGE: Final = Path(__file__).with_name("page")
 _CONTENT_TYPES: Final = {
@@ -89,8 +88,7 @@ class Console:
         options are invalid.
         """
         Admin(self._options.bootstrap, **self._options.client)
-        if self._options.schema_registry is not None:
-            await SchemaRegistry(self._options.schema_registry).close()
+        self._options.new_registry()
         host = self._options.host
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         listener = socket.create_server((host, self._options.port), family=family)

@@ -12,6 +12,7 @@ from cluster.test_up import Up
 from harness.broker import PROJECT, RunningBroker
 from harness.certificates import Identity, client_context
 from harness.commands import Commands
+from harness.console import ConsoleClient
 from harness.registry_process import RunningRegistry, registering
 from harness.registry_requests import HttpRegistry, record
 
@@ -77,11 +78,29 @@ def test_pages_of_other_sites_are_refused(registry, headers):
     assert "from-a-page" not in registry.get("/subjects")
 
 
+@pytest.mark.parametrize("host", ["host.docker.internal:8081", "schema-registry", "0.0.0.0:8081"])
+def test_loopback_accepts_the_names_that_containers_use_except_from_browsers(host):
+    access = Access("127.0.0.1", None)
+    access.check({"Host": host})
+    with pytest.raises(RegistryError):
+        access.check({"Host": host, "Origin": f"http://{host}"})
+
+
 def test_public_address_accepts_any_name_except_from_browsers():
     access = Access("0.0.0.0", None)
     access.check({"Host": "registry:8081"})
     with pytest.raises(RegistryError):
         access.check({"Host": "example.com", "Origin": "http://example.com"})
+
+
+def subjects_in_console(*words):
+    command = [sys.executable, "-m", "minikafka", "console", "--port", "0", *words]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=PROJECT) as process:
+        try:
+            console = ConsoleClient(process.stdout.readline().split()[-1])
+            return [row["subject"] for row in console.get("schemas")["rows"]]
+        finally:
+            process.kill()
 
 
 def test_passwords_and_tls_take_effect(shared_broker, tmp_path):
@@ -99,6 +118,15 @@ def test_passwords_and_tls_take_effect(shared_broker, tmp_path):
             assert stranger.response_headers["WWW-Authenticate"].startswith("Basic ")
         with pytest.raises(OSError):
             HttpRegistry(registry.url, basic("bob:other")).get("/subjects")
+        settings = {
+            "schema.registry.url": registry.url,
+            "schema.registry.ssl.ca.location": str(authority.write_pem(tmp_path / "ca")),
+            "basic.auth.user.info": "bob:other",
+        }
+        (tmp_path / "client").write_text(format_properties(settings))
+        assert subjects_in_console("-b", shared_broker.bootstrap, "-F", tmp_path / "client") == [
+            "s"
+        ]
         registry.process.send_signal(signal.SIGTERM)
         assert registry.process.wait() == 0
         assert "cret" not in registry.output.read_text()

@@ -19,7 +19,7 @@ from minikafka_client.config import at_least
 from minikafka_client.errors import SchemaRegistryError, UnknownOption
 from minikafka_client.schema_registry.lag import LagAllowance, is_not_found
 from minikafka_client.schema_registry.schemas import RegisteredSchema, ResolvedSchema, Schema
-from minikafka_client.schema_registry.subjects import qualified
+from minikafka_client.schema_registry.subjects import checked_subject, qualified
 from minikafka_client.schema_registry.transport import Transport
 from minikafka_client.security.credentials import TokenProvider
 from minikafka_client.security.settings import TlsOptions
@@ -41,6 +41,7 @@ class SchemaRegistry:
     """A client for a schema registry, which any number of serializers may share.
 
     The client needs no start. `close`, or leaving `async with`, cancels the requests in progress.
+    Every method that addresses a subject raises ConfigError if its name is empty, `.` or `..`.
 
     Serializers use only the public methods, so a subclass can serve schemas from another source.
     Its `get_schema` and `resolve_references` may omit the `subject` parameter.
@@ -497,11 +498,11 @@ def _schema_path(schema_id: int | UUID, subject: str | None) -> str:
 
 
 def _subject_path(subject: str) -> str:
-    return f"/subjects/{quote(subject, safe='')}"
+    return f"/subjects/{quote(checked_subject(subject), safe='')}"
 
 
 def _config_path(subject: str | None) -> str:
-    return "/config" if subject is None else f"/config/{quote(subject, safe='')}"
+    return "/config" if subject is None else f"/config/{quote(checked_subject(subject), safe='')}"
 
 
 def _query(**flags: bool) -> str:

@@ -55,6 +55,13 @@ def topic_record_name_strategy(context: SerializationContext, record_name: str |
     return f"{context.topic}-{record_name_strategy(context, record_name)}"
 
 
+def checked_subject(subject: str) -> str:
+    """Return `subject`. Raise ConfigError if a URL with it would address the whole registry."""
+    if subject in ("", ".", ".."):
+        raise ConfigError(f"{subject!r} is not a valid subject name")
+    return subject
+
+
 def context_of(subject: str | None) -> str:
     """Return the `:.context:` prefix of a schema registry subject, or an empty string if the
     subject is in the default context (namespace).

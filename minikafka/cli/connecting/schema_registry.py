@@ -44,8 +44,16 @@ def names_registry(options: Namespace) -> bool:
 
 
 def new_registry(options: Namespace, arguments: Arguments) -> SchemaRegistry:
-    """Create a schema registry client from the `--schema-registry` option and from `arguments`,
-    which holds the registry settings given with `-X` or in a properties file.
+    """Create a schema registry client with the result of `registry_connection`."""
+    url, keywords = registry_connection(options, arguments)
+    from minikafka_client.schema_registry import SchemaRegistry
+
+    return SchemaRegistry(url, **keywords)
+
+
+def registry_connection(options: Namespace, arguments: Arguments) -> tuple[str, Arguments]:
+    """Return the URL and the keyword arguments for a schema registry client. They come from the
+    `--schema-registry` option and from `arguments`, the registry settings of `-X` and `-F`.
 
     Raises UsageError for an invalid setting, and ToolError if the client's optional dependencies
     are not installed.
@@ -68,11 +76,13 @@ def new_registry(options: Namespace, arguments: Arguments) -> SchemaRegistry:
         arguments["basic_auth"] = user, password
     tls = {name: arguments.pop(name) for name in list(arguments) if name.startswith("ssl")}
     try:
-        return SchemaRegistry(url, **arguments, **tls_arguments(tls))
+        arguments |= tls_arguments(tls)
+        SchemaRegistry(url, **arguments)  # This validates the arguments, and opens no connection.
     except UsageError as error:
         raise UsageError(re.sub(r"(?<![\w./])ssl\.", "schema.registry.ssl.", str(error))) from None
     except ConfigError as error:
         raise UsageError(explained(error)) from None
+    return url, arguments
 
 
 def explained(error: ClientError) -> str:

@@ -16,6 +16,7 @@ from minikafka.records.json_text import check_json, indented
 from minikafka_client import SchemaRegistryError
 from minikafka_client.schema_registry import RegisteredSchema, Schema, SchemaRegistry
 from minikafka_client.schema_registry.lag import is_not_found
+from minikafka_client.schema_registry.subjects import checked_subject
 
 _SUBJECTS_A_SECOND: Final = 10
 _REQUESTS_AT_ONCE: Final = 4
@@ -149,9 +150,10 @@ def _registry(session: Session) -> SchemaRegistry:
 
 
 def _subject(arguments: Arguments) -> str:
-    if not (name := arguments.text("name")):
-        raise RequestError("The argument “name” must not be empty.")
-    return name
+    try:
+        return checked_subject(arguments.text("name"))
+    except ValueError as error:
+        raise RequestError(f"{error}.") from None
 
 
 def _identity(found: RegisteredSchema) -> Json:

@@ -26,7 +26,6 @@ from minikafka.operations.schema_codecs import SchemaCodecs
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
 from minikafka_client import Admin, ClientError, TopicPartition
-from minikafka_client.schema_registry import SchemaRegistry
 
 logger = logging.getLogger("minikafka.console")
 
@@ -72,8 +71,7 @@ class Session:
         self.reads = asyncio.Semaphore(_READS_AT_ONCE)
         """Limits how many HTTP requests can hold fetched records in memory at the same time."""
         self.cleanup = AsyncExitStack()
-        url = options.schema_registry
-        self.registry = None if url is None else SchemaRegistry(url, timeout_ms=3000, max_lag_ms=0)
+        self.registry = options.new_registry()
         self.codecs = None if self.registry is None else SchemaCodecs(self.registry)
         self._admins: dict[Purpose, tuple[Admin, asyncio.Lock]] = {}
         self._poll_lock = asyncio.Lock()

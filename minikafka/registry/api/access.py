@@ -5,13 +5,18 @@ It checks HTTP basic authentication, and rejects browser requests that come from
 
 from __future__ import annotations
 
+import re
 from base64 import b64decode
 from collections.abc import Mapping
 from hmac import compare_digest
+from typing import Final
 
 from minikafka.protocol.hosts import is_loopback
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.runtime.web_origins import is_from_other_site, names_loopback
+
+_PRIVATE_HOST: Final = re.compile(r"([\w-]+|[\w.-]+\.internal|0\.0\.0\.0)(:\d+)?", re.IGNORECASE)
+"""The names under which containers reach a registry on loopback. No public website can have one."""
 
 
 class Access:
@@ -41,7 +46,10 @@ class Access:
                 raise RegistryError(Code.UNAUTHORIZED, "Unauthorized")
         # After DNS rebinding, another site's page appears to have the registry's origin. On a
         # public address any name is possible, but only browsers send Origin.
-        elif (self._is_local or "Origin" in headers) and not names_loopback(headers):
+        elif not names_loopback(headers) and (
+            "Origin" in headers
+            or (self._is_local and not _PRIVATE_HOST.fullmatch(headers.get("Host", "")))
+        ):
             text = (
                 "The registry has no authentication configured, so this request must use "
                 "localhost as the host name."

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
-from minikafka.cli.connecting.arguments import add_connection
+from minikafka.cli.connecting.arguments import REGISTRY_VARIABLE, add_connection
 
 DEFAULT_PORT: Final = 9080
 TOKEN_VARIABLE: Final = "MINIKAFKA_CONSOLE_TOKEN"
@@ -34,6 +34,7 @@ def parser() -> ArgumentParser:
         "--schema-registry",
         metavar="URL",
         help="the schema registry with which the console shows schemas and decodes and encodes "
-        "records; to authenticate, start the URL with https://USER:PASSWORD@",
+        f"records (default: the setting schema.registry.url, or else ${REGISTRY_VARIABLE}); "
+        "give its credentials with -F or -X, as for `minikafka schemas`",
     )
     return found

@@ -6,18 +6,29 @@ The console can be started before the cluster is running.
 from __future__ import annotations
 
 import asyncio
+import os
 from argparse import Namespace
 
 from minikafka.cli.commands.console.starting import running_console
-from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
+from minikafka.cli.connecting.arguments import REGISTRY_VARIABLE
+from minikafka.cli.connecting.client_configs import (
+    ADMIN,
+    REGISTRY,
+    configured_arguments,
+    pop_registry_arguments,
+)
 from minikafka.cli.connecting.running import run_async
+from minikafka.cli.connecting.schema_registry import registry_connection
 from minikafka.cli.exits import OK
 
 
 def run(options: Namespace) -> int:
     """Print the console's URL and serve requests until the process receives a signal."""
-    client = configured_arguments(options, ADMIN)
+    client = configured_arguments(options, {**ADMIN, **REGISTRY})
     bootstrap = client.pop("bootstrap", options.bootstrap_server)
+    registry, registry_client = options.schema_registry, pop_registry_arguments(client)
+    if registry is not None or registry_client or os.environ.get(REGISTRY_VARIABLE):
+        registry, registry_client = registry_connection(options, registry_client)
 
     async def serve() -> int:
         with running_console(
@@ -26,7 +37,8 @@ def run(options: Namespace) -> int:
             client=client,
             host=options.host,
             read_only=options.read_only,
-            schema_registry=options.schema_registry,
+            schema_registry=registry,
+            registry_client=registry_client,
         ) as url:
             print(f"minikafka: the console of {bootstrap} is at {url}", flush=True)
             await asyncio.Event().wait()

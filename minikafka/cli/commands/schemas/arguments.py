@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from argparse import ArgumentParser, ArgumentTypeError
+from argparse import ArgumentParser
 from typing import Final
 
 from minikafka.cli.connecting.arguments import (
@@ -95,14 +95,7 @@ def parser() -> ArgumentParser:
 
 
 def _add_subject(action: ArgumentParser, text: str, count: str | None = None) -> None:
-    action.add_argument("subject", type=_subject, nargs=count, metavar="SUBJECT", help=text)
-
-
-def _subject(name: str) -> str:
-    # In a URL, these names would address the whole registry instead of one subject.
-    if name in ("", ".", ".."):
-        raise ArgumentTypeError(f"{name!r} is not a valid subject name")
-    return name
+    action.add_argument("subject", nargs=count, metavar="SUBJECT", help=text)
 
 
 def _add_schema_file(action: ArgumentParser) -> None:

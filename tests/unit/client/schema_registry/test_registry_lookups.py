@@ -164,3 +164,17 @@ async def test_unapplied_data_contract_rules_are_logged(
 async def test_a_registration_is_cached(server: StandIn, registry: SchemaRegistry) -> None:
     assert [await registry.register("s", Schema('"long"')) for _ in range(2)] == [1, 1]
     assert len(server.requests) == 1
+
+
+@pytest.mark.parametrize("subject", ["", ".", ".."])
+async def test_subject_that_would_address_the_whole_registry_is_refused(server, registry, subject):
+    for arguments, methods in {
+        (): "get_version list_versions get_compatibility delete_subject",
+        (Schema('"int"'),): "register lookup is_compatible incompatibilities",
+        ("NONE",): "set_compatibility",
+        (1,): "delete_version",
+    }.items():
+        for method in methods.split():
+            with pytest.raises(ConfigError, match="not a valid subject name"):
+                await getattr(registry, method)(subject, *arguments)
+    assert server.requests == []
