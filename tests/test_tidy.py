@@ -182,6 +182,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/records/compression.py", rules.imports, "", _OPTIONAL),
     ("minikafka/records/crc.py", rules.imports, "crc32c", _OPTIONAL),
     ("minikafka/runtime/open_files.py", rules.imports, "Writeback", "once a log has grown"),
+    ("minikafka/runtime/system/posix.py", rules.imports, "ctypes", "only macOS needs it"),
     ("minikafka/runtime/preallocation.py", rules.imports, "ctypes", "once a log is large"),
     ("minikafka/runtime/page_cache.py", rules.imports, "inside", _NOT_AT_START),
     ("minikafka/*disk.py", rules.sizes, "Disk has", "it implements all of Disk"),

@@ -121,7 +121,8 @@ class ClientConfig(NamedTuple):
 def parse_bootstrap(servers: str | Iterable[str]) -> tuple[tuple[str, int], ...]:
     """Parse a comma-separated string or a list of `host:port` addresses into (host, port) pairs.
 
-    Raise ConfigError if an address is malformed or if there is none.
+    As in Java, `:9092` means this machine. Raise ConfigError if an address is malformed or if there
+    is none.
     """
     if not isinstance(servers, Iterable):
         raise ConfigError(f"bootstrap is {servers!r}: pass 'host:port' or a list of such addresses")
@@ -133,7 +134,7 @@ def parse_bootstrap(servers: str | Iterable[str]) -> tuple[tuple[str, int], ...]
             raise ConfigError(f"bootstrap server {text!r} is not host:port")
         if not all(0 < len(label) < 64 for label in host.removesuffix(".").split(".")) and host:
             raise ConfigError(f"bootstrap server {text!r} has no valid host name")
-        found.append((host.strip("[]"), int(port)))
+        found.append((host.strip("[]") or "localhost", int(port)))
     if not found:
         raise ConfigError("no bootstrap server was given: pass 'host:port'")
     return tuple(found)

@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar
 from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ChannelError, ConnectFailed, is_refusal
 from minikafka.channel.frame_receiver import FRAME_MAX_BYTES
+from minikafka.channel.tcp import connect_tcp
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.codec import decode, encode_parts
 from minikafka.protocol.errors import ErrorCode, error_code
@@ -56,14 +57,13 @@ async def connect(
     Return the connection object, which is created by calling `new_channel`. If `ip` is given,
     connect to that address instead of resolving the host name.
     """
-    loop = asyncio.get_running_loop()
     host, port = address
     # Neither SNI nor certificates use the trailing dot.
     name = host.removesuffix(".") if ssl else None
     try:
         with ExitStack() as on_failure:
             async with asyncio.timeout(timeout_s):
-                _, channel = await loop.create_connection(
+                _, channel = await connect_tcp(
                     new_channel, ip or host, port, ssl=ssl, server_hostname=name
                 )
                 on_failure.callback(channel.close, "the connection attempt failed")

@@ -51,13 +51,6 @@ class UnsupportedApi(ChannelError):
 
 
 def is_refusal(error: OSError) -> bool:
-    """Return whether every address of a host refused the connection.
-
-    For a host with several addresses, event loops raise one error without an errno, whose message
-    quotes all the errors.
-    """
-    if error.errno is not None or isinstance(error, ConnectionRefusedError):
-        # asyncio's default loop on Windows raises this class with an unrelated errno.
-        return isinstance(error, ConnectionRefusedError) or error.errno == ECONNREFUSED
-    text = str(error).replace("[WinError 1225]", f"[Errno {ECONNREFUSED}]")
-    return 0 < text.count("[Errno ") == text.count(f"[Errno {ECONNREFUSED}]")
+    """Return whether a connection failed because nothing listens on the port."""
+    # asyncio's default loop on Windows raises this class with an unrelated errno.
+    return isinstance(error, ConnectionRefusedError) or error.errno == ECONNREFUSED

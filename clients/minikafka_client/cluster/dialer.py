@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
-import socket
 from functools import partial
-from ipaddress import ip_address
 from typing import Final
 
 from minikafka import __version__
 from minikafka.channel.connector import connect
 from minikafka.channel.errors import ConnectFailed
+from minikafka.channel.tcp import resolve
 from minikafka_client.cluster.client_channel import ClientChannel, Traffic
 from minikafka_client.cluster.lifetime import Lifetime
 from minikafka_client.cluster.reachability import Address, Reachability
@@ -151,15 +149,9 @@ class Dialer:
 
 async def _resolve(address: Address, deadline: float) -> list[str]:
     """Resolve a host name to IP addresses, without caching. Raise NotConnected on failure."""
-    with contextlib.suppress(ValueError):
-        ip_address(address[0])
-        return [address[0]]
     try:
         async with asyncio.timeout_at(deadline):
-            found = await asyncio.get_running_loop().getaddrinfo(*address, type=socket.SOCK_STREAM)
+            return await resolve(*address)
     except (OSError, UnicodeError) as error:
         reason = getattr(error, "strerror", None) or str(error) or "no answer"
         raise NotConnected(f"the host name cannot be resolved ({reason})") from error
-    # The fourth item of an IPv6 socket address is the interface of a link-local address.
-    ips = (f"{at[0]}%{at[3]}" if len(at) == 4 and at[3] else str(at[0]) for *_, at in found)
-    return list(dict.fromkeys(ips))

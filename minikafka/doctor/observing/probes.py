@@ -8,7 +8,6 @@ credentials.
 from __future__ import annotations
 
 import asyncio
-import socket
 import ssl
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from contextlib import ExitStack, closing
@@ -20,6 +19,7 @@ from minikafka.channel.connector import open_channel
 from minikafka.channel.errors import ChannelError, RequestTimedOut, UnsupportedApi, is_refusal
 from minikafka.channel.frame_receiver import UnexpectedTls
 from minikafka.channel.sasl_mechanisms import AuthenticationFailed
+from minikafka.channel.tcp import connect_tcp, resolve
 from minikafka.doctor.observations import ANOTHER_NODE, Address, ConnectionPath, Obstacle, Probe
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, MalformedMessage
@@ -148,16 +148,15 @@ async def _probe(address: Address, connector: Connector, expected_ids: Collectio
 
 async def probe_port(address: Address, timeout_s: float) -> Probe:
     """Check that an address resolves in DNS and accepts a TCP connection, and return the result."""
-    loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(timeout_s):
-            found = await loop.getaddrinfo(*address, type=socket.SOCK_STREAM)
+            ips = await resolve(*address)
     except (OSError, UnicodeError) as error:
         return Probe(address, Obstacle.UNKNOWN_NAME, _reason(error, timeout_s))
-    is_loopback = all(ip_address(at[0]).is_loopback for *_, at in found)
+    is_loopback = all(ip_address(ip).is_loopback for ip in ips)
     try:
         async with asyncio.timeout(timeout_s):
-            transport, _ = await loop.create_connection(asyncio.Protocol, *address)
+            transport, _ = await connect_tcp(asyncio.Protocol, *address)
     except OSError as error:
         obstacle = Obstacle.REFUSED if is_refusal(error) else Obstacle.UNREACHABLE
         return Probe(address, obstacle, _reason(error, timeout_s), is_loopback)
@@ -276,10 +275,11 @@ async def _speaks_tls(address: Address, timeout_s: float) -> bool:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     # Nothing is sent over this connection, so the server's identity does not need to be verified.
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(timeout_s):
-            transport, _ = await loop.create_connection(asyncio.Protocol, *address, ssl=context)
+            transport, _ = await connect_tcp(
+                asyncio.Protocol, *address, ssl=context, server_hostname=address.host
+            )
     except OSError as error:
         return isinstance(error, ssl.SSLError) and "ALERT" in str(error.reason)
     transport.abort()

@@ -13,6 +13,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from minikafka.channel.errors import is_refusal
+from minikafka.channel.tcp import connect_tcp
 from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
 
 if TYPE_CHECKING:
@@ -76,10 +77,9 @@ class DepartedBrokers:
         endpoint = broker.endpoint(self._settings.inter_broker_listener_name)
         if endpoint is None:
             return False
-        connect = asyncio.get_running_loop().create_connection
         try:
             async with asyncio.timeout(_CONNECT_TIMEOUT_S):
-                transport, _ = await connect(asyncio.Protocol, endpoint.host, endpoint.port)
+                transport, _ = await connect_tcp(asyncio.Protocol, endpoint.host, endpoint.port)
         except OSError as error:  # This includes TimeoutError.
             return is_refusal(error)
         transport.abort()

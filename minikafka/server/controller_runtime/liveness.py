@@ -22,6 +22,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from minikafka.channel.errors import is_refusal
+from minikafka.channel.tcp import connect_tcp
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -167,10 +168,9 @@ class _Watch:
                 transport.abort()
 
     async def _connect(self) -> tuple[asyncio.Transport, _IdleConnection]:
-        loop = asyncio.get_running_loop()
         host, port = self.endpoint.host, self.endpoint.port
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            return await loop.create_connection(_IdleConnection, host, port)
+            return await connect_tcp(_IdleConnection, host, port)
 
     async def _not_reached(self, *, is_refused: bool) -> None:
         self._refusals = self._refusals + 1 if self._was_reached and is_refused else 0

@@ -5,8 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
+from functools import partial
 from typing import TYPE_CHECKING, cast
 
+from minikafka.protocol.hosts import WILDCARD_HOSTS, is_loopback
+from minikafka.runtime.host_name import own_host_name
 from minikafka.server.network.limits import (
     LISTEN_BACKLOG,
     OS_DEFAULT,
@@ -79,7 +82,7 @@ class Listeners:
             listener._replace(port=self._ports[name]).address
             for name, listener in self.configured.items()
             if self._security_of[name].is_anonymous
-            and not all(map(_is_loopback, self._server.bound_hosts(name)))
+            and not all(map(is_loopback, self._server.bound_hosts(name)))
         ]
 
     def outdated(self) -> list[str]:
@@ -106,12 +109,34 @@ class Listeners:
         settings.
         """
         name, security = listener.name, self._security.of_listener(listener)
-        self._ports[name] = await self._server.listen(
-            name, listener.host, listener.port, security=security, accept=self._is_accepting
-        )
+        for other in _sharing_port(listener, self.configured.values()):
+            if len(self._server.bound_hosts(other.name)) > 1:  # It has both address families.
+                self.close_port(other.name, other.port)
+                await self._listen(other, self._security_of[other.name], shares_port=True)
+        others = (*self._settings.listeners, *self.configured.values())
+        await self._listen(listener, security, shares_port=bool(_sharing_port(listener, others)))
         self.configured[name], self._security_of[name] = listener, security
         if self._is_accepting:  # At startup, the node logs one warning for all listeners instead.
             warn_of_unauthenticated([a for a in self.unauthenticated() if a.startswith(f"{name}:")])
+
+    async def _listen(
+        self, listener: Listener, security: ListenerSecurity, *, shares_port: bool
+    ) -> None:
+        """Bind a listener's port. As in Java, `0.0.0.0` and `::` each stand for both address
+        families, unless the port has another use in the other family.
+
+        Each family has its own socket, so IPv4 peers never appear with IPv4-mapped addresses.
+        """
+        name, host, port, _ = listener
+        listen = partial(self._server.listen, name, security=security, accept=self._is_accepting)
+        widened = "" if host in WILDCARD_HOSTS and not shares_port else host
+        try:
+            self._ports[name] = await listen(widened, port)
+        except OSError as error:
+            if widened == host:
+                raise
+            self._ports[name] = await listen(host, port)
+            logger.warning("%s accepts only one address family: %s", listener.address, error)
 
     def close_port(self, name: str, port: int) -> None:
         """Close a listener's old port. Existing connections to that port stay open."""
@@ -218,9 +243,9 @@ class Listeners:
 def reachable_host(host: str) -> str:
     """Return the host name that clients should connect to.
 
-    That is this machine's name if `host` is a wildcard address, and `host` itself otherwise.
+    That is this machine's full name if `host` is a wildcard address, and `host` itself otherwise.
     """
-    return socket.gethostname() if host in ("", "0.0.0.0", "::") else host
+    return own_host_name().value if host in WILDCARD_HOSTS else host
 
 
 def warn_of_unauthenticated(addresses: Sequence[str]) -> None:
@@ -234,8 +259,15 @@ def warn_of_unauthenticated(addresses: Sequence[str]) -> None:
         )
 
 
-def _is_loopback(ip: str) -> bool:
-    return ip == "::1" or ip.removeprefix("::ffff:").startswith("127.")
+def _sharing_port(listener: Listener, others: Iterable[Listener]) -> list[Listener]:
+    """Return the listeners that have the same port in the other address family (KIP-797)."""
+    return [
+        other
+        for other in others
+        if other.name != listener.name
+        and other.port == listener.port != 0
+        and (":" in other.host) != (":" in listener.host)
+    ]
 
 
 async def _by_address(limits: Mapping[str, int]) -> dict[str, int]:
@@ -243,7 +275,7 @@ async def _by_address(limits: Mapping[str, int]) -> dict[str, int]:
     found: dict[str, int] = {}
     for host, limit in limits.items():
         try:
-            addresses = await loop.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+            addresses = await loop.getaddrinfo(host.strip("[]"), None, type=socket.SOCK_STREAM)
         except (OSError, UnicodeError) as error:  # The host is unknown or its name is invalid.
             logger.warning(
                 "ignoring the connection limit for host %s, which cannot be resolved: %s",

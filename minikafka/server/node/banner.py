@@ -3,6 +3,8 @@
 import os
 from collections.abc import Sequence
 
+from minikafka.protocol.hosts import WILDCARD_HOSTS
+
 Addresses = Sequence[tuple[str, str, int]]
 """A sequence of (listener name, host, port) tuples."""
 
@@ -72,6 +74,6 @@ def banner(
 
 def connectable_host(host: str) -> str:
     """Return `host` in a form that a local client can connect to, with IPv6 in brackets."""
-    if host in ("", "0.0.0.0", "::"):
+    if host in WILDCARD_HOSTS:
         return "localhost"
     return f"[{host}]" if ":" in host else host

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from minikafka.server.security.errors import SecurityConfigError
 
 if TYPE_CHECKING:
+    from minikafka.runtime.host_name import HostName
     from minikafka.runtime.tasks import Scope
     from minikafka.server.network.listeners import Listeners
     from minikafka.server.node.lifecycle import BrokerLifecycleManager
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
     from minikafka.server.settings.keys.listeners import Listener
 
 logger = logging.getLogger("minikafka.broker")
+
+_HOST_NAME_CHECK_S = 0.1
 
 
 class DynamicListeners:
@@ -44,6 +47,15 @@ class DynamicListeners:
         if self._task is None and differs:
             self._task = self._scope.spawn(self._follow(), "change listeners")
 
+    async def follow_host_name(self, host_name: HostName) -> None:
+        """Register the broker again if a slow lookup of its host name changes its endpoints."""
+        while not host_name.is_final:  # noqa: ASYNC110  # The lookup's thread has no event loop.
+            await asyncio.sleep(_HOST_NAME_CHECK_S)
+        await self.settled()
+        if self._task is None:
+            self._wanted = dict(self._listeners.configured)
+            self._task = self._scope.spawn(self._follow(), "change listeners")
+
     async def settled(self) -> None:
         if self._task is not None:
             await asyncio.wait((self._task,))
@@ -58,7 +70,6 @@ class DynamicListeners:
 
     async def _change(self, wanted: dict[str, Listener]) -> None:
         listeners = self._listeners
-        old_endpoints = listeners.advertised()
         former_ports = []
         for name, listener in wanted.items():
             former = listeners.configured.get(name, listener)
@@ -71,7 +82,7 @@ class DynamicListeners:
                 former_ports += await self._open(listener)
         removed = [name for name in listeners.configured if name not in wanted]
         endpoints = [endpoint for endpoint in listeners.advertised() if endpoint[0] in wanted]
-        if endpoints != old_endpoints:
+        if endpoints != self._lifecycle.endpoints:
             await self._lifecycle.advertise(endpoints)
         for name, port in former_ports:
             listeners.close_port(name, port)

@@ -93,7 +93,7 @@ class BrokerLifecycleManager:
         self._scope = scope
         self._online_directory_ids = online_directory_ids
         self.cordoned_directory_ids: Callable[[], list[UUID]] = list
-        self._listeners: list[Listener] = []
+        self.endpoints: list[Endpoint] = []
         self._heartbeats: asyncio.Task[None] | None = None
         self._heartbeat_now = asyncio.Event()
         self._applied = asyncio.Event()
@@ -108,7 +108,7 @@ class BrokerLifecycleManager:
         Registration is retried while another process holds the broker id. Raises `KafkaError` on a
         fatal error or after `initial.broker.registration.timeout.ms`.
         """
-        self._listeners = _as_listeners(endpoints)
+        self.endpoints = list(endpoints)
         try:
             async with asyncio.timeout(
                 self._settings.initial_broker_registration_timeout_ms / 1000
@@ -128,9 +128,9 @@ class BrokerLifecycleManager:
         """Register this broker with the controller again under new endpoints, and wait until the
         broker's copy of the cluster metadata lists them.
         """
-        self._listeners = _as_listeners(endpoints)
+        self.endpoints = list(endpoints)
         await self._until_registered()
-        wanted = {(each.name, each.host, each.port) for each in self._listeners}
+        wanted = {(name, host, port) for name, host, port, _ in endpoints}
         while (broker := self._image.brokers.get(self._settings.node_id)) is None or wanted != {
             (each.name, each.host, each.port) for each in broker.endpoints
         }:
@@ -156,7 +156,7 @@ class BrokerLifecycleManager:
             broker_id=self._settings.node_id,
             cluster_id=self._cluster_id,
             incarnation_id=self._incarnation_id,
-            listeners=self._listeners,
+            listeners=_as_listeners(self.endpoints),
             features=[
                 Feature(name=name, min_supported_version=lowest, max_supported_version=highest)
                 for name, (lowest, highest) in SUPPORTED.items()

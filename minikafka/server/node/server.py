@@ -8,7 +8,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.hosts import WILDCARD_HOSTS
 from minikafka.runtime.entropy import random_uuid
+from minikafka.runtime.host_name import own_host_name
 from minikafka.runtime.tasks import Scope
 from minikafka.server.api.served_apis import SERVED
 from minikafka.server.broker_services.node_services import BrokerServices
@@ -141,9 +143,7 @@ class BrokerServer:
         quorum.on_publish(self._log_changes)
         quorum.on_publish(replicas.publish)
         self._dynamic_config.follow(self._limit_connections)
-        dynamic_listeners = DynamicListeners(self.listeners, lifecycle, self._scope)
-        self._dynamic_config.follow(dynamic_listeners.reconfigure)
-        await unless_failed(failed, dynamic_listeners.settled())
+        await unless_failed(failed, self._follow_listeners().settled())
         self._dynamic_config.follow(replicas.reconfigure)
         lifecycle.cordoned_directory_ids = self._logs.cordoned_directory_ids
         self._dynamic_config.follow(lambda settings: lifecycle.send_heartbeat_now())
@@ -188,6 +188,15 @@ class BrokerServer:
                 # node, as soon as it has fetched the metadata.
                 await self._quorum.has_joined.wait()
             raise
+
+    def _follow_listeners(self) -> DynamicListeners:
+        """Keep the listeners and their registration up to date from now on."""
+        dynamic = DynamicListeners(self.listeners, self._lifecycle, self._scope)
+        self._dynamic_config.follow(dynamic.reconfigure)
+        advertised = self._settings.advertised_listeners or self._settings.broker_listeners()
+        if any(each.host in WILDCARD_HOSTS for each in advertised):
+            self._scope.spawn(dynamic.follow_host_name(own_host_name()), "find host name")
+        return dynamic
 
     async def _recover(self) -> None:
         self._status.enter(Phase.RECOVERING)

@@ -11,9 +11,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import socket
 from typing import TYPE_CHECKING
 
 from minikafka.channel.errors import is_refusal
+from minikafka.channel.tcp import connect_tcp
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_quorum import DescribeQuorumRequest
 from minikafka.protocol.metadata_records import encode_record
@@ -271,13 +273,14 @@ class RaftManager:
         """Return whether enough voters may be running to elect a controller.
 
         All nodes of a cluster are often stopped together, and the last nodes need not wait for a
-        new controller. Only a voter that refuses connections counts as stopped.
+        new controller. A voter counts as stopped if it refuses connections, or if its host name no
+        longer exists, as happens when its container stops.
         """
         node = self._node
         addresses = [self._address_of(voter) for voter in node.voters.ids if voter != node.node_id]
         known = (address for address in addresses if address is not None)
-        refusals = await asyncio.gather(*(_refuses_connections(*address) for address in known))
-        return len(node.voters.ids) - sum(refusals) >= node.voters.majority
+        stopped = await asyncio.gather(*(_has_stopped(*address) for address in known))
+        return len(node.voters.ids) - sum(stopped) >= node.voters.majority
 
     async def stop(self) -> None:
         """Leave the metadata quorum, and flush and close the metadata log. Callers that are waiting
@@ -402,11 +405,12 @@ class RaftManager:
                 waiter.set_exception(KafkaError(ErrorCode.NOT_CONTROLLER))
 
 
-async def _refuses_connections(host: str, port: int) -> bool:
-    loop = asyncio.get_running_loop()
+async def _has_stopped(host: str, port: int) -> bool:
     try:
         async with asyncio.timeout(_CONNECT_TIMEOUT_S):
-            transport, _ = await loop.create_connection(asyncio.Protocol, host, port)
+            transport, _ = await connect_tcp(asyncio.Protocol, host, port)
+    except socket.gaierror as error:
+        return error.errno == socket.EAI_NONAME
     except OSError as error:  # This includes TimeoutError.
         return is_refusal(error)
     transport.abort()

@@ -5,6 +5,7 @@ keys.
 from collections.abc import Mapping
 from typing import Any, Protocol
 
+from minikafka.protocol.hosts import WILDCARD_HOSTS
 from minikafka.server.settings.consistency import require_consistent
 from minikafka.server.settings.declare import Setting
 from minikafka.server.settings.derived import fill_from_others, standalone, with_node_and_broker_id
@@ -160,11 +161,8 @@ class BrokerSettings(NodeSettings):
         candidates = self.advertised_listeners or self.broker_listeners()
         for listener in candidates:
             if listener.name == listener_name:
-                return listener._replace(host="") if listener.host in _ANY_HOST else listener
+                return listener._replace(host="") if listener.host in WILDCARD_HOSTS else listener
         return None
-
-
-_ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # These addresses are only compared, never bound.
 
 
 def find_setting(key: str) -> Setting[Any] | None:

@@ -4,6 +4,7 @@ keys.
 
 from typing import Any
 
+from minikafka.protocol.hosts import is_loopback
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.groups import CONSUMER_ASSIGNOR_CLASSES
 from minikafka.server.settings.keys.listeners import (
@@ -66,9 +67,6 @@ def _controller_listener(name: str, node_id: str, values: dict[str, str]) -> str
     own = next((voter for voter in voters if str(voter.id) == node_id), None)
     if own is None or len(voters) == 1:
         return f"{name}://127.0.0.1:0"
-    # Most nodes never need this module, and importing it would delay their startup.
-    from minikafka.protocol.hosts import is_loopback
-
     listener = Listener(name, own.host, own.port, "").address
     if not is_loopback(own.host):
         advice = f"add {listener}, so that the other voters can reach this node's controller"

@@ -56,3 +56,19 @@ async def test_advertised_listener_overrides_the_local_address(make_cluster: Any
     cluster.add_broker(1, "PLAINTEXT://kafka:19092")
     reported = await brokers(cluster, "PLAINTEXT", ("127.0.0.1", 9092))
     assert reported == {1: ("kafka", 19092)}
+
+
+@pytest.mark.parametrize(
+    ("protocol", "port", "expected"),
+    [("PLAINTEXT", 9092, "10.0.0.7"), ("PLAINTEXT", 19092, "10.0.0.7"), ("SSL", 9092, "kafka")],
+)
+async def test_empty_advertised_host_is_the_local_address_unless_a_certificate_names_the_host(
+    make_cluster, protocol, port, expected
+):
+    cluster = make_cluster(
+        listeners=f"PLAINTEXT://:9091,OUT://:9092,{CONTROLLER}",
+        advertised_listeners=f"PLAINTEXT://kafka:9091,OUT://:{port}",
+        listener_security_protocol_map=f"PLAINTEXT:PLAINTEXT,OUT:{protocol},CONTROLLER:PLAINTEXT",
+    )
+    cluster.add_broker(1, f"OUT://kafka:{port}")
+    assert await brokers(cluster, "OUT", ("10.0.0.7", 9092)) == {1: (expected, port)}

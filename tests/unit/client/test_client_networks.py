@@ -4,15 +4,17 @@ import asyncio
 import socket
 import struct
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager, suppress
 from random import Random
 from typing import Any
 
 import pytest
 import uvloop
+from harness.ipv6 import needs_ipv6
 from harness.scripted import TOPIC, ScriptedCluster
 
 from minikafka.channel.channel import Channel
+from minikafka.channel.connector import open_channel
 from minikafka.channel.errors import ConnectionLost
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.codec import decoder, encode
@@ -220,24 +222,43 @@ def test_records_survive_resets_at_any_byte(new_loop: Callable[[], Any]) -> None
     assert scripted.stored == values
 
 
-async def test_next_ip_address_is_tried_after_a_silent_one(
-    scripted: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    port = scripted.nodes[0].port
-    looked_up = asyncio.get_running_loop().getaddrinfo
-    try:  # macOS has only one IPv4 loopback address, and many containers have no IPv6.
-        silent = socket.create_server(("::1", port), family=socket.AF_INET6)
-    except OSError:
-        silent = socket.create_server(("127.0.0.2", port))
+def resolve_to(monkeypatch, *ips):
+    """Make every host name resolve to the given addresses."""
+    loop = asyncio.get_running_loop()
+    looked_up = loop.getaddrinfo
 
-    async def getaddrinfo(host: str, *others: Any, **named: Any) -> list[Any]:
-        ips = (silent.getsockname()[0], "127.0.0.1") if host == "brokers.test" else (host,)
+    async def getaddrinfo(host, *others, **named):
         return [found for ip in ips for found in await looked_up(ip, *others, **named)]
 
-    monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", getaddrinfo)
-    with silent:
+    monkeypatch.setattr(loop, "getaddrinfo", getaddrinfo)
+
+
+async def test_next_ip_address_is_tried_after_a_silent_one(scripted, monkeypatch):
+    port = scripted.nodes[0].port
+    resolve_to(monkeypatch, "127.0.0.2", "127.0.0.1")
+    with ExitStack() as silent:
+        with suppress(OSError):  # macOS lacks this address, and drops the packets for it.
+            silent.enter_context(socket.create_server(("127.0.0.2", port)))
         async with Admin(f"brokers.test:{port}", connect_timeout_ms=2000) as admin:
             assert await admin.list_topics() == [TOPIC]
+
+
+@needs_ipv6
+async def test_clients_and_nodes_try_ipv4_loopback_first(scripted, monkeypatch):
+    port = scripted.nodes[0].port
+    resolve_to(monkeypatch, "::1", "127.0.0.1")
+    with socket.create_server(("::1", port), family=socket.AF_INET6) as silent:
+        async with Admin(f"localhost:{port}") as admin:
+            assert await admin.list_topics() == [TOPIC]
+        (await open_channel("localhost", port, client_id="node", timeout_s=10)).close()
+        silent.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            silent.accept()
+
+
+async def test_port_without_a_host_means_this_machine(scripted):
+    async with Admin(f":{scripted.nodes[0].port}") as admin:
+        assert await admin.list_topics() == [TOPIC]
 
 
 async def test_not_controller_redirects_the_request_to_the_controller(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import AsyncIterator
 from pathlib import Path
 from uuid import UUID
@@ -159,3 +160,14 @@ async def test_follower_names_the_leader_in_its_fetch_error(quorum: Quorum) -> N
     assert partition.current_leader.leader_id == leader.node_id
     assert [(e.host, e.port) for e in response.node_endpoints] == [quorum.addresses[leader.node_id]]
     channel.close()
+
+
+@pytest.mark.parametrize("code", [socket.EAI_NONAME, socket.EAI_AGAIN])
+async def test_voter_has_stopped_if_its_name_is_gone_but_not_if_dns_is_down(
+    quorum, monkeypatch, code
+):
+    async def resolve(host, port):
+        raise socket.gaierror(code, "no address")
+
+    monkeypatch.setattr("minikafka.channel.tcp.resolve", resolve)
+    assert await quorum.running[1].quorum.may_have_majority() == (code == socket.EAI_AGAIN)

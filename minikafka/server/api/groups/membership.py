@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.hosts import java_address
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from minikafka.protocol.messages.leave_group import LeaveGroupRequest
@@ -53,7 +54,10 @@ def join_group(context: RequestContext, request: JoinGroupRequest) -> None:
     require_group_id(request.group_id)
     pending = PendingJoin(context, request, refuse_join)
     client = Client(
-        context.client_id or "", f"/{context.client_host}", context.version, context.caller
+        context.client_id or "",
+        f"/{java_address(context.client_host)}",
+        context.version,
+        context.caller,
     )
     context.services.groups.write(
         request.group_id,

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.apis import response_class
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.hosts import java_address
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.dispatch.coordinator_responses import LongResponse
 from minikafka.server.metadata.features import require_feature
@@ -36,7 +37,10 @@ def require_protocol(context: RequestContext, protocol: str, feature: str) -> No
 
 def client_of(context: RequestContext) -> Client:
     return Client(
-        context.client_id or "", f"/{context.client_host}", context.version, context.caller
+        context.client_id or "",
+        f"/{java_address(context.client_host)}",
+        context.version,
+        context.caller,
     )
 
 

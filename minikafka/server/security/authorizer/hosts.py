@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from functools import lru_cache
-from ipaddress import IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_address
+from ipaddress import IPv4Network, IPv6Interface, IPv6Network, ip_address
 from typing import Final
 
 from minikafka.protocol.acls import WILDCARD
+from minikafka.protocol.hosts import java_address
 
 _IPV4_BLOCK: Final = re.compile(r"[0-9]{1,3}(\.[0-9]{1,3}){3}/[0-9]{1,2}")
 _IPV6_BLOCK: Final = re.compile(r"(\[)?(?=.*:)[0-9a-fA-F:.]{2,45}(?(1)\])/[0-9]{1,3}")
@@ -19,13 +20,7 @@ class ClientAddress:
     __slots__ = ("_text",)
 
     def __init__(self, address: str) -> None:
-        # An ACL names an address as Java formats it: with all eight IPv6 groups
-        # (`0:0:0:0:0:0:0:1`), and with an IPv4-mapped address as plain IPv4.
-        if ":" in address:
-            parsed = IPv6Address(address.partition("%")[0])
-            groups = (f"{int(group, 16):x}" for group in parsed.packed.hex(":", 2).split(":"))
-            address = str(parsed.ipv4_mapped or ":".join(groups))
-        self._text = address
+        self._text = java_address(address)
 
     def matches(self, host: str) -> bool:
         """Return whether an ACL with this host applies to the client."""
