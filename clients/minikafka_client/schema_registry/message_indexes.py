@@ -4,13 +4,13 @@ The indexes are the path to a message type in its `.proto` file. They are encode
 followed by that many indexes, all as zigzag varints. A single 0 means the first message.
 
 The indexes refer to the file as the registry stores it, which may differ from the file of a
-generated class. The registry may hold another version, and a file in text form lacks the nested
-types that protoc adds for maps.
+generated class. Writers also number nested types in two ways. Some, like confluent-kafka, count the
+entry types that protoc adds for maps. Others count only the types that the file's text declares.
 """
 
 import re
 from base64 import b64decode
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from minikafka.records.varint import MalformedRecordError, read_varint, varint
@@ -19,7 +19,7 @@ from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema
 
 with requires_extra("protobuf"):
     from google.protobuf.descriptor_pb2 import FileDescriptorProto
-    from google.protobuf.message import DecodeError
+    from google.protobuf.message import DecodeError, Message
 
 Indexes: TypeAlias = tuple[int, ...]
 
@@ -73,39 +73,71 @@ def read_indexes(payload: bytes) -> tuple[Indexes, bytes]:
     return tuple(indexes) or (0,), payload[position:]
 
 
-def outline(file: ResolvedSchema, *, counts_maps: bool = True) -> Outline:
+def outline(file: ResolvedSchema, *, counts_maps: bool | None = None) -> Outline:
     """Return the package and the message names of a Protobuf schema, or raise ValueError.
 
     The schema is `.proto` text or a base64-encoded file descriptor. As in Confluent's Java
     serializer, a file that only re-exports another file (`import public`) is treated as that other
-    file.
+    file. By default, map entry types are counted in a descriptor, but not in text.
     """
     text = file.schema.text.strip()
     if is_compiled(file.schema):
-        found = compiled_outline(b64decode(text), counts_maps=counts_maps)
+        found = _compiled_outline(b64decode(text), counts_maps=counts_maps is not False)
     else:
         tokens = list(filter(None, _TOKEN.findall(text)))
-        found = Outline(_package(iter(tokens)), dict(_declared(iter(tokens), (), "")))
+        names = dict(_declared(iter(tokens), (), "", bool(counts_maps)))
+        found = Outline(_package(iter(tokens)), names)
     if not found.names and len(file.schema.references) == 1:
         others = dict(file.references)
         if imported := others.pop(file.schema.references[0].name, None):
-            return outline(ResolvedSchema(imported, others))
+            return outline(ResolvedSchema(imported, others), counts_maps=counts_maps)
     return found
 
 
-def message_names(file: ResolvedSchema) -> dict[Indexes, str]:
-    """Return the full name of each message type in a Protobuf schema, keyed by the message indexes
-    that identify the type in a payload.
+def message_names(file: ResolvedSchema) -> dict[Indexes, list[str]]:
+    """Return the full names of the one or two message types that each value of the message indexes
+    can stand for. The numbering of the schema as it is stored comes first.
 
     Raise ValueError if the schema is malformed.
     """
-    # If the indexes point to a map entry type, the writer normalized the schema and counted without
-    # those types.
-    stored, normalized = outline(file), outline(file, counts_maps=False)
-    names = {indexes: normalized.full_name(indexes) for indexes in normalized.names}
-    declared = set(normalized.names.values())
-    names |= {key: stored.full_name(key) for key, name in stored.names.items() if name in declared}
+    outlines = [outline(file, counts_maps=each) for each in (None, True, False)]
+    declared = set(outlines[-1].names.values())
+    names: dict[Indexes, list[str]] = {}
+    for found in outlines:
+        for key, name in found.names.items():
+            if name in declared and found.full_name(key) not in names.setdefault(key, []):
+                names[key].append(found.full_name(key))
     return names
+
+
+def choose_message(
+    names: list[str], encoded: bytes, class_of: Callable[[str], type[Message] | None]
+) -> tuple[str, str]:
+    """Return which of the types from `message_names` a message has, and a warning if the other type
+    fits equally well. A type without a class cannot be ruled out.
+    """
+    if len(names) == 1:
+        return names[0], ""
+    first, second = (misfit(kind, encoded) if kind else 0 for kind in map(class_of, names))
+    if first != second:
+        return names[second < first], ""
+    return names[0], (
+        f"the message is read as {names[0]}, but may have been written as {names[1]}, because "
+        "writers number nested types in two ways"
+    )
+
+
+def misfit(message_type: type[Message], encoded: bytes) -> int:
+    """Return 0 if a message fits a type, 1 if it has unknown fields or lacks required ones, and 2
+    if it cannot be parsed as that type.
+    """
+    try:
+        message = message_type.FromString(encoded)
+    except DecodeError:
+        return 2
+    size = len(message.SerializePartialToString())
+    message.DiscardUnknownFields()
+    return int(not message.IsInitialized() or len(message.SerializePartialToString()) != size)
 
 
 def is_compiled(schema: Schema) -> bool:
@@ -113,7 +145,7 @@ def is_compiled(schema: Schema) -> bool:
     return _BASE64.fullmatch(schema.text.strip()) is not None
 
 
-def compiled_outline(descriptor: bytes, *, counts_maps: bool = True) -> Outline:
+def _compiled_outline(descriptor: bytes, *, counts_maps: bool = True) -> Outline:
     """Return the package and the message names of a serialized FileDescriptorProto.
 
     Raise ValueError if the descriptor is malformed.
@@ -143,7 +175,9 @@ def _package(tokens: Iterator[str]) -> str:
     return ""
 
 
-def _declared(tokens: Iterator[str], path: Indexes, scope: str) -> Iterator[tuple[Indexes, str]]:
+def _declared(
+    tokens: Iterator[str], path: Indexes, scope: str, counts_maps: bool
+) -> Iterator[tuple[Indexes, str]]:
     """Yield the indexes and the name of each message that is declared in a block of `.proto` text.
 
     Parsing stops at the closing brace of the block. Nested blocks other than messages, including
@@ -155,10 +189,12 @@ def _declared(tokens: Iterator[str], path: Indexes, scope: str) -> Iterator[tupl
             return
         if token == "{" and len(statement) == 2 and statement[0] == "message":
             yield (*path, index), scope + statement[1]
-            yield from _declared(tokens, (*path, index), f"{scope}{statement[1]}.")
+            yield from _declared(tokens, (*path, index), f"{scope}{statement[1]}.", counts_maps)
             index += 1
         elif token == "{":
             _skip_block(tokens)
+        is_group = token == "{" and statement[1:-1] == ["group"]
+        index += counts_maps and (is_group or (statement, token) == (["map"], "<"))
         statement = [] if token in ("{", ";") else [*statement[:2], token]
 
 

@@ -3,7 +3,8 @@
 import logging
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Sequence
-from functools import partial
+from contextlib import suppress
+from functools import cache, partial
 from typing import Any, TypeVar, Unpack
 
 from minikafka_client.checks import is_enabled
@@ -11,10 +12,10 @@ from minikafka_client.errors import ConfigError
 from minikafka_client.extras import requires_extra
 from minikafka_client.schema_registry.client import SchemaRegistry
 from minikafka_client.schema_registry.message_indexes import (
-    Indexes,
     Outline,
-    compiled_outline,
+    choose_message,
     message_names,
+    misfit,
     outline,
     read_indexes,
     write_indexes,
@@ -32,9 +33,8 @@ from minikafka_client.schema_registry.writing import Registration, SerializerOpt
 from minikafka_client.serialization.interfaces import SerializationContext, Serializer
 
 with requires_extra("protobuf"):
-    from google.protobuf.message import DecodeError, Message
+    from google.protobuf.message import Message
     from google.protobuf.message_factory import GetMessageClass
-    from google.protobuf.unknown_fields import UnknownFieldSet
 
 M = TypeVar("M", bound=Message)
 
@@ -127,7 +127,7 @@ class ProtobufSerializer(Serializer[M]):
         # Normalizing removes the map entry types, but a registry may return the original
         # descriptor.
         is_normalized = registration.normalizes and not registration.uses_latest
-        return outline(stored, counts_maps=not is_normalized)
+        return outline(stored, counts_maps=False if is_normalized else None)
 
 
 class ProtobufDeserializer(FramedDeserializer[M]):
@@ -168,12 +168,14 @@ class ProtobufDeserializer(FramedDeserializer[M]):
         elif len(types) != 1:
             raise ConfigError("pass one message type, or several with a registry and validate=True")
         self._message_type = types[0]
-        own = compiled_outline(types[0].DESCRIPTOR.file.serialized_pb, counts_maps=False)
-        name = _name_in_file(types[0])
+        descriptor = types[0].DESCRIPTOR
+        own = Schema(b64encode(descriptor.file.serialized_pb).decode(), "PROTOBUF")
         self._other_names = {
-            key: own.full_name(key) for key, each in own.names.items() if validate and each != name
+            key: names
+            for key, names in message_names(ResolvedSchema(own, {})).items()
+            if validate and names != [descriptor.full_name]
         }
-        self._warned: set[Indexes] = set()
+        self._warn_once = cache(logger.warning)
 
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
         """Fetch the schemas that the payloads need. Do nothing without a registry.
@@ -227,18 +229,22 @@ class ProtobufDeserializer(FramedDeserializer[M]):
         indexes, encoded = read_indexes(unframe(data)[1])
         message = self._message_type.FromString(encoded)
         if indexes in self._other_names:
-            self._check_other_type(message, encoded, indexes)
+            self._check_other_type(encoded, self._other_names[indexes])
         return message
 
-    def _check_other_type(self, message: M, encoded: bytes, indexes: Indexes) -> None:
-        name = self._other_names[indexes]
-        text = f"a record read as {message.DESCRIPTOR.full_name} names the type {name}"
-        other: Any = message.DESCRIPTOR.file.pool.FindMessageTypeByName(name)
-        if len(UnknownFieldSet(message)) and _fits(GetMessageClass(other), encoded):
+    def _check_other_type(self, encoded: bytes, names: list[str]) -> None:
+        own, class_of = self._message_type, partial(_class_beside, [self._message_type])
+        name, doubt = choose_message(names, encoded, class_of)
+        if name == own.DESCRIPTOR.full_name and not doubt:
+            return
+        others = [each for each in names if each != own.DESCRIPTOR.full_name]
+        text = f"a record read as {own.DESCRIPTOR.full_name} names the type {' or '.join(others)}"
+        if misfit(own, encoded) and not misfit(class_of(name) or own, encoded):
             raise ValueError(f"{text}, and has its fields, so it was probably written as that type")
-        if indexes not in self._warned:
-            self._warned.add(indexes)
-            logger.warning("%s: pass registry= to have the type checked", text)
+        if others == names:
+            self._warn_once("%s: pass registry= to have the type checked", text)
+        else:
+            self._warn_once("%s too, because writers number nested types in two ways", text)
 
 
 class _ByRegisteredName(RegistryDeserializer[M]):
@@ -255,13 +261,18 @@ class _ByRegisteredName(RegistryDeserializer[M]):
         self._types = {each.DESCRIPTOR.full_name: each for each in types}
 
     def _compile(self, writer: ResolvedSchema) -> Decode:
-        names = message_names(writer)
+        names, warn_once = message_names(writer), cache(logger.warning)
+        class_of = cache(partial(_class_beside, self._types.values()))
 
         def decode(payload: bytes) -> M:
             indexes, encoded = read_indexes(payload)
-            name = names.get(indexes, f"message {list(indexes)}, which its schema does not have")
+            absent = f"message {list(indexes)}, which its schema does not have"
+            name, doubt = choose_message(names.get(indexes, [absent]), encoded, class_of)
             if name not in self._types:
-                raise ValueError(f"expected {' or '.join(self._types)}, not {name}")
+                refusal = f"expected {' or '.join(self._types)}, not {name}"
+                raise ValueError(f"{refusal}: {doubt}" if doubt else refusal)
+            if doubt:
+                warn_once("%s", doubt)
             return self._types[name].FromString(encoded)
 
         return decode
@@ -278,8 +289,10 @@ def _name_in_file(message_type: type[Message]) -> str:
     return str(descriptor.full_name).removeprefix(f"{descriptor.file.package}.")
 
 
-def _fits(message_type: type[Message], encoded: bytes) -> bool:
-    try:
-        return not len(UnknownFieldSet(message_type.FromString(encoded)))
-    except DecodeError:
-        return False
+def _class_beside(types: Iterable[type[Message]], name: str) -> type[Message] | None:
+    """Return the class of a message type, if it was loaded together with one of `types`."""
+    for each in types:
+        with suppress(KeyError):
+            found: Any = each.DESCRIPTOR.file.pool.FindMessageTypeByName(name)
+            return GetMessageClass(found)
+    return None

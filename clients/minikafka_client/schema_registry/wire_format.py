@@ -14,6 +14,8 @@ T_co = TypeVar("T_co", covariant=True)
 
 SchemaId: TypeAlias = int | UUID
 
+ID_HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
+
 _ID_END: Final = 5
 _GUID_END: Final = 17
 
@@ -50,6 +52,20 @@ def unframe(data: bytes) -> tuple[SchemaId, bytes]:
     return UUID(bytes=head[1:]) if head[0] else int.from_bytes(head), data[len(head) :]
 
 
+def with_id_from_headers(
+    data: bytes, headers: Sequence[tuple[str, bytes | None]], field: str
+) -> bytes:
+    """Return a key or value, preceded by the content of its last schema id header if it has one.
+
+    For Protobuf, that header holds the message indexes too. Raise ValueError if it is malformed.
+    """
+    if not headers or (head := dict(headers).get(ID_HEADERS[field])) is None:
+        return data
+    if not prefix_of(head):
+        raise ValueError(f"the header {ID_HEADERS[field]} does not hold a schema id")
+    return head + data
+
+
 class FramedDeserializer(Deserializer[T_co]):
     """A deserializer that finds the schema id in a header or else in the payload.
 
@@ -70,10 +86,7 @@ class FramedDeserializer(Deserializer[T_co]):
                 used.
             context: The topic and the field, which selects the header.
         """
-        wanted = f"__{context.field}_schema_id"
-        for name, head in reversed(headers):
-            if name == wanted:
-                if head is None:
-                    break
-                return head + data if prefix_of(head) else b""
-        return data
+        try:
+            return with_id_from_headers(data, headers, context.field)
+        except ValueError:
+            return b""  # `deserialize` rejects this, which fails only this record.

@@ -12,34 +12,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping
-from typing import Final, Literal, NamedTuple
 from uuid import UUID
 
+from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
 from minikafka.records.json_records import Line, bytes_json, object_members, parse_record
 from minikafka_client import ConsumerRecord
 
-Field = Literal["key", "value"]
-FIELDS: Final[tuple[Field, ...]] = ("key", "value")
 
-
-class Document(NamedTuple):
-    """A record's key or value as JSON text, with its schema id and the name of its Protobuf message
-    type if they are known.
-    """
-
-    text: str
-    schema_id: int | UUID | None = None
-    message: str | None = None
-
-
-def header_name(field: Field) -> str:
-    """Return the name of the record header that can carry the schema id of a key or value.
-    Producers use this header as an alternative to putting the id in front of the data.
-    """
-    return f"__{field}_schema_id"
-
-
-def decoded_json(record: ConsumerRecord, documents: Mapping[Field, Document]) -> str:
+def decoded_json(record: ConsumerRecord, documents: Mapping[Part, Document]) -> str:
     """Format a record as one line of JSON. `documents` holds the decoded key, the decoded value or
     both, which are written instead of the raw bytes.
     """
@@ -49,7 +29,7 @@ def decoded_json(record: ConsumerRecord, documents: Mapping[Field, Document]) ->
         "offset": _json(record.offset),
         "timestamp": _json(record.timestamp_ms),
     }
-    for field in FIELDS:
+    for field in PARTS:
         document = documents.get(field)
         members[field] = document.text if document else _json(bytes_json(getattr(record, field)))
         members[f"{field}Schema"] = _json(document and _schema_json(document))
@@ -70,15 +50,15 @@ class DecodedLine:
             raise ValueError("the lines of `kcat -J` cannot be encoded with a schema")
         self.unlabelled = [
             field
-            for field in FIELDS
+            for field in PARTS
             if members.get(field, "null") != "null" and f"{field}Schema" not in members
         ]
 
     def envelope(self) -> Line:
         """Return the record that this line describes, but with a null key and a null value."""
-        return self._without(FIELDS)
+        return self._without(PARTS)
 
-    def split(self, encoded: Collection[Field]) -> tuple[Line, dict[Field, Document | None]]:
+    def split(self, encoded: Collection[Part]) -> tuple[Line, dict[Part, Document | None]]:
         """Separate the key and value that must be encoded with a schema from the rest of the
         record.
 
@@ -87,17 +67,17 @@ class DecodedLine:
         to None. If the line has no `keySchema` or `valueSchema` field, the key or value is encoded
         only if `encoded` lists it.
         """
-        documents: dict[Field, Document | None] = {}
-        for field in FIELDS:
+        documents: dict[Part, Document | None] = {}
+        for field in PARTS:
             if schema := json.loads(self._members.get(f"{field}Schema", "null")):
                 documents[field] = _document(field, self._members.get(field, "null"), schema)
             elif field in self.unlabelled and field in encoded:
                 documents[field] = Document(self._members[field])
             elif self._members.get(field, "null") != "null":
                 documents[field] = None
-        return self._without([field for field in FIELDS if documents.get(field)]), documents
+        return self._without([field for field in PARTS if documents.get(field)]), documents
 
-    def _without(self, fields: Collection[Field]) -> Line:
+    def _without(self, fields: Collection[Part]) -> Line:
         omitted = {*fields, "keySchema", "valueSchema"}
         rest = {name: text for name, text in self._members.items() if name not in omitted}
         return parse_record(_object(rest).encode())
@@ -106,15 +86,16 @@ class DecodedLine:
 def _schema_json(document: Document) -> dict[str, object]:
     schema_id, message = document.schema_id, document.message
     named = {"id": str(schema_id) if isinstance(schema_id, UUID) else schema_id}
-    return {**named, "message": message} if message else {**named}
+    protobuf = {"message": message, "indexes": document.indexes}
+    return {**named, **{name: each for name, each in protobuf.items() if each}}
 
 
-def _document(field: Field, text: str, schema: object) -> Document:
-    if isinstance(schema, dict) and schema.keys() <= {"id", "message"}:
-        schema_id, message = schema.get("id"), schema.get("message")
-        if isinstance(schema_id, int | str | None) and isinstance(message, str | None):
-            parsed = UUID(schema_id) if isinstance(schema_id, str) else schema_id
-            return Document(text, parsed, message)
+def _document(field: Part, text: str, schema: object) -> Document:
+    if isinstance(schema, dict) and schema.keys() <= {"id", "message", "indexes"}:
+        match schema.get("id"), schema.get("message"), schema.get("indexes", []):
+            case (int() | str() | None) as named, (str() | None) as message, list(indexes):
+                schema_id = UUID(named) if isinstance(named, str) else named
+                return Document(text, schema_id, message, tuple(indexes), is_avro_json=False)
     raise ValueError(f'{field}Schema must be null or have the form {{"id": 1, "message": "NAME"}}')
 
 

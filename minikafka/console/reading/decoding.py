@@ -13,9 +13,12 @@ import struct
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from minikafka.console.reading.entries import PARTS, Part
-from minikafka.console.reading.registry import RegistryReader, split_prefix
+from minikafka.console.reading.registry import RegistryReader
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
+from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
+from minikafka.operations.schema_codecs.records import (
+    framed_part,
+)
 from minikafka.protocol.coordinator_records import GROUP, SHARE, TRANSACTION, Schemas
 from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.json_form import to_json
@@ -46,7 +49,7 @@ class Decoded(NamedTuple):
     it.
 
     Text that looks like JSON is labelled "JSON" without being validated, so that searches stay
-    fast. In the hex format, the text covers at most `HEX_MAX_BYTES` of the data. `codec` is set
+    fast. In the hex format, the text covers at most `HEX_MAX_BYTES` of the data. `source` is set
     only if the data was decoded with a schema.
     """
 
@@ -54,7 +57,8 @@ class Decoded(NamedTuple):
     format: str
     is_json: bool = False
     note: str = ""
-    codec: Codec | None = None
+    source: tuple[Codec, Document, bytes] | None = None
+    """The codec, its result, and the payload that it decoded."""
 
 
 class Decoder:
@@ -74,11 +78,13 @@ class Decoder:
         self.formats = {"key": key_format, "value": value_format, "headers": headers_format}
         self._internal = INTERNAL_TOPICS.get(topic)
         self._registry = None if codecs is None or self._internal else RegistryReader(codecs, topic)
+        self.warning = ""
+        """The first warning about a key or value that was decoded with its schema."""
 
     @property
     def problem(self) -> str:
         """The reason why some records could not be decoded with their schemas, if there is one."""
-        return self._registry.problem if self._registry else ""
+        return self._registry.lookups.problem if self._registry else ""
 
     async def prepare(self, records: Sequence[Record]) -> None:
         """Fetch the schemas that are needed to decode the records from the schema registry."""
@@ -96,17 +102,17 @@ class Decoder:
             if self._internal and not wanted:
                 return _coordinator_part(self._internal, record, part)
             if self._registry and wanted in ("", "registry"):
-                has_ids = self._registry.has_ids[part]
-                if has_ids and (decoded := _registry_part(self._registry, record, part)):
+                if decoded := _registry_part(self._registry, record, part):
+                    self.warning = self.warning or decoded.note
                     return decoded
                 note = "The data has no schema id." if wanted else ""
         except ValueError as error:
-            note = str(error)
+            is_number = self._registry and self._registry.may_be_number(record, part)
+            note = "" if is_number and not (wanted or self.problem) else sentence(str(error))
         decoded = decode(data, wanted)
         if part == "key" and not wanted and decoded.format == "hex" and len(data) in (4, 8):
-            # These are the keys of Java's serializers. Small ones start like a schema id.
-            number = decode(data, f"int{8 * len(data)}")
-            return number._replace(note=note) if self.problem else number
+            # These are the keys of Java's serializers.
+            decoded = decode(data, f"int{8 * len(data)}")
         return decoded._replace(note=note) if note else decoded
 
     def header(self, data: bytes | None) -> Decoded | None:
@@ -142,18 +148,19 @@ def as_text_or_hex(data: bytes) -> Decoded:
     return decode(data, "hex" if _CONTROL_BYTES.search(data) else "text")
 
 
+def sentence(text: str) -> str:
+    """Return a codec's message, if there is one, with a capital letter and a full stop."""
+    return text and f"{text[0].upper()}{text[1:].rstrip('.')}."
+
+
 def _registry_part(registry: RegistryReader, record: Record, part: Part) -> Decoded | None:
-    head, payload = split_prefix(record, part)
-    if not head:
+    if not (framed := framed_part(record, part)):
         return None
-    codec = registry.codec(head, part)
+    schema_id, payload = framed
     if len(payload) > PARSED_MAX_BYTES:
         raise ValueError("The data is too large to be decoded with its schema.")
-    try:
-        return Decoded(codec.to_json(payload), codec.label, True, codec=codec)
-    except ValueError as error:
-        text = f"The data could not be decoded with schema {codec.schema_id}: {error}"
-        raise ValueError(text) from None
+    codec, found = registry.lookups.decode(schema_id, payload, registry.subjects[part])
+    return Decoded(found.text, codec.label, True, sentence(found.warning), (codec, found, payload))
 
 
 def _coordinator_part(schemas: Schemas, record: Record, part: Part) -> Decoded:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from http import HTTPStatus
-from typing import Final, Literal, NamedTuple
+from typing import Final, NamedTuple
 
 from minikafka.console.arguments import RequestError
 from minikafka.records.batch import BatchHeader
@@ -13,9 +13,6 @@ from minikafka_client import Admin, BrokerError, CorruptData, ErrorCode, StoredB
 
 _DECOMPRESSED_MAX_BYTES: Final = 64 << 20
 _RECORDS_AND_HEADERS_MAX: Final = 300_000
-
-Part = Literal["key", "value"]
-PARTS: Final[tuple[Part, ...]] = ("key", "value")
 
 
 class Entry(NamedTuple):

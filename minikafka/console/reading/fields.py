@@ -11,7 +11,7 @@ from typing import Any, Final, Literal, NamedTuple
 
 from minikafka.console.arguments import RequestError
 from minikafka.console.reading.decoding import PARSED_MAX_BYTES, Decoded, Decoder
-from minikafka.console.reading.entries import Part
+from minikafka.operations.schema_codecs.documents import Part
 from minikafka.records.record import Record
 
 QUOTED: Final = r"""(?:"(?:[^"\\]|\\.)*+"|'[^']*+')"""
@@ -123,7 +123,11 @@ class Fields:
         if path.root not in self._documents:
             self._documents[path.root] = self._parsed(self._part(path.root))
         values = [self._documents[path.root]]
-        for step in path.steps:
+        # As in JSONPath, `$` is the document itself, unless that has a field of this name.
+        is_rooted = path.steps[:1] == ("$",) and not any(
+            type(each) is dict and "$" in each for each in items(values)
+        )
+        for step in path.steps[is_rooted:]:
             if isinstance(step, int):
                 values = [each[step] for each in values if type(each) is list and step < len(each)]
             else:

@@ -22,6 +22,7 @@ from minikafka.console.reading.fields import (
     read_path,
     unquote,
 )
+from minikafka.console.reading.instants import TIME, epoch_seconds, instant
 from minikafka.console.reading.search import TextSearch
 from minikafka.records.json_text import unescaped
 
@@ -35,9 +36,12 @@ _CONSTANTS: Final = {None: "null", True: "true", False: "false"}
 _OPERATOR: Final = re.compile(
     r"\s*+(==|!=|<=|>=|[=<>]|(?:contains|exists|missing)\b)\s*+", re.IGNORECASE
 )
-_OPERAND: Final = re.compile(rf"""({QUOTED})|[^\s"'=<>&|()][^\s&|()]*+""")
+_OPERAND: Final = re.compile(
+    rf"""({QUOTED})|{TIME.pattern}(?![^\s&|()])|[^\s"'=<>&|()][^\s&|()]*+"""
+)
 _CONNECTIVE: Final = re.compile(r"\s*+(?:(and\b|&&)|or\b|\|\|)\s*+", re.IGNORECASE)
 _NUMBER: Final = re.compile(r"-?(?:0|[1-9][0-9]*+)(?:\.[0-9]++)?(?:[eE][-+]?[0-9]{1,9})?")
+_AFTER_DAY: Final = re.compile(r"(?<=-\d\d-\d\d)[T ](?=\d)")
 _CONDITIONS_MAX: Final = 20
 
 
@@ -47,7 +51,7 @@ class Condition:
     If the field has several values, one matching value is enough, except that `!=` requires all of
     them to differ. An unquoted number in the filter is compared numerically, even with a number
     inside a string. That is needed because headers, decimals and Protobuf's 64-bit integers are
-    decoded to strings.
+    decoded to strings. A time is compared as an instant, however the field spells it.
     """
 
     def __init__(
@@ -58,15 +62,21 @@ class Condition:
         self._operand = operand
         self._is_quoted = is_quoted
         self._number = None if is_quoted else _number(operand)
-        self._search = TextSearch(operand)
+        # Avro's timestamps have a space where those of other formats have a T.
+        spellings = {operand, *(_AFTER_DAY.sub(each, operand) for each in "T ")}
+        self._searches = [TextSearch(each) for each in spellings]
         # However a number is written, it has the same significant digits.
         digits = "" if self._number is None else "".join(map(str, self._number.as_tuple().digits))
         self._clue = operand.replace(".", "") if self._number is None else digits.strip("0")
+        self._has_day = operand[2:3] != ":"
+        self._instant = instant(operand, has_day=self._has_day)
+        if self._instant is not None:
+            self._number, self._clue = self._instant, ""
 
     def holds(self, fields: Fields) -> bool:
         path, comparison = self._path, self._comparison
         if comparison == "contains" and path.root != "header" and not path.steps:
-            return self._search.is_in(fields.whole(path.root) or "", is_json=True)
+            return self._is_in(fields.whole(path.root) or "", is_json=True)
         if comparison == "=" and path.root != "header" and path.steps:
             # Parsing is the main cost of a filter, and most records cannot contain the operand.
             text = fields.whole(path.root) or ""
@@ -80,13 +90,25 @@ class Condition:
             exists = bool(values) and (bool(path.steps) or values != [None])
             return exists == (comparison == "exists")
         texts = (each for each in items(values) if isinstance(each, str))
-        return any(map(self._search.is_in if comparison == "contains" else self._is_ordered, texts))
+        return any(map(self._is_in if comparison == "contains" else self._is_ordered, texts))
+
+    def _is_in(self, text: str, is_json: bool = False) -> bool:
+        return any(each.is_in(text, is_json) for each in self._searches)
+
+    def _quantity(self, value: str) -> Decimal | None:
+        """Return a field's value as a number, or as seconds if the operand is a time."""
+        number = _number(value)
+        if self._instant is None:
+            return number
+        if number is not None and self._has_day:
+            return epoch_seconds(number)
+        return instant(value, has_day=self._has_day)
 
     def _equals(self, value: Any) -> bool:
         if isinstance(value, str):
             if value == self._operand:
                 return True
-            return self._number is not None and _number(value) == self._number
+            return self._number is not None and self._quantity(value) == self._number
         is_constant = value is None or isinstance(value, bool)
         return is_constant and not self._is_quoted and _CONSTANTS[value] == self._operand
 
@@ -94,7 +116,7 @@ class Condition:
         compare = _ORDERINGS[self._comparison]
         if self._number is None:
             return compare(value, self._operand)
-        return (number := _number(value)) is not None and compare(number, self._number)
+        return (number := self._quantity(value)) is not None and compare(number, self._number)
 
 
 class Filter:

@@ -37,6 +37,8 @@ class Selection:
         found = []
         if self.is_narrowed and (problem := self.decoder.problem):
             found.append(f"Some records were searched without their schema: {problem.rstrip('.')}.")
+        if self.is_narrowed and (warning := self.decoder.warning):
+            found.append(f"Some of the searched records have a warning. {warning}")
         if self._too_large_count:
             found.append(
                 "The filter could not be applied to the fields of some records, because they are "

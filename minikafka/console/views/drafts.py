@@ -7,13 +7,12 @@ from typing import Final
 
 from minikafka.console.arguments import Arguments, Json, RequestError
 from minikafka.console.reading.decoding import Decoder
-from minikafka.console.reading.entries import PARTS, Part
 from minikafka.console.reading.formats import show
-from minikafka.console.reading.registry import split_prefix
 from minikafka.console.views.records import decoder_for, named_entry
 from minikafka.console.views.writing import chosen_codec
 from minikafka.console.watching.session import Session
 from minikafka.operations.schema_codecs import Codec
+from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
 from minikafka.records.record import Record
 
 _EDITED_CHARACTERS: Final = 1 << 20
@@ -53,31 +52,26 @@ def _part(decoder: Decoder, record: Record, part: Part) -> Json | None:
     if shown["isCut"]:
         return None
     text = shown["text"]
-    if (codec := decoded.codec) is None:
+    if decoded.source is None:
         kind = "json" if shown["isJson"] else shown["as"]
         note = "Editing replaces carriage returns with line feeds." if "\r" in text else ""
         return {"as": kind, "text": text, "note": note}
-    payload = split_prefix(record, part)[1]
-    return {"as": "registry", "text": text, "schema": str(codec.schema_id)} | _encoding(
-        codec, payload, decoded.text
-    )
+    codec, document, payload = decoded.source
+    note = f"{decoded.note} {_editing_note(codec, document, payload)}".strip()
+    schema = {"schema": str(codec.schema_id), "message": document.message}
+    return {"as": "registry", "text": text, **schema, "note": note}
 
 
-def _encoding(codec: Codec, payload: bytes, text: str) -> Json:
-    """Return the Protobuf message type of a schema-encoded key or value, if it has one. The result
-    also includes a warning if editing and re-encoding the data would fail or could lose fields.
-    """
+def _editing_note(codec: Codec, document: Document, payload: bytes) -> str:
+    """Return a warning if encoding a decoded key or value again would fail or could lose fields."""
     try:
-        message = codec.message_of(payload)
-        again = codec.from_json(text, message)
+        again = codec.encode(document)
     except ValueError as error:
-        return {
-            "note": f"Unless you change this text, it cannot be encoded with its schema: {error}."
-        }
+        return f"Unless you change this text, it cannot be encoded with its schema: {error}."
     # Only Protobuf skips unknown fields. It may encode the known ones in another order.
-    is_complete = message is None or Counter(again) == Counter(payload)
-    warning = "The record may have fields that its schema does not know. Editing drops them."
-    return {"message": message, "note": "" if is_complete else warning}
+    if document.message is None or Counter(again.indexes + again.data) == Counter(payload):
+        return ""
+    return "The record may have fields that its schema does not know. Editing drops them."
 
 
 def _headers(record: Record) -> list[Json] | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+from contextlib import suppress
 from http import HTTPStatus
 from typing import Final
 from uuid import UUID
@@ -15,13 +16,17 @@ from minikafka.console.arguments import (
     long,
     whole_number,
 )
-from minikafka.console.reading.decoding import NUMBERS
-from minikafka.console.reading.entries import PARTS, Part
-from minikafka.console.reading.registry import ID_HEADERS, split_prefix
+from minikafka.console.reading.decoding import NUMBERS, Decoder, sentence
 from minikafka.console.views.records import named_entry
 from minikafka.console.views.topic_changes import ordinary_topic
 from minikafka.console.watching.session import Session
 from minikafka.operations.schema_codecs import Codec
+from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
+from minikafka.operations.schema_codecs.records import (
+    framed_part,
+    subject_of,
+    with_encoded,
+)
 from minikafka.records.json_text import check_json, compact
 from minikafka.records.record import Headers, Record
 from minikafka_client import Producer, SchemaRegistryError
@@ -39,9 +44,11 @@ async def write(session: Session, arguments: Arguments) -> Json:
     `name=value` lines, or a list of objects with `name`, `value` and `valueAs`.
     """
     topic, record = arguments.text("name"), Record(-1, -1, None, None, _headers(arguments))
+    doubts = []
     for part in PARTS:
-        record = await _with_part(session, arguments, topic, record, part)
-    warning = await _check_schemas(session, arguments, topic, record, PARTS)
+        record, doubt = await _with_part(session, arguments, topic, record, part, None)
+        doubts.append(doubt)
+    warning = _warning(*doubts, await _check_schemas(session, arguments, topic, record, PARTS))
     partition = arguments.number_or("partition", None, most=INT32_MAX)
     return await _send(session, topic, partition, record) | warning
 
@@ -67,10 +74,16 @@ async def resend(session: Session, arguments: Arguments) -> Json:
         for part in PARTS
         if arguments.includes(part) or arguments.text(f"{part}As", "") == "null"
     )
+    decoder, doubts = Decoder(entry.topic_partition.topic, session.codecs), []
     for part in edited:
-        record = await _with_part(session, arguments, topic, record, part)
+        if arguments.text(f"{part}As", "") == "registry":
+            await decoder.prepare([entry.record])
+        shown = decoder.part(entry.record, part)
+        original = shown.source[1] if shown and shown.source else None
+        record, doubt = await _with_part(session, arguments, topic, record, part, original)
+        doubts.append(doubt)
     checked = edited if is_same_topic else PARTS
-    warning = await _check_schemas(session, arguments, topic, record, checked)
+    warning = _warning(*doubts, await _check_schemas(session, arguments, topic, record, checked))
     stays = is_same_topic and record.key == entry.record.key
     usual = entry.topic_partition.partition if stays else None
     partition = arguments.number_or("toPartition", usual, most=INT32_MAX)
@@ -87,7 +100,7 @@ async def chosen_codec(session: Session, arguments: Arguments, topic: str, part:
     """
     if session.codecs is None:
         raise RequestError("Start the console with --schema-registry to write with a schema.")
-    own = f"{topic}-{part}"
+    own = subject_of(topic, part)
     name = arguments.text(f"{part}Schema", "").strip() or own
     try:
         if (schema_id := _schema_id(name)) is None:
@@ -112,28 +125,33 @@ def _schema_id(name: str) -> int | UUID | None:
 
 
 async def _with_part(
-    session: Session, arguments: Arguments, topic: str, record: Record, part: Part
-) -> Record:
+    session: Session,
+    arguments: Arguments,
+    topic: str,
+    record: Record,
+    part: Part,
+    original: Document | None,
+) -> tuple[Record, str]:
     """Return a copy of `record` whose key or value, as `part` selects, is replaced with the data
-    that the user entered in the HTTP request.
+    that the user entered in the HTTP request, and a warning if that data is ambiguous.
+
+    `original` is the document that the user edited, whose way of encoding is kept.
     """
     if arguments.text(f"{part}As", "") != "registry":
         data = _bytes(arguments, part, part)
-    else:
-        codec = await chosen_codec(session, arguments, topic, part)
-        message = arguments.text(f"{part}Message", "") or None
-        try:
-            data = codec.from_json(arguments.text(part), message)
-        except ValueError as error:
-            text = f"The {part} does not match schema {codec.schema_id}: {str(error).rstrip('.')}."
-            raise RequestError(text) from None
-        if (header := ID_HEADERS[part]) in dict(record.headers):
-            # Consumers take the id from this header, and then expect data without a prefix.
-            headers = ((name, codec.prefix if name == header else v) for name, v in record.headers)
-            record = record._replace(headers=tuple(headers))
-        else:
-            data = codec.prefix + data
-    return record._replace(key=data) if part == "key" else record._replace(value=data)
+        return record._replace(key=data) if part == "key" else record._replace(value=data), ""
+    codec = await chosen_codec(session, arguments, topic, part)
+    text, message = arguments.text(part), arguments.text(f"{part}Message", "") or None
+    try:
+        encoded = codec.encode((original or Document(""))._replace(text=text, message=message))
+    except ValueError as error:
+        reason = f"The {part} does not match schema {codec.schema_id}: {error}"
+        raise RequestError(sentence(reason)) from None
+    return with_encoded(record, part, codec, encoded), sentence(encoded.warning)
+
+
+def _warning(*texts: str) -> Json:
+    return {"warning": " ".join(filter(None, dict.fromkeys(texts)))} if any(texts) else {}
 
 
 def _headers(arguments: Arguments) -> Headers:
@@ -171,7 +189,7 @@ def _bytes(arguments: Arguments, name: str, label: str) -> bytes | None:
 
 async def _check_schemas(
     session: Session, arguments: Arguments, topic: str, record: Record, parts: tuple[Part, ...]
-) -> Json:
+) -> str:
     """Check whether a record's key or value lacks a schema id although the topic has a registered
     schema. Consumers that expect the schema would fail on such a record.
 
@@ -181,25 +199,26 @@ async def _check_schemas(
     """
     is_strict = arguments.is_true("checkSchema")
     if session.registry is None or (arguments.includes("checkSchema") and not is_strict):
-        return {}
+        return ""
     for part in parts:
-        if (record.key if part == "key" else record.value) is None or split_prefix(record, part)[0]:
-            continue
+        with suppress(ValueError):  # A malformed header holds no schema id.
+            if getattr(record, part) is None or framed_part(record, part):
+                continue
         try:
-            found = await session.registry.get_version(f"{topic}-{part}")
+            found = await session.registry.get_version(subject_of(topic, part))
         except SchemaRegistryError as error:
             if error.status == HTTPStatus.NOT_FOUND:
                 continue
-            return {"warning": f"The record was not checked against the topic's schema: {error}"}
+            return f"The record was not checked against the topic's schema: {error}"
         problem = (
             f"The {part}s of {topic} have a schema ({found.schema.schema_type}, subject "
             f"{found.subject}), so consumers probably cannot read this {part}."
         )
         if not is_strict:
-            return {"warning": problem}
+            return problem
         advice = "Send it as “Schema registry”, or choose “Allow data without a schema”."
         raise RequestError(f"{problem} {advice}", HTTPStatus.CONFLICT)
-    return {}
+    return ""
 
 
 async def _send(session: Session, topic: str, partition: int | None, record: Record) -> Json:

@@ -8,9 +8,12 @@ from contextlib import contextmanager
 from typing import Final, Literal, Protocol
 from uuid import UUID
 
+from minikafka.operations.schema_codecs.documents import Document, Encoded
 from minikafka.operations.schema_codecs.json_schema import JsonSchemaFormat
 from minikafka.records.json_text import check_json
+from minikafka_client import SchemaRegistryError
 from minikafka_client.schema_registry import SchemaRegistry
+from minikafka_client.schema_registry.lag import is_not_found
 from minikafka_client.schema_registry.schemas import SchemaType
 from minikafka_client.schema_registry.wire_format import SchemaId, prefix
 
@@ -27,11 +30,9 @@ class Format(Protocol):
 
     messages: Sequence[str]
 
-    def to_json(self, payload: bytes) -> str: ...
+    def decode(self, payload: bytes) -> Document: ...
 
-    def from_json(self, text: str, message: str | None) -> bytes: ...
-
-    def message_of(self, payload: bytes) -> str | None: ...
+    def encode(self, document: Document) -> Encoded: ...
 
     def example(self, message: str | None) -> object: ...
 
@@ -52,21 +53,16 @@ class Codec:
         self.messages = conversions.messages
         self._format = conversions
 
-    def to_json(self, payload: bytes) -> str:
-        """Decode a payload, without its prefix, into JSON text."""
+    def decode(self, payload: bytes) -> Document:
+        """Decode a payload, without its prefix."""
         with _as_value_error():
-            return self._format.to_json(payload)
+            return self._format.decode(payload)._replace(schema_id=self.schema_id)
 
-    def from_json(self, text: str, message: str | None = None) -> bytes:
-        """Validate JSON text and encode it as a payload, without the prefix."""
-        check_json(text)
+    def encode(self, document: Document) -> Encoded:
+        """Validate a document and encode it, without the prefix."""
+        check_json(document.text)
         with _as_value_error():
-            return self._format.from_json(text, message)
-
-    def message_of(self, payload: bytes) -> str | None:
-        """Return the message type of a Protobuf payload, or None for the other formats."""
-        with _as_value_error():
-            return self._format.message_of(payload)
+            return self._format.encode(document)
 
     def example(self, message: str | None = None) -> str:
         """Return an example value for the schema as indented JSON text, which the user can edit."""
@@ -82,13 +78,22 @@ class SchemaCodecs:
     """
 
     def __init__(self, registry: SchemaRegistry) -> None:
-        self._registry = registry
+        self.registry = registry
         self._codecs: dict[tuple[SchemaId, str], Codec] = {}
 
     async def of_subject(self, subject: str, version: int | Literal["latest"] = "latest") -> Codec:
         """Return the codec for a version of a subject, such as `orders-value`."""
-        found = await self._registry.get_version(subject, version)
+        found = await self.registry.get_version(subject, version)
         return await self.of_id(found.schema_id, subject)
+
+    async def has_subject(self, subject: str) -> bool:
+        try:
+            await self.registry.get_version(subject)
+        except SchemaRegistryError as error:
+            if not is_not_found(error):
+                raise
+            return False
+        return True
 
     async def of_id(self, schema_id: SchemaId, subject: str) -> Codec:
         """Return the codec for a schema id.
@@ -106,7 +111,7 @@ class SchemaCodecs:
         return codec
 
     async def _build(self, schema_id: SchemaId, subject: str) -> Codec:
-        stored = await self._registry.resolve(schema_id, subject)
+        stored = await self.registry.resolve(schema_id, subject)
         kind = stored.schema.schema_type
         if kind == "AVRO":
             from minikafka.operations.schema_codecs.avro import AvroFormat
@@ -116,7 +121,7 @@ class SchemaCodecs:
         if kind == "PROTOBUF":
             from minikafka.operations.schema_codecs.protobuf import ProtobufFormat
 
-            compiled = await self._registry.resolve_descriptors(schema_id, subject)
+            compiled = await self.registry.resolve_descriptors(schema_id, subject)
             with _as_value_error():
                 return Codec(schema_id, kind, ProtobufFormat(stored, compiled))
         return Codec(schema_id, "JSON", JsonSchemaFormat(stored))

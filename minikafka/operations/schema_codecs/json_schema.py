@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import Any, Final
 
+from minikafka.operations.schema_codecs.documents import Document, Encoded
 from minikafka.records.json_text import check_json, compact
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
@@ -27,16 +28,13 @@ class JsonSchemaFormat:
     def __init__(self, schema: ResolvedSchema) -> None:
         self._schema = schema
 
-    def to_json(self, payload: bytes) -> str:
+    def decode(self, payload: bytes) -> Document:
         check_json(text := payload.decode())
-        return text
+        return Document(text)
 
-    def from_json(self, text: str, message: str | None) -> bytes:
-        self._validate(payload := compact(text).encode())
-        return payload
-
-    def message_of(self, payload: bytes) -> None:
-        return None
+    def encode(self, document: Document) -> Encoded:
+        self._validate(payload := compact(document.text).encode())
+        return Encoded(payload)
 
     def example(self, message: str | None) -> object:
         return _example(json.loads(self._schema.schema.text))

@@ -6,15 +6,16 @@ descriptors, messages are shown with field numbers instead of names, and cannot 
 
 from __future__ import annotations
 
-import inspect
 import json
 from base64 import b64decode
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Any, Final
 
+from minikafka.operations.schema_codecs.documents import Document, Encoded
+from minikafka.operations.schema_codecs.protobuf_json import parse_into, to_json
 from minikafka_client.extras import requires_extra
 from minikafka_client.schema_registry.message_indexes import (
+    choose_message,
     is_compiled,
     message_names,
     read_indexes,
@@ -24,7 +25,6 @@ from minikafka_client.schema_registry.protobuf_files import built_in_file
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
 with requires_extra("protobuf"):
-    from google.protobuf import json_format
     from google.protobuf.descriptor_pb2 import FileDescriptorProto
     from google.protobuf.descriptor_pool import DescriptorPool
     from google.protobuf.empty_pb2 import Empty
@@ -32,12 +32,7 @@ with requires_extra("protobuf"):
     from google.protobuf.message_factory import GetMessageClass
     from google.protobuf.unknown_fields import UnknownFieldSet
 
-# Protobuf 5.26 renamed this option.
-_WITH_DEFAULTS: Final = (
-    "including_default_value_fields"
-    if "including_default_value_fields" in inspect.signature(json_format.MessageToDict).parameters
-    else "always_print_fields_with_no_presence"
-)
+_WARNING_CHARACTERS: Final = 500
 
 
 class ProtobufFormat:
@@ -49,7 +44,9 @@ class ProtobufFormat:
 
     def __init__(self, stored: ResolvedSchema, compiled: ResolvedSchema) -> None:
         self._names = message_names(stored)
-        self._indexes = {name: indexes for indexes, name in self._names.items()}
+        self._indexes: dict[str, tuple[int, ...]] = {}
+        for indexes, names in self._names.items():
+            self._indexes.setdefault(names[0], indexes)
         self.messages: Sequence[str] = list(self._indexes)
         self._pool: Any = DescriptorPool()
         self._problem = ""
@@ -58,37 +55,35 @@ class ProtobufFormat:
         except (TypeError, ValueError) as error:
             self._problem = f"the schema's message types are not available: {error}"
 
-    def to_json(self, payload: bytes) -> str:
-        encoded = read_indexes(payload)[1]
-        if not self._problem:
-            message = self._class(self.message_of(payload)).FromString(encoded)
-            # The JSON mapping fails for an `Any` of a type that the schema does not import.
-            with suppress(TypeError):
-                return json.dumps(self._document(message), ensure_ascii=False)
-        return json.dumps(_numbered_fields(encoded), ensure_ascii=False, default=_plain)
-
-    def from_json(self, text: str, message: str | None) -> bytes:
-        parsed = json_format.Parse(text, self._class(message)(), descriptor_pool=self._pool)
-        return (
-            write_indexes(self._indexes[parsed.DESCRIPTOR.full_name]) + parsed.SerializeToString()
-        )
-
-    def message_of(self, payload: bytes) -> str:
-        indexes = read_indexes(payload)[0]
+    def decode(self, payload: bytes) -> Document:
+        indexes, encoded = read_indexes(payload)
         if indexes not in self._names:
             raise ValueError(
                 "the Protobuf schema has no message type for the record's message indexes "
                 f"{list(indexes[:10])}"
             )
-        return self._names[indexes]
+        if self._problem:
+            text = json.dumps(_numbered_fields(encoded), ensure_ascii=False, default=_plain)
+            warning = f"fields are shown by number, because {self._problem}"
+            return Document(text, message=self._names[indexes][0], warning=warning)
+        name, doubt = choose_message(self._names[indexes], encoded, self._class)
+        value, warnings = to_json(self._class(name).FromString(encoded))
+        return Document(
+            json.dumps(value, ensure_ascii=False),
+            message=name,
+            indexes=() if indexes == self._indexes[name] else indexes,
+            warning="; ".join(filter(None, [doubt, *warnings]))[:_WARNING_CHARACTERS],
+        )
+
+    def encode(self, document: Document) -> Encoded:
+        parse_into(message := self._class(document.message)(), document.text)
+        name, indexes = message.DESCRIPTOR.full_name, document.indexes
+        if name not in self._names.get(indexes, ()):
+            indexes = self._indexes[name]
+        return Encoded(message.SerializeToString(), write_indexes(indexes))
 
     def example(self, message: str | None) -> object:
-        return self._document(self._class(message)())
-
-    def _document(self, message: Message) -> object:
-        # Default values are included, so that a search finds an enum's first symbol or a zero.
-        options: dict[str, Any] = {_WITH_DEFAULTS: True, "preserving_proto_field_name": True}
-        return json_format.MessageToDict(message, descriptor_pool=self._pool, **options)
+        return to_json(self._class(message)())[0]
 
     def _class(self, message: str | None) -> type[Message]:
         if self._problem:
@@ -105,22 +100,16 @@ class ProtobufFormat:
         for name, schema in (*compiled.references.items(), ("<root>", compiled.schema)):
             if not is_compiled(schema):
                 raise ValueError("the registry does not return descriptors (format=serialized)")
-            self._add(name, b64decode(schema.text), loaded)
+            self._add(name, FileDescriptorProto.FromString(b64decode(schema.text)), loaded)
 
-    def _add(self, name: str, descriptor: bytes, loaded: set[str]) -> None:
-        """Add a file descriptor to the descriptor pool, after adding any imports that are still
-        missing.
-
-        Those imports are standard files such as `google/protobuf/timestamp.proto`, which a schema
-        can import without declaring a schema reference.
-        """
+    def _add(self, name: str, file: FileDescriptorProto, loaded: set[str]) -> None:
+        """Add a file to the descriptor pool, after the built-in files that it imports."""
         if name in loaded:
             return
         loaded.add(name)
-        file = FileDescriptorProto.FromString(descriptor)
         file.name = name
         for each in file.dependency:
-            self._add(each, built_in_file(each).SerializeToString(), loaded)
+            self._add(each, built_in_file(each), loaded)
         self._pool.AddSerializedFile(file.SerializeToString())
 
 

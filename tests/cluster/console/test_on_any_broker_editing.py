@@ -207,3 +207,35 @@ def test_search_says_when_the_registry_is_down(shared_broker, topic, producer):
     with ConsoleThread(ConsoleOptions(shared_broker.bootstrap, schema_registry=url)) as running:
         page = ConsoleClient(running.url).get("records", name=name, search="PENDING")
     assert page["missing"][0].startswith("Some records were searched without their schema")
+
+
+def test_protobuf_with_indexes_in_a_header_is_shown_with_its_warning_and_edited(
+    console, topic, producer, registry
+):
+    name = topic()
+    head = framed(add_shop_schema(registry, f"{name}-value"), b"\4\2\2")
+    producer.send(name, b"\x10\1\x78\1", headers=[("__value_schema_id", head)])
+    page = console.get("records", name=name, filter="state = PAID")
+    assert "shop.Order.Line does not know" in (note := page["records"][0]["value"]["note"])
+    assert note in page["missing"][0]
+    edit = {"value": '{"state": "PAID"}', "valueAs": "registry", "valueMessage": "shop.Order.Line"}
+    copy = console.post("record/resend", name=name, partition=0, offset=0, to=name, **edit)
+    assert stored(console, name, copy) == b"\x10\1"
+    assert console.get("record", name=name, **copy)["headers"] == page["records"][0]["headers"]
+    producer.send(name, b"\x10\1", headers=[("__value_schema_id", b"7")])
+    assert "does not hold a schema id" in console.everything(name)[0]["value"]["note"]
+
+
+def test_int64_values_are_not_taken_for_unknown_schema_ids(console, topic, producer, registry):
+    name = topic()
+    for number in (5, 1772366400000):
+        producer.send(name, number.to_bytes(8))
+    assert [each["value"]["note"] for each in console.everything(name)] == ["", ""]
+    registry.add(f"{name}-value", PAYMENT)
+    assert "not found" in console.everything(name)[0]["value"]["note"]
+
+
+def test_ambiguous_avro_input_is_written_with_a_warning(console, topic, registry):
+    registry.add(f"{(name := topic())}-value", '"bytes"')
+    written = console.post("record/write", name=name, key="", value='"ÿ"', valueAs="registry")
+    assert "--avro-json" in written["warning"]

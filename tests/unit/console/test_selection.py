@@ -72,6 +72,8 @@ def _without_step(part: slice) -> slice:
         ("value.customer.id==5.0", True),
         ("customer.id = 50", False),
         ("id = 5", False),
+        ("$.customer.id = 5 and $['key'] = inner", True),
+        ("day = 2026-03-01T01:00+01:00", True),
         ("id = 9007199254740993", True),
         ("id = 9007199254740992", False),
         ("id > 9007199254740992", True),
@@ -154,3 +156,28 @@ def test_columns_keep_digits_and_collect_the_fields_of_arrays():
         '["web", "app"]',
         "[]",
     ]
+
+
+NOON = [
+    "2026-03-01 12:00:00+00:00",
+    "2026-03-01T12:00:00.000Z",
+    "2026-03-01 12:00",
+    "2026-03-02T01:00+1300",
+    "2026-03-01 07:00:00-05",
+    "2026-03-01T13:00+01:00[Europe/Paris]",
+]
+
+
+@pytest.mark.parametrize("at", [*NOON, *(1772366400 * 1000**power for power in range(4))])
+def test_times_are_compared_as_instants(at):
+    record = Record(0, 0, None, json.dumps({"at": at}).encode())
+    for noon in NOON:
+        assert selects(record, condition=f"at = {noon} and at <= '{noon}' and at >= {noon}")
+        assert not selects(record, condition=f"at != {noon} or at < {noon} or at > {noon}")
+    assert selects(record, condition="at > 2026-03-01 and at < 2026-03-01T12:00:00.000000001Z")
+
+
+def test_times_of_day_parts_of_times_and_text_that_is_no_time():
+    record = Record(0, 0, None, b'{"at": "2026-03-01 12:00", "t": "09:00:00", "$": {"s": "x"}}')
+    assert selects(record, condition="t = 09:00 and at contains 2026-03-01T12 and $.s = x")
+    assert not selects(record, condition="$.s > 2026-03-01 or t < 2026-03-01")

@@ -3,7 +3,7 @@
 import json
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
-from io import BytesIO
+from io import BytesIO, StringIO
 from uuid import UUID
 
 import fastavro
@@ -13,6 +13,7 @@ from harness.registry_stand_in import standing_in
 
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
 from minikafka.operations.schema_codecs.avro import AvroFormat
+from minikafka.operations.schema_codecs.documents import Document
 from minikafka_client.schema_registry import Schema
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
@@ -29,6 +30,11 @@ def logical(kind: str, name: str, **more: int) -> dict:
 def avro(kind: object) -> Codec:
     schema = Schema(json.dumps(record("R", f=kind)))
     return Codec(1, "AVRO", AvroFormat(ResolvedSchema(schema, {})))
+
+
+def encode(codec: Codec, text: str, message: str | None = None) -> bytes:
+    encoded = codec.encode(Document(text, message=message))
+    return encoded.indexes + encoded.data
 
 
 MONEY = logical("bytes", "decimal", precision=30, scale=2)
@@ -69,17 +75,17 @@ STRINGS = {"type": "map", "values": "string"}
 def test_avro_value_is_readable_and_is_written_back_unchanged(kind, value, shown):
     fastavro.schemaless_writer(buffer := BytesIO(), record("R", f=kind), {"f": value})
     codec = avro(kind)
-    text = codec.to_json(buffer.getvalue())
+    text = codec.decode(buffer.getvalue()).text
     assert json.loads(text) == {"f": shown}
-    assert codec.from_json(text) == buffer.getvalue()
-    codec.from_json(codec.example())
+    assert encode(codec, text) == buffer.getvalue()
+    encode(codec, codec.example())
 
 
 def test_avro_accepts_its_standard_json_encoding_and_decimals_as_numbers():
-    assert avro(["null", "string"]).from_json('{"f": {"string": "a"}}') == b"\x02\x02a"
+    assert encode(avro(["null", "string"]), '{"f": {"string": "a"}}') == b"\x02\x02a"
     codec = avro(MONEY)
-    payload = codec.from_json('{"f": 12345678901234567890.1}')
-    assert codec.to_json(payload) == '{"f": "12345678901234567890.10"}'
+    payload = encode(codec, '{"f": 12345678901234567890.1}')
+    assert codec.decode(payload).text == '{"f": "12345678901234567890.10"}'
 
 
 @pytest.mark.parametrize(
@@ -88,6 +94,9 @@ def test_avro_accepts_its_standard_json_encoding_and_decimals_as_numbers():
         ("long", '{"f": 1.5}', "R.f: expected long"),
         ("int", '{"f": 2147483648}', "out of the range"),
         (["null", "int"], '{"g": 1}', "R has no field g"),
+        ("long", '{"f": 1e999999999}', "expected long"),
+        (MONEY, '{"f": null}', "expected decimal, not null"),
+        (MONEY, '{"f": "12,50"}', "not a decimal number"),
         ("int", "{}", "no default for f"),
         ("int", '{"f": 1,\n}', "not valid JSON at line"),
         (MONEY, '{"f": 0.001}', "does not fit a decimal"),
@@ -97,7 +106,7 @@ def test_avro_accepts_its_standard_json_encoding_and_decimals_as_numbers():
 )
 def test_avro_rejects_text_that_it_cannot_store_exactly(kind, text, reason):
     with pytest.raises(ValueError, match=reason):
-        avro(kind).from_json(text)
+        encode(avro(kind), text)
 
 
 async def test_protobuf_uses_names_imports_and_the_chosen_message():
@@ -106,25 +115,25 @@ async def test_protobuf_uses_names_imports_and_the_chosen_message():
         codec = await SchemaCodecs(client).of_subject("t-value")
     assert codec.messages == ["shop.Ping", "shop.Order", "shop.Order.Line"]
     text = '{"unit_price": {"cents": 9007199254740993}, "at": "1970-01-01T00:00:01Z"}'
-    payload = codec.from_json(text, "shop.Order.Line")
+    payload = encode(codec, text, "shop.Order.Line")
     assert payload.hex() == "040200" + "0a09088180808080808010" + "1a020801"
-    assert codec.message_of(payload) == "shop.Order.Line"
-    assert json.loads(codec.to_json(payload)) == {
+    assert codec.decode(payload).message == "shop.Order.Line"
+    assert json.loads(codec.decode(payload).text) == {
         "unit_price": {"cents": "9007199254740993"},
         "state": "NEW",
         "at": "1970-01-01T00:00:01Z",
     }
     with pytest.raises(ValueError, match='no field named "unit_price"'):
-        codec.from_json(text)
+        encode(codec, text)
 
 
 async def test_protobuf_without_descriptors_is_read_by_number_and_is_not_written():
     async with standing_in() as (registry, client):
         registry.add("t-value", "message A { int32 a = 1; }", "PROTOBUF")
         codec = await SchemaCodecs(client).of_subject("t-value")
-    assert codec.to_json(b"\0\x08\x07") == '{"1": 7}'
+    assert codec.decode(b"\0\x08\x07").text == '{"1": 7}'
     with pytest.raises(ValueError, match="does not return descriptors"):
-        codec.from_json('{"a": 7}')
+        encode(codec, '{"a": 7}')
 
 
 async def test_json_schema_validates_and_keeps_every_digit():
@@ -132,10 +141,10 @@ async def test_json_schema_validates_and_keeps_every_digit():
     async with standing_in() as (registry, client):
         registry.add("t-value", schema, "JSON")
         codec = await SchemaCodecs(client).of_subject("t-value")
-    assert codec.from_json('{ "n": 0.10000000000000000001 }') == b'{"n":0.10000000000000000001}'
-    assert codec.from_json(codec.example()) == b'{"n":0}'
+    assert encode(codec, '{ "n": 0.10000000000000000001 }') == b'{"n":0.10000000000000000001}'
+    assert encode(codec, codec.example()) == b'{"n":0}'
     with pytest.raises(ValueError, match=r"\$\.n: 'x' is not of type 'number'"):
-        codec.from_json('{"n": "x"}')
+        encode(codec, '{"n": "x"}')
 
 
 def test_nested_unions_of_similar_records_do_not_take_exponential_time() -> None:
@@ -143,7 +152,41 @@ def test_nested_unions_of_similar_records_do_not_take_exponential_time() -> None
     wider["fields"].append({"name": "more", "type": "int", "default": 0})
     codec = avro(["null", wider, "R"])
     payload, text = b"\4" * 60 + b"\0", '{"f": ' * 61 + "null" + "}" * 61
-    assert codec.to_json(payload) == text
-    assert codec.from_json(text) == payload
+    assert codec.decode(payload).text == text
+    assert encode(codec, text) == payload
     with pytest.raises(ValueError, match=r"^R\.f: Wider\.f: "):
-        codec.from_json(text.replace("null", "1"))
+        encode(codec, text.replace("null", "1"))
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        (["null", MONEY], Decimal("40.58")),
+        (MONEY, Decimal("-123.45")),
+        ("bytes", b"\xff\1"),
+        ({"type": "fixed", "name": "a.F", "size": 2}, b"\xff\1"),
+        (["null", "double"], 0.1),
+        (["null", INSTANT], datetime(2026, 1, 2, tzinfo=UTC)),
+        (["null", STRINGS], {"map": "a"}),
+        (["null", "int"], None),
+    ],
+)
+def test_avros_json_encoding_is_read_as_fastavro_writes_it(kind, value):
+    fastavro.json_writer(text := StringIO(), record("R", f=kind), [{"f": value}])
+    fastavro.schemaless_writer(data := BytesIO(), record("R", f=kind), {"f": value})
+    assert avro(kind).encode(Document(text.getvalue(), is_avro_json=True)).data == data.getvalue()
+
+
+@pytest.mark.parametrize(
+    ("kind", "given", "shown"),
+    [
+        (["null", "long"], "9007199254740993.0", "9007199254740993"),
+        (["int", "double"], "5.0", "5.0"),
+        (["null", MONEY], "5.0000", '"5.00"'),
+        (logical("long", "timestamp-nanos"), '"1970-01-01T01:00:01.00000025+01:00"', "1000000250"),
+        (logical("long", "local-timestamp-nanos"), '"1969-12-31 23:59:59.999999999"', "-1"),
+    ],
+)
+def test_avro_accepts_other_spellings_of_a_value(kind, given, shown):
+    encoded = avro(kind).encode(Document(f'{{"f": {given}}}'))
+    assert (avro(kind).decode(encoded.data).text, encoded.warning) == (f'{{"f": {shown}}}', "")

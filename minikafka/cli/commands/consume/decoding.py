@@ -7,29 +7,27 @@ command stops. Otherwise it would commit the offsets of records that a later run
 from __future__ import annotations
 
 from argparse import Namespace
-from functools import partial
 from typing import Final
 
 from minikafka.cli.connecting.client_configs import Arguments
 from minikafka.cli.connecting.schema_registry import explained, new_registry
 from minikafka.cli.exits import ToolError
-from minikafka.cli.notation.decoded_records import (
-    FIELDS,
-    Document,
-    Field,
-    decoded_json,
-    header_name,
-)
+from minikafka.cli.notation.decoded_records import decoded_json
 from minikafka.cli.terminal.output import print_message
-from minikafka.operations.schema_codecs import Codec, SchemaCodecs
+from minikafka.operations.schema_codecs import SchemaCodecs
+from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
+from minikafka.operations.schema_codecs.records import (
+    SchemaLookups,
+    framed_part,
+    subject_of,
+)
 from minikafka.records.json_text import compact
 from minikafka_client import ConsumerRecord
 from minikafka_client.errors import SchemaRegistryError
-from minikafka_client.schema_registry.lag import is_not_found
-from minikafka_client.schema_registry.wire_format import SchemaId, prefix_of, unframe
+from minikafka_client.schema_registry.wire_format import SchemaId
 
 _FAILURES_SHOWN: Final = 10
-_UNUSABLE_KEPT: Final = 1024
+_WARNINGS_SHOWN: Final = 100
 
 
 class Decoder:
@@ -40,15 +38,18 @@ class Decoder:
     def __init__(self, options: Namespace, arguments: Arguments) -> None:
         self.failures = 0
         self._registry = new_registry(options, arguments)
-        self._codecs = SchemaCodecs(self._registry)
-        self._fields = [field for field in FIELDS if options.decode in (None, "both", field)]
-        self._unusable: dict[tuple[SchemaId, str], str] = {}
+        self._lookups = SchemaLookups(SchemaCodecs(self._registry))
+        self._fields = [field for field in PARTS if options.decode in (None, "both", field)]
+        self._warnings: set[str] = set()
+        self._warned_count = 0
         self._has_seen_plain_value = False
 
     async def close(self) -> None:
         await self._registry.close()
         if self.failures > _FAILURES_SHOWN:
             print_message(f"minikafka consume: {self.failures} keys and values were not decoded")
+        if self._warned_count > len(self._warnings):
+            print_message(f"minikafka consume: {self._warned_count} keys and values had warnings")
 
     async def json_line(self, record: ConsumerRecord) -> bytes:
         """Return the line that `--json` prints for a record."""
@@ -61,49 +62,39 @@ class Decoder:
             key=texts.get("key", record.key), value=texts.get("value", record.value)
         )
 
-    async def _documents(self, record: ConsumerRecord) -> dict[Field, Document]:
+    async def _documents(self, record: ConsumerRecord) -> dict[Part, Document]:
         documents = {}
         for field in self._fields:
-            if (data := getattr(record, field)) is None:
-                continue
-            data = (dict(record.headers).get(header_name(field)) or b"") + data
-            if prefix_of(data):
-                try:
-                    documents[field] = await self._decode(data, f"{record.topic}-{field}")
-                except ValueError as error:
-                    self.failures += 1
-                    if self.failures <= _FAILURES_SHOWN:
-                        _report(record, f"the {field} is printed unchanged: {error}")
-            elif field == "value" and not self._has_seen_plain_value:
-                self._has_seen_plain_value = True
-                _report(record, "values without a schema id, like this one, are printed unchanged")
+            try:
+                if framed := framed_part(record, field):
+                    documents[field] = await self._decode(record, field, *framed)
+                elif (
+                    field == "value" and record.value is not None and not self._has_seen_plain_value
+                ):
+                    self._has_seen_plain_value = True
+                    _report(
+                        record, "values without a schema id, like this one, are printed unchanged"
+                    )
+            except SchemaRegistryError as error:
+                raise ToolError(explained(error)) from error
+            except ValueError as error:
+                self.failures += 1
+                if self.failures <= _FAILURES_SHOWN:
+                    _report(record, f"the {field} is printed unchanged: {error}")
         return documents
 
-    async def _decode(self, data: bytes, subject: str) -> Document:
-        schema_id, payload = unframe(data)
-        codec = await self._codec(schema_id, subject)
-        try:
-            # White space in a JSON Schema document could contain the delimiter of the records.
-            text = compact(codec.to_json(payload))
-            return Document(text, schema_id, codec.message_of(payload))
-        except ValueError as error:
-            raise ValueError(f"it does not match schema {schema_id}: {error}") from None
-
-    async def _codec(self, schema_id: SchemaId, subject: str) -> Codec:
-        if (reason := self._unusable.get((schema_id, subject))) is None:
-            try:
-                lookup = partial(self._codecs.of_id, schema_id, subject)
-                return await self._registry.lag.retry_not_found(lookup)
-            except SchemaRegistryError as error:
-                if not is_not_found(error):
-                    raise ToolError(explained(error)) from error
-                reason = f"the registry does not have schema {schema_id} or one of its references"
-            except ValueError as error:
-                reason = f"schema {schema_id} cannot be used: {error}"
-            if len(self._unusable) >= _UNUSABLE_KEPT:
-                self._unusable.clear()
-            self._unusable[schema_id, subject] = reason
-        raise ValueError(reason)
+    async def _decode(
+        self, record: ConsumerRecord, field: Part, schema_id: SchemaId, payload: bytes
+    ) -> Document:
+        await self._lookups.look_up(schema_id, subject := subject_of(record.topic, field))
+        _, document = self._lookups.decode(schema_id, payload, subject)
+        if warning := document.warning:
+            self._warned_count += 1
+            if warning not in self._warnings and len(self._warnings) < _WARNINGS_SHOWN:
+                self._warnings.add(warning)
+                _report(record, f"warning: in the {field}, {warning}")
+        # White space in a JSON Schema document could contain the delimiter of the records.
+        return document._replace(text=compact(document.text))
 
 
 def _report(record: ConsumerRecord, text: str) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from argparse import ArgumentParser
+from argparse import ArgumentParser, BooleanOptionalAction
 from collections.abc import Iterable
 from typing import Any
 
@@ -96,6 +96,12 @@ def _add_schemas(found: ArgumentParser) -> None:
         choices=("key", "value", "both"),
         help="the parts of a record to encode (default with --schema-registry: the value, and the "
         "key if the subject TOPIC-key exists)",
+    )
+    found.add_argument(
+        "--avro-json",
+        action=BooleanOptionalAction,
+        help="read Avro's standard JSON encoding, as kafka-avro-console-producer does (default: "
+        "read the plain JSON that `consume` prints, and warn if the input is ambiguous)",
     )
     for field in ("key", "value"):
         found.add_argument(

@@ -72,6 +72,9 @@ class _Production:
         self._key = None if options.key is None else options.key.encode("utf-8", "surrogateescape")
         plain = self._key is None and not self._headers and options.partition is None
         self._is_plain = plain and self._parse is Line and not options.null and not self._encoder
+        # A blank line is not a JSON document. With -Z, however, it stands for a tombstone.
+        encodes_values = self._encoder is not None and options.encode != "key"
+        self._skips_blanks = options.json or (encodes_values and not options.null)
         self._partitions: dict[str, int] = {}
         self._failure: ClientError | None = None
         self._line = 0
@@ -127,7 +130,7 @@ class _Production:
             else:
                 for part in parts:
                     self._line += 1
-                    if not self._options.json or part.strip():
+                    if not self._skips_blanks or part.strip():
                         await self._send(producer, await self._record(part))
             progress.add(len(parts), sum(map(len, parts)))
             if self._failure is not None:
@@ -269,7 +272,8 @@ def _encoder(options: Namespace, registry: Arguments) -> Encoder | None:
         for field in ("key", "value")
         for name in ("subject", "version", "schema_id", "message")
     ]
-    if not names_registry(options) and all(each is None for each in (options.encode, *choices)):
+    choices += options.encode, options.avro_json
+    if not names_registry(options) and all(each is None for each in choices):
         if "url" in registry:
             print_message("minikafka produce: schema.registry.url is ignored without --encode")
         return None

@@ -13,12 +13,18 @@ from typing import Literal, NamedTuple
 from minikafka.cli.connecting.client_configs import Arguments
 from minikafka.cli.connecting.schema_registry import explained, new_registry
 from minikafka.cli.exits import UsageError
-from minikafka.cli.notation.decoded_records import FIELDS, DecodedLine, Document, Field, header_name
+from minikafka.cli.notation.decoded_records import DecodedLine
 from minikafka.cli.notation.record_format import NULL
+from minikafka.cli.terminal.output import print_message
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
+from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
+from minikafka.operations.schema_codecs.records import (
+    subject_of,
+    with_encoded,
+)
 from minikafka.records.json_records import Line
 from minikafka_client.errors import SchemaRegistryError
-from minikafka_client.schema_registry.lag import is_not_found
+from minikafka_client.schema_registry.wire_format import ID_HEADERS
 
 
 class _Choice(NamedTuple):
@@ -47,15 +53,16 @@ class Encoder:
         self._options = options
         self._choices = {
             field: _Choice(*(getattr(options, f"{field}_{name}") for name in _Choice._fields))
-            for field in FIELDS
+            for field in PARTS
         }
         for field, choice in self._choices.items():
             if choice.is_given and options.encode not in (None, "both", field):
                 raise UsageError(f"the --{field}-… options need --encode {field} or --encode both")
         self._registry = new_registry(options, arguments)
         self._codecs = SchemaCodecs(self._registry)
-        self._ids: dict[tuple[Field, str], int] = {}
+        self._ids: dict[tuple[Part, str], int] = {}
         self._has_key_subject: dict[str, bool] = {}
+        self._is_avro_json: bool | None = options.avro_json
 
     async def close(self) -> None:
         await self._registry.close()
@@ -75,7 +82,7 @@ class Encoder:
         record will be sent.
         """
         try:
-            documents: dict[Field, Document | None] = {}
+            documents: dict[Part, Document | None] = {}
             if self._options.json:
                 given = DecodedLine(data)
                 topic = destination(given.envelope())
@@ -84,7 +91,7 @@ class Encoder:
             else:
                 topic = destination(line := parse(data))
             line = with_options(line)
-            for field in FIELDS:
+            for field in PARTS:
                 text = getattr(line, field)
                 if (
                     field not in documents
@@ -92,16 +99,16 @@ class Encoder:
                     and await self._encodes(field, topic)
                 ):
                     if text == NULL and self._options.null:
-                        line = _with(line, field, None)
+                        line = _without(line, field)
                     else:
                         documents[field] = _document(field, text)
                 if document := documents.get(field):
-                    line = _with(line, field, await self._encode(field, topic, document))
+                    line = await self._encode(_without(line, field), field, topic, document)
         except SchemaRegistryError as error:
             raise ValueError(explained(error)) from error
         return line
 
-    async def _encodes(self, field: Field, topic: str) -> bool:
+    async def _encodes(self, field: Part, topic: str) -> bool:
         """Return whether to encode a key or value with a schema when the input line does not say.
 
         `--encode` decides if it is given. Otherwise values are always encoded, and keys are encoded
@@ -112,33 +119,34 @@ class Encoder:
         if field == "value" or self._choices[field].is_given:
             return True
         if topic not in self._has_key_subject:
-            try:
-                await self._schema_id(field, f"{topic}-key")
-            except SchemaRegistryError as error:
-                if not is_not_found(error):
-                    raise
-            self._has_key_subject[topic] = (field, f"{topic}-key") in self._ids
+            self._has_key_subject[topic] = await self._codecs.has_subject(subject_of(topic, field))
         return self._has_key_subject[topic]
 
-    async def _encode(self, field: Field, topic: str, document: Document) -> bytes:
+    async def _encode(self, line: Line, field: Part, topic: str, document: Document) -> Line:
         codec = await self._codec(field, topic, document)
         message = self._choices[field].message
         if message is not None and not codec.messages:
             raise ValueError(f"--{field}-message needs a Protobuf schema, not {codec.label}")
+        if self._is_avro_json is not None:
+            document = document._replace(is_avro_json=self._is_avro_json)
         try:
-            return codec.prefix + codec.from_json(document.text, message or document.message)
+            encoded = codec.encode(document._replace(message=message or document.message))
         except ValueError as error:
             raise ValueError(f"cannot encode the {field} ({codec.label}): {error}") from None
+        if encoded.warning:
+            print_message(f"minikafka produce: warning: {encoded.warning}")
+            self._is_avro_json = False  # One warning is enough.
+        return with_encoded(line, field, codec, encoded)
 
-    async def _codec(self, field: Field, topic: str, document: Document) -> Codec:
+    async def _codec(self, field: Part, topic: str, document: Document) -> Codec:
         choice = self._choices[field]
-        subject = choice.subject or f"{topic}-{field}"
+        subject = choice.subject or subject_of(topic, field)
         schema_id = choice.schema_id if choice.names_schema else document.schema_id
         if schema_id is None:
             schema_id = await self._schema_id(field, subject)
         return await self._codecs.of_id(schema_id, subject)
 
-    async def _schema_id(self, field: Field, subject: str) -> int:
+    async def _schema_id(self, field: Part, subject: str) -> int:
         if (field, subject) not in self._ids:
             version = self._choices[field].version or "latest"
             found = await self._registry.get_version(subject, version)
@@ -146,15 +154,13 @@ class Encoder:
         return self._ids[field, subject]
 
 
-def _document(field: Field, text: bytes) -> Document:
+def _document(field: Part, text: bytes) -> Document:
     if text in (b"", NULL):
         raise ValueError(f"the {field} is not a JSON document; use -Z to send it as null")
     return Document(text.decode("utf-8-sig"))
 
 
-def _with(line: Line, field: Field, data: bytes | None) -> Line:
-    """Return a copy of a record with its key or value replaced by `data`. Any header that holds the
-    schema id of the replaced key or value is removed.
-    """
-    line = line._replace(headers=tuple(h for h in line.headers if h[0] != header_name(field)))
-    return line._replace(key=data) if field == "key" else line._replace(value=data)
+def _without(line: Line, field: Part) -> Line:
+    """Return a copy of a record with a null key or value, and without its schema id header."""
+    line = line._replace(headers=tuple(h for h in line.headers if h[0] != ID_HEADERS[field]))
+    return line._replace(key=None) if field == "key" else line._replace(value=None)

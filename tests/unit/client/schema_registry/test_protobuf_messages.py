@@ -24,7 +24,8 @@ FILES = (
       nested_type { name: "TagsEntry" options { map_entry: true }
         field { name: "key" number: 1 type: TYPE_STRING }
         field { name: "value" number: 2 type: TYPE_STRING } }
-      nested_type { name: "Line" } }
+      nested_type { name: "Line" field { name: "count" number: 1 type: TYPE_INT64 } }
+      nested_type { name: "Note" field { name: "text" number: 1 type: TYPE_STRING } } }
     message_type { name: "Refund" field { name: "id" number: 1 type: TYPE_INT64 }
       field { name: "reason" number: 3 type: TYPE_STRING } }""",
 )
@@ -38,6 +39,7 @@ message Order {
   enum State { NEW = 0; };
   message
     Line{}
+  message Note {}
 }"""
 
 
@@ -133,3 +135,21 @@ def test_id_and_indexes_in_a_header() -> None:
     headers = (("__value_schema_id", b"\1" + bytes(16) + b"\0"),)
     raw = ConsumerRecord("t", 0, 0, 0, None, b"\x08\7", headers)
     assert RecordDeserializer(None, ProtobufDeserializer(Order)).deserialize(raw)[1] == Order(id=7)
+
+
+async def test_nested_types_are_read_in_both_numberings(
+    server: StandIn, registry: SchemaRegistry, caplog: pytest.LogCaptureFixture
+) -> None:
+    version, note = server.add("t-value", TEXT, "PROTOBUF"), message_class("shop.Order.Note")
+    both = ProtobufDeserializer([Line, note], registry=registry)
+    for deserializer in (both, ProtobufDeserializer(Line, registry=registry)):
+        assert await read(deserializer, framed(version, b"\4\2\2\x08\5")) == Line(count=5)
+    for index in (b"\2", b"\4"):
+        assert await read(both, framed(version, b"\4\2" + index + b"\x0a\1a")) == note(text="a")
+    line = framed(version, b"\4\0\2\x08\5")
+    assert ProtobufDeserializer(Line)(line) == Line(count=5)
+    with pytest.raises(ValueError, match=r"names the type shop\.Order\.Line"):
+        ProtobufDeserializer(note)(line)
+    assert not caplog.records
+    assert [await read(both, framed(version, b"\4\2\2")) for _ in "12"] == [note()] * 2
+    assert ["written as shop.Order.Line" in each.message for each in caplog.records] == [True]

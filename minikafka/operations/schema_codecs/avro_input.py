@@ -1,0 +1,211 @@
+"""Converts JSON values to the Python values that the SDK's Avro serializer expects.
+
+The JSON is either plain, as `avro.py` prints it, or in Avro's standard JSON encoding. A reader is
+used for one document.
+"""
+
+from __future__ import annotations
+
+import re
+from base64 import b64decode
+from collections.abc import Callable, Mapping
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal, InvalidOperation
+from typing import Any, Final
+from uuid import UUID
+
+from minikafka_client.schema_registry.avro_logical import from_underlying, to_underlying
+from minikafka_client.schema_registry.avro_types import AvroType
+from minikafka_client.schema_registry.avro_writing import Checks
+
+_NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
+_REASONS_CHARACTERS: Final = 500
+"""The maximum length of the message that says why no branch of a union fits a value. Without a
+limit, the message can double in length at each level of nesting.
+"""
+
+
+class PlainReader:
+    """Reads plain JSON. `may_be_standard` becomes true at a value that could mean something else in
+    Avro's standard encoding.
+    """
+
+    def __init__(self, checks: Checks) -> None:
+        self._checks = checks
+        self.may_be_standard = False
+        # The key holds the id of a value, and the entry keeps that value alive.
+        self._chosen: dict[tuple[AvroType, int], tuple[Any, tuple[str, Any] | str]] = {}
+
+    def typed(self, of: AvroType, value: Any) -> Any:
+        """Convert a JSON value to the Python value that the SDK's serializer expects.
+
+        A value of the wrong type is returned unchanged, and the serializer then rejects it.
+        """
+        match of.kind, value:
+            case "record", dict():
+                return self._typed_record(of, value)
+            case "array", list():
+                return [self.typed(of.members[0], each) for each in value]
+            case "map", dict():
+                return {key: self.typed(of.members[0], each) for key, each in value.items()}
+            case "union", _:
+                return self._typed_branch(of, value)
+            case _:
+                return self._typed_scalar(of, value)
+
+    def _typed_record(self, of: AvroType, value: dict[str, Any]) -> dict[str, Any]:
+        types = {name: each.type for each in of.fields for name in each.names}
+        # The serializer would drop a misspelled field and write the default instead.
+        if unknown := value.keys() - types.keys():
+            raise ValueError(f"{of.name} has no field {min(unknown)}")
+        typed = {}
+        for name, each in value.items():
+            try:
+                typed[name] = self.typed(types[name], each)
+            except ValueError as error:
+                raise ValueError(f"{of.name}.{name}: {error}") from None
+        return typed
+
+    def _typed_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
+        """Choose the branch of `union` that best fits a JSON value. Return the name of that branch,
+        and the value converted to the branch's type.
+
+        Each enclosing union converts a nested value once per branch. The outcome is kept for the
+        current document, because the time would otherwise grow exponentially with the depth.
+        """
+        if not isinstance(value, dict | list):
+            return self._best_branch(union, value)
+        if (key := (union, id(value))) not in self._chosen:
+            try:
+                self._chosen[key] = value, self._best_branch(union, value)
+            except ValueError as error:
+                self._chosen[key] = value, str(error)[:_REASONS_CHARACTERS]
+        if isinstance(outcome := self._chosen[key][1], str):
+            raise ValueError(outcome)  # The string is the reason for the failure.
+        return outcome
+
+    def _best_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
+        if value is None and any(each.kind == "null" for each in union.members):
+            return "null", None
+        branches = branches_of(union)
+        candidates = [(each, value) for each in branches]
+        if isinstance(value, dict) and len(value) == 1:
+            named = [(each, value[each.name]) for each in branches if each.name in value]
+            self.may_be_standard |= bool(named)
+            # The name of a single branch is never printed, so the plain reading wins.
+            candidates = named + candidates if len(branches) > 1 else candidates + named
+        fitting, reasons = [], []
+        for branch, inner in candidates:
+            losses: list[int] = []
+            try:
+                self._checks.of(branch)(typed := self.typed(branch, inner), losses)
+            except ValueError as error:
+                reasons.append(str(error))
+                continue
+            if not losses or inner is not value:
+                return branch.name, typed
+            fitting.append((sum(losses), (branch.name, typed)))
+        if not fitting:
+            raise ValueError("; ".join(reasons) or "expected null")
+        return min(fitting, key=lambda each: each[0])[1]
+
+    def _typed_scalar(self, of: AvroType, value: Any) -> Any:
+        logical = (of.logical_type or "") if to_underlying(of) else ""
+        if value is None and of.kind != "null":
+            raise ValueError(f"expected {logical or of.name}, not null")
+        self.may_be_standard |= of.kind in ("bytes", "fixed") and isinstance(value, str)
+        if logical == "decimal" and type(value) in (str, int, float, Decimal):
+            try:
+                return Decimal(str(value))
+            except InvalidOperation:
+                raise ValueError(f"{value!r:.80} is not a decimal number") from None
+        if isinstance(value, str) and (parser := _TIME_PARSERS.get(logical.rsplit("-", 1)[0])):
+            return parser(value)
+        match of.kind, value:
+            case "bytes" | "fixed", str():
+                return UUID(value).bytes if logical == "uuid" else value.encode()
+            case "bytes" | "fixed", {"base64": str(text)} if len(value) == 1:
+                return b64decode(text, validate=True)
+            case "float" | "double", str() if value in _NOT_FINITE:
+                return float(value)
+            case _:
+                return float(value) if isinstance(value, Decimal) else value
+
+
+class LenientReader(PlainReader):
+    """Also reads 5.0 as an integer, and ISO text as a timestamp in nanoseconds, unless another
+    branch of a union takes the value as it is.
+    """
+
+    def __init__(self, checks: Checks) -> None:
+        super().__init__(checks)
+        self._exact = PlainReader(checks)
+
+    def _best_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
+        try:
+            return self._exact._typed_branch(union, value)
+        except ValueError:
+            return super()._best_branch(union, value)
+        finally:
+            self.may_be_standard |= self._exact.may_be_standard
+
+    def _typed_scalar(self, of: AvroType, value: Any) -> Any:
+        match of.kind, value:
+            case "int" | "long", Decimal() if value.adjusted() < 20 and value == int(value):
+                return int(value)
+            case "long", str() if of.logical_type == "timestamp-nanos":
+                return _nanoseconds(_instant(value), value)
+            case "long", str() if of.logical_type == "local-timestamp-nanos":
+                return _nanoseconds(datetime.fromisoformat(value).replace(tzinfo=UTC), value)
+            case _:
+                return super()._typed_scalar(of, value)
+
+
+class StandardReader(PlainReader):
+    """Reads Avro's standard JSON encoding, in which each union names its branch, each character of
+    a binary value is one byte, and a logical type is written as its underlying type.
+    """
+
+    def _best_branch(self, union: AvroType, value: Any) -> tuple[str, Any]:
+        named = {"null": None} if value is None else value
+        for each in union.members:
+            if isinstance(named, dict) and named.keys() == {each.name}:
+                return each.name, self.typed(each, named[each.name])
+        names = ", ".join(each.name for each in union.members)
+        raise ValueError(f'expected {{"BRANCH": value}} with one of the branches {names}')
+
+    def _typed_scalar(self, of: AvroType, value: Any) -> Any:
+        if of.kind not in ("bytes", "fixed") or not isinstance(value, str):
+            if of.kind in ("float", "double"):
+                return super()._typed_scalar(of, value)
+            return float(value) if isinstance(value, Decimal) else value
+        data = value.encode("latin-1")
+        if of.logical_type == "decimal" and (to_decimal := from_underlying(of)):
+            return to_decimal(data)  # The serializer then checks the precision.
+        return data
+
+
+def branches_of(union: AvroType) -> list[AvroType]:
+    return [each for each in union.members if each.kind != "null"]
+
+
+def _nanoseconds(at: datetime, text: str) -> int:
+    """Return the nanoseconds since 1970, including the digits of `text` that `at` cannot hold."""
+    rest = re.search(r"[.,]\d{6}(\d{1,3})", text)
+    microseconds = (at - datetime.fromtimestamp(0, UTC)) // timedelta(microseconds=1)
+    return 1000 * microseconds + (int(rest[1].ljust(3, "0")) if rest else 0)
+
+
+def _instant(text: str) -> datetime:
+    if (parsed := datetime.fromisoformat(text)).tzinfo is None:
+        raise ValueError(f"the time {text} has no time zone; append one, such as Z or +01:00")
+    return parsed
+
+
+_TIME_PARSERS: Final[Mapping[str, Callable[[str], object]]] = {
+    "date": date.fromisoformat,
+    "time": time.fromisoformat,
+    "timestamp": _instant,
+    "local-timestamp": datetime.fromisoformat,
+}
+"""The parser of each logical type for dates and times, by the type's name without its unit."""

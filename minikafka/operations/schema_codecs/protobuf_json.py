@@ -1,0 +1,82 @@
+"""Protobuf's standard JSON mapping, extended to the fields that the mapping cannot represent.
+
+Such a field, like a Timestamp after the year 9999, becomes `{"@undecoded": BASE64}`. An `Any` keeps
+its `@type` too. The library has no public hook for single fields, so this module extends its
+internal classes, whose methods are the same from Protobuf 4.25 to 7.
+"""
+
+from __future__ import annotations
+
+import inspect
+import json
+from base64 import b64decode, b64encode
+from typing import Any, Final
+
+from minikafka_client.extras import requires_extra
+
+with requires_extra("protobuf"):
+    from google.protobuf import json_format
+    from google.protobuf.message import DecodeError, Message
+    from google.protobuf.unknown_fields import UnknownFieldSet
+
+_LIBRARY: Final[Any] = json_format
+_ANY: Final = "google.protobuf.Any"
+_MAX_DEPTH: Final = 100
+# Protobuf 5.26 renamed this option.
+_WITH_DEFAULTS: Final = (
+    "including_default_value_fields"
+    if "including_default_value_fields" in inspect.signature(json_format.MessageToDict).parameters
+    else "always_print_fields_with_no_presence"
+)
+
+
+def to_json(message: Message) -> tuple[object, list[str]]:
+    """Return a message as a JSON value, and a warning for each field that is not fully shown."""
+    printer = _Printer(message.DESCRIPTOR.file.pool)
+    return printer._MessageToJsonObject(message), list(dict.fromkeys(printer.warnings))
+
+
+def parse_into(message: Message, text: str) -> None:
+    value = json.loads(text, object_pairs_hook=_LIBRARY._DuplicateChecker)
+    _Parser(False, message.DESCRIPTOR.file.pool, _MAX_DEPTH).ConvertMessage(value, message, "")
+
+
+class _Printer(_LIBRARY._Printer):  # type: ignore[misc]  # The stubs omit internal classes.
+    def __init__(self, pool: object) -> None:
+        # Default values are included, so that a search finds an enum's first symbol or a zero.
+        options = {_WITH_DEFAULTS: True, "preserving_proto_field_name": True}
+        super().__init__(descriptor_pool=pool, **options)
+        self.warnings: list[str] = []
+
+    def _RegularMessageToJsonObject(self, message: Message, js: object) -> object:
+        if len(UnknownFieldSet(message)):
+            name = message.DESCRIPTOR.full_name
+            self.warnings.append(f"fields that the schema of {name} does not know are left out")
+        return super()._RegularMessageToJsonObject(message, js)
+
+    def _FieldToJsonObject(self, field: Any, value: Any) -> object:
+        if isinstance(value, bytes) and field.type == field.TYPE_STRING:
+            self.warnings.append(f"invalid UTF-8 in the field {field.full_name} is replaced")
+            return value.decode(errors="replace")
+        try:
+            return super()._FieldToJsonObject(field, value)
+        except (TypeError, ValueError, OverflowError, DecodeError, json_format.Error) as error:
+            # The JSON of a Value does not say which of its fields is set.
+            if not field.message_type or field.containing_type.full_name == "google.protobuf.Value":
+                raise
+            self.warnings.append(f"the field {field.full_name} is not decoded: {error}")
+        if value.DESCRIPTOR.full_name == _ANY:
+            return {"@type": value.type_url, "@undecoded": b64encode(value.value).decode()}
+        return {"@undecoded": b64encode(value.SerializePartialToString()).decode()}
+
+
+class _Parser(_LIBRARY._Parser):  # type: ignore[misc]  # The stubs omit internal classes.
+    def ConvertMessage(self, value: object, message: Any, path: str) -> None:
+        is_any = message.DESCRIPTOR.full_name == _ANY
+        match value:
+            case {"@type": str(url), "@undecoded": str(data), **rest} if is_any and not rest:
+                message.type_url, message.value = url, b64decode(data, validate=True)
+            case {"@undecoded": str(data), **rest} if not rest:
+                message.MergeFromString(b64decode(data, validate=True))
+            case _:
+                super().ConvertMessage(value, message, path)
