@@ -1,9 +1,14 @@
 """Translates the users and passwords of Bitnami's image into JAAS entries and SCRAM users."""
 
 import re
+from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from minikafka.server.settings.environment.bitnami import CONFIG, mounted_directory
+from minikafka.server.settings.environment.bitnami import (
+    CONFIG,
+    SECURITY_VARIABLES,
+    mounted_directory,
+)
 from minikafka.server.settings.environment.draft import Draft, VariableError
 from minikafka.server.settings.jaas_text import jaas_entry
 from minikafka.server.settings.keys.listeners import parse_protocol_map
@@ -13,6 +18,13 @@ _DEFAULT_PASSWORD: Final = "bitnami"
 #: The mechanisms that use a password, in ascending order of strength.
 _MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 _ENABLED: Final = "sasl.enabled.mechanisms"
+_CLIENT_USERS: Final = ("KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS")
+_CLIENT_PASSWORDS: Final = ("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS")
+#: The prefix of the variables for each login of a node, with the login's default user.
+_NODE_USERS: Final = {"KAFKA_INTER_BROKER": "user", "KAFKA_CONTROLLER": "controller_user"}
+_LIKE_A_PASSWORD: Final = (
+    r"KAFKA_(CFG_)?(CLIENT|BROKER|INTER_?BROKER|CONTROLLER)_PASSWORDS?(_FILE)?"
+)
 
 
 class Account(NamedTuple):
@@ -25,13 +37,15 @@ class Accounts:
 
     If a JAAS file is mounted into the container, the constructor adds its path to
     `system_properties`. If the operator has supplied any JAAS configuration, the image's default
-    user is not created.
+    user is not created. A user whose password is configured anywhere never gets the default one.
     """
 
     def __init__(self, draft: Draft, system_properties: dict[str, str]) -> None:
         self._draft = draft
         self._scram_users: dict[str, str] = {}
         self._with_default_password: set[str] = set()
+        self._passwords = _configured_passwords(draft.variables)
+        self._missing_variables: dict[str, str] = {}
         self._protocols = {each.name: each.security_protocol for each in draft.listeners()}
         mapped = parse_protocol_map(draft.values.get("listener.security.protocol.map", ""))
         controller = draft.controller_names[0]
@@ -40,6 +54,7 @@ class Accounts:
         directories = (mounted_directory(draft), CONFIG) if self._names else ()
         if path := draft.first_file(*(f"{each}/kafka_jaas.conf" for each in directories)):
             system_properties.setdefault(JAAS_FILE, path)
+        self._jaas_path = system_properties.get(JAAS_FILE, "")
         self._has_file = JAAS_FILE in system_properties
         self._is_mounted = path is not None
         self._has_jaas = self._has_file or any(
@@ -64,6 +79,8 @@ class Accounts:
         if self._scram_users:
             lines = (f"{name}={password}" for name, password in self._scram_users.items())
             draft.values.setdefault("minikafka.scram.users", "\n".join(lines))
+        for user in sorted(self._with_default_password & self._missing_variables.keys()):
+            self._require_no_other_password(user)
         if self._with_default_password:
             draft.warnings.append(
                 "these users have the publicly known default password of Bitnami's image: "
@@ -72,12 +89,16 @@ class Accounts:
         return self._client_settings(of_clients, clients[0]) if clients else {}
 
     def _clients(self) -> list[Account]:
-        users = self._draft.take("KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS")
-        secrets = self._draft.take("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS")
+        users = self._draft.take(*_CLIENT_USERS)
+        secrets = self._draft.take(*_CLIENT_PASSWORDS)
         if self._has_jaas and not (users or secrets):
             return []
-        names = re.findall(r"[^,;\s]+", users or "user")
-        passwords = re.findall(r"[^,;\s]+", secrets or _DEFAULT_PASSWORD)
+        names = _entries(users) or ["user"]
+        passwords = (
+            _entries(secrets)
+            if secrets
+            else [self._password_of(names[0], "KAFKA_CLIENT_PASSWORDS")]
+        )
         if len(names) != len(passwords):
             raise VariableError(
                 "KAFKA_CLIENT_PASSWORDS",
@@ -88,16 +109,47 @@ class Accounts:
             _account("KAFKA_CLIENT_USERS", *pair) for pair in zip(names, passwords, strict=True)
         ]
 
-    def _node_account(
-        self, prefix: str, default_name: str, clients: list[Account]
-    ) -> Account | None:
-        """Return the login of a node. Without a password, a client user keeps its own."""
+    def _node_account(self, prefix: str, *, is_required: bool = False) -> Account | None:
+        """Return the login of a node, or None if it is neither configured nor required."""
         name, password = (self._draft.take(f"{prefix}_{each}") for each in ("USER", "PASSWORD"))
-        if not (name or password):
+        if not (name or password or is_required):
             return None
-        name = name or default_name
-        password = password or dict(clients).get(name, _DEFAULT_PASSWORD)
+        name = name or _NODE_USERS[prefix]
+        password = password or self._password_of(name, f"{prefix}_PASSWORD")
         return _account(f"{prefix}_USER", name, password)
+
+    def _password_of(self, user: str, missing_variable: str) -> str:
+        """Return the password that another variable gives a user, or else the default."""
+        if user not in self._passwords:
+            self._missing_variables[user] = missing_variable
+        return self._passwords.get(user, _DEFAULT_PASSWORD)
+
+    def _require_no_other_password(self, user: str) -> None:
+        """Raise `VariableError` if the operator has tried to give the user a password elsewhere."""
+        draft, name = self._draft, re.escape(user)
+        texts = {key: text for key, text in draft.given.items() if key.endswith("sasl.jaas.config")}
+        if draft.files.exists(self._jaas_path):
+            texts[self._jaas_path] = draft.files.read(self._jaas_path)
+        entry = rf"""\buser_{name}["']?|\busername\s*=\s*["']?{name}["']?\s+password"""
+        in_jaas = rf"""({entry})\s*=(?!\s*["']?{_DEFAULT_PASSWORD}["'\s;])"""
+        places = [place for place, text in texts.items() if re.search(in_jaas, text)]
+        if re.search(
+            rf"(?m)^\s*{name}\s*=(?!{_DEFAULT_PASSWORD}$)",
+            draft.given.get("minikafka.scram.users", ""),
+        ):
+            places.append("minikafka.scram.users")
+        misspelled = draft.variables.keys() - set(SECURITY_VARIABLES)
+        places += sorted(
+            each
+            for each in misspelled
+            if re.fullmatch(_LIKE_A_PASSWORD, each) and draft.variables[each]
+        )
+        if places:
+            raise VariableError(
+                self._missing_variables[user],
+                f"must be set, or the user {user} would get the publicly known default password of "
+                f"Bitnami's image instead of the one in {places[0]}",
+            )
 
     def _broker_listener(self, name: str, clients: list[Account]) -> None:
         values = self._draft.values
@@ -106,7 +158,7 @@ class Accounts:
         login = None
         if name == values.get("inter.broker.listener.name", protocol).strip().upper():
             # The image would add its default user here, even beside the operator's own users.
-            login = self._node_account("KAFKA_INTER_BROKER", "user", clients)
+            login = self._node_account("KAFKA_INTER_BROKER")
             login = login or next(iter(clients), None)
             if enabled:
                 values.setdefault("sasl.mechanism.inter.broker.protocol", enabled[0])
@@ -117,9 +169,8 @@ class Accounts:
         values = self._draft.values
         mechanism = values.setdefault("sasl.mechanism.controller.protocol", "PLAIN").strip()
         values.setdefault(f"listener.name.{name.lower()}.{_ENABLED}", mechanism)
-        login = self._node_account("KAFKA_CONTROLLER", "controller_user", [])
-        if login is None and not (self._has_file or _jaas_key(name, mechanism) in values):
-            login = Account("controller_user", _DEFAULT_PASSWORD)
+        has_jaas = self._has_file or _jaas_key(name, mechanism) in values
+        login = self._node_account("KAFKA_CONTROLLER", is_required=not has_jaas)
         if login is not None and mechanism in _MECHANISMS:
             self._offer(name, mechanism, [login], login)
 
@@ -182,6 +233,23 @@ class Accounts:
             "sasl.mechanism": mechanism,
             "sasl.jaas.config": jaas_entry(mechanism, options),
         }
+
+
+def _entries(text: str) -> list[str]:
+    return re.findall(r"[^,;\s]+", text)
+
+
+def _configured_passwords(variables: Mapping[str, str]) -> dict[str, str]:
+    """Return each user's password from any variable, even if no listener of this node uses it."""
+    found = {}
+    for prefix, default_user in _NODE_USERS.items():
+        if password := variables.get(f"{prefix}_PASSWORD"):
+            found[variables.get(f"{prefix}_USER") or default_user] = password
+    users, passwords = (
+        _entries(next(filter(None, map(variables.get, names)), ""))
+        for names in (_CLIENT_USERS, _CLIENT_PASSWORDS)
+    )
+    return found | dict(zip(users or ["user"], passwords, strict=False))
 
 
 def _jaas_key(listener: str, mechanism: str) -> str:
