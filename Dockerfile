@@ -16,10 +16,10 @@ RUN python3 -m venv /opt/minikafka \
     && find aiohttp fastavro lz4 uvloop -name '*.so' -exec strip --strip-debug {} +
 
 FROM ${BASE}
-# Health checks call nc and curl. Python's image has no bytecode for the standard library, and a
+# Health checks call these tools. Python's image has no bytecode for the standard library, and a
 # user other than root cannot write it, so every start would compile it again.
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends curl netcat-openbsd \
+    && apt-get install --yes --no-install-recommends curl net-tools netcat-openbsd procps wget \
     && apt-get clean \
     && rm -rf /var/lib/apt/lists/* \
     && python3 -m compileall -q -x '/(ensurepip|idlelib|lib2to3|site-packages|test|tkinter|turtledemo)/' \
@@ -33,6 +33,6 @@ USER 1000
 WORKDIR /home/appuser
 VOLUME /var/lib/kafka/data
 EXPOSE 9092
-# Docker checks only every five seconds during a start period, so retries cover the startup instead.
-HEALTHCHECK --interval=1s --timeout=5s --retries=120 CMD ["minikafka-health"]
+# A user's own health check inherits these options, so a short interval would run it far too often.
+HEALTHCHECK --start-period=120s CMD ["minikafka-health"]
 CMD ["minikafka-start"]

@@ -97,6 +97,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
         "Exception",
         _PERIODIC,
     ),
+    ("minikafka/cli/commands/start_container/command.py", rules.imports, "inside", _NOT_AT_START),
     ("minikafka/cli/main.py", rules.imports, "", "a tool loads when it is called"),
     ("minikafka/cli/commands/console/starting.py", rules.imports, "ConsoleThread", _OPTIONAL),
     ("minikafka/cli/commands/registry/starting.py", rules.imports, "inside", _OPTIONAL),

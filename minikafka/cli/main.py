@@ -118,6 +118,10 @@ def main(words: Sequence[str] | None = None) -> int:
             from minikafka.server.node.main import main as run_broker
 
             return run_broker(rest)
+        case "start-container":
+            from minikafka.cli.commands.start_container.command import start_container
+
+            return start_container(rest)
         case "completion":
             from minikafka.cli.completion import complete
 

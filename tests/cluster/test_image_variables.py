@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 
 import pytest
 from harness.broker import free_port
@@ -18,6 +19,7 @@ from minikafka.server.settings.environment import is_image_variable
 from minikafka.testing import connect
 from minikafka_client import Admin, AuthenticationError, Producer
 
+ROOT = Path(__file__).parents[2]
 COMMAND = [sys.executable, "-m", "minikafka.broker"]
 
 
@@ -187,5 +189,35 @@ def test_unwritable_directory_is_refused_before_any_is_formatted(tmp_path, monke
     # Root, as which tests often run, can write to a directory whatever its permissions are.
     denied = (str(locked), os.W_OK)
     monkeypatch.setattr(os, "access", lambda *asked: asked != denied and access(*asked))
-    with pytest.raises(StorageError, match=r"cannot write to the data directory .*locked"):
+    with pytest.raises(StorageError, match=r"cannot write to the data directory .*locked.*fsGroup"):
         volumes.require_usable(settings)
+
+
+def test_images_command_starts_the_registry_for_its_variables(broker):
+    variables = {
+        "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+        "SCHEMA_REGISTRY_LISTENERS": "http://127.0.0.1:0",
+        "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS": f"PLAINTEXT://{broker.host}:{broker.port}",
+        "SCHEMA_REGISTRY_KAFKASTORE_TOPIC": "_schemas-of-image",
+    }
+    command = ["bash", ROOT / "container/root/usr/local/bin/minikafka-start"]
+    with subprocess.Popen(
+        command, env=environment(variables), stdout=subprocess.PIPE, text=True
+    ) as process:
+        try:
+            assert f"schema registry of {broker.host}:{broker.port}" in process.stdout.readline()
+        finally:
+            process.terminate()
+    assert process.returncode == 0
+
+
+def test_images_health_check_passes_no_short_interval_on_to_a_users_check():
+    assert "--interval" not in (ROOT / "Dockerfile").read_text().partition("\nHEALTHCHECK")[2]
+
+
+def test_images_server_properties_suits_apaches_quickstart(tmp_path):
+    sample = (ROOT / "container/root/usr/local/share/minikafka/server.properties").read_text()
+    (file := tmp_path / "server.properties").write_text(f"{sample}log.dirs={tmp_path}/data\n")
+    words = ["format", "--standalone", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", file]
+    subprocess.run([sys.executable, "-m", "minikafka.scripts", "kafka-storage", *words], check=True)
+    assert (tmp_path / "data/meta.properties").exists()

@@ -26,6 +26,7 @@ from minikafka.server.node.volumes import is_formatted
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.derived import listed_voters
+from minikafka.server.settings.environment import IN_IMAGE
 from minikafka.server.settings.keys.accepted import is_removed
 from minikafka.server.settings.keys.sasl import require_allowed_urls, system_properties
 from minikafka.server.settings.presets import DATA_DIRECTORY, DEV, internal_replication
@@ -113,6 +114,8 @@ def _load(line: CommandLine) -> LoadedConfig:
     These settings take precedence over the defaults that options such as `--dev` imply.
     """
     from_file = None if line.file is None else read_properties(line.file)
+    if not from_file and os.environ.get(IN_IMAGE):
+        from_file = None  # Bitnami's server.properties is empty here, and stands for the variables.
     defaults = dict(DEV) if line.dev else {}
     if line.port is not None:
         host = "127.0.0.1" if line.dev else ""

@@ -33,7 +33,9 @@ _LOG = logging.getLogger("minikafka.settings")
 _BROKER_LOG = logging.getLogger("minikafka.broker")
 
 
-class _LocalFiles:
+class LocalFiles:
+    """The `Files` of the local file system."""
+
     def exists(self, path: str) -> bool:
         return os.access(path, os.F_OK)
 
@@ -51,7 +53,7 @@ def translate_environment(
     read the files that they refer to from the local file system.
     """
     sources = Sources(from_file, overrides, defaults, *image_secrets(environ))
-    return translate(environ, sources, _LocalFiles())
+    return translate(environ, sources, LocalFiles())
 
 
 def prepare(

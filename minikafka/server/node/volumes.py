@@ -49,7 +49,8 @@ def require_usable(settings: BrokerSettings) -> None:
             raise StorageError(
                 f"cannot write to the data directory {path}: {blocked} is read-only, or this "
                 f"process lacks the permission. Nothing was changed. Its owner is user {owner}; "
-                f'change the owner, or run as that user (in a compose file: user: "{owner}").'
+                f'change the owner, or run as that user (in a compose file: user: "{owner}"). '
+                "On Kubernetes, set fsGroup in the pod's securityContext."
             )
 
 

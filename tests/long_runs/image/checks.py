@@ -228,3 +228,65 @@ def test_volume_of_another_user_is_left_untouched(network):
     assert node.start().wait() == 1
     assert 'user: "1001"' in node.log()
     assert {path: path.stat().st_mtime_ns for path in volume.rglob("*")} == before
+
+
+def test_registry_and_console_start_from_the_variables_of_their_images(network):
+    broker = {
+        "KAFKA_CFG_LISTENERS": "SASL_PLAINTEXT://:9092",
+        "KAFKA_CFG_INTER_BROKER_LISTENER_NAME": "SASL_PLAINTEXT",
+        "KAFKA_CLIENT_PASSWORDS": "secret",
+        "SCHEMA_REGISTRY_PORT": "tcp://127.0.0.3:8081",
+    }
+    login = {
+        "SECURITY_PROTOCOL": "SASL_PLAINTEXT",
+        "SASL_MECHANISM": "PLAIN",
+        "SASL_JAAS_CONFIG": jaas_entry("PLAIN", {"username": "user", "password": "secret"}),
+    }
+    store = login | {"BOOTSTRAP_SERVERS": "SASL_PLAINTEXT://kafka:9092"}
+    cluster = {f"PROPERTIES_{name}": text for name, text in login.items()}
+    cluster |= {"BOOTSTRAPSERVERS": "kafka:9092", "SCHEMAREGISTRY": "http://registry:8081"}
+    of_ui = {f"KAFKA_CLUSTERS_0_{name}": text for name, text in cluster.items()}
+    kafka = network.create("kafka", broker)
+    registry = network.create(
+        "registry", {f"SCHEMA_REGISTRY_KAFKASTORE_{n}": t for n, t in store.items()}
+    )
+    ui = network.create("ui", of_ui | {"MINIKAFKA_CONSOLE_TOKEN": "token"})
+    kafka.start().wait_until_healthy()
+    registry.start(["/etc/confluent/docker/run"]).wait_until_healthy()
+    assert registry.output("wget -qO- http://localhost:8081/subjects").strip() == "[]"
+    assert "secret" not in registry.output("ps axww")
+    # The shell stays process 1, as an init process would.
+    ui.start(["sh", "-c", "minikafka-start; true"], read_only=True).wait_until_healthy()
+    assert " 401 " in ui.output("curl -si http://ui:8080/api/topics")
+    assert "_schemas" in ui.output("curl -s -H 'X-Console-Token: token' http://ui:8080/api/topics")
+    assert registry.stop() == 0
+    refused = network.create("login", of_ui | {"auth.type": "LOGIN_FORM"}).start()
+    assert refused.wait() == 2
+    assert "AUTH_TYPE" in refused.log()
+
+
+@pytest.mark.parametrize(
+    ("file", "option"),
+    [
+        ("config/server.properties", "--standalone"),
+        ("/etc/kafka/kraft/server.properties", ""),
+        (f"{BITNAMI}/config/server.properties", None),
+    ],
+)
+def test_quickstart_finds_its_server_properties(network, file, option):
+    steps = ["cd /opt/kafka", f"exec bin/kafka-server-start.sh {file}"]
+    if option is not None:
+        storage = "bin/kafka-storage.sh"
+        steps.insert(1, f"{storage} format {option} -t $({storage} random-uuid) -c {file}")
+    node = network.create("kafka", {}).start(["sh", "-c", " && ".join(steps)])
+    node.wait_until_healthy()
+    assert_round_trip(node, ":9092")
+    node.output(["test", "-f", f"{DATA}/meta.properties"])
+
+
+@pytest.mark.parametrize("directory", ["/var/log/kafka", "/opt/kafka/data"])
+def test_directories_and_tools_of_the_replaced_images(network, directory):
+    node = network.create("kafka", {"KAFKA_LOG_DIRS": directory}).start()
+    node.wait_until_healthy()
+    assert node.output(["pgrep", "-f", "kafka"]) == "1\n"
+    assert ":9092" in node.output("netstat -ltn")

@@ -245,6 +245,50 @@ def test_inter_broker_user_without_a_password_keeps_its_client_password():
     assert (plain_users(found)["admin"], found.ignored) == ("y", [])
 
 
+SECURED_CONTROLLER = SASL | {
+    "KAFKA_CFG_LISTENERS": "CLIENT://:9092,CONTROLLER://:9093",
+    "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CLIENT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+}
+
+
+@pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-512"])
+@pytest.mark.parametrize(
+    "source", ["CLIENT_PASSWORDS", "INTER_BROKER_PASSWORD", "CONTROLLER_PASSWORD"]
+)
+def test_user_in_several_roles_has_its_one_password_in_all(source, mechanism):
+    roles = ("KAFKA_CLIENT_USERS", "KAFKA_INTER_BROKER_USER", "KAFKA_CONTROLLER_USER")
+    more = {f"KAFKA_{source}": "own", "KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL": mechanism}
+    found = translated(SECURED_CONTROLLER | dict.fromkeys(roles, "admin") | more)
+    assert plain_users(found) == {"admin": "own"}
+    assert "bitnami" not in "".join((*found.values.values(), *found.client_settings.values()))
+
+
+def test_default_controller_user_keeps_its_client_password():
+    users = {"KAFKA_CLIENT_USERS": "controller_user", "KAFKA_CLIENT_PASSWORDS": "own"}
+    assert "bitnami" not in "".join(translated(SECURED_CONTROLLER | users).values.values())
+
+
+@pytest.mark.parametrize(
+    "elsewhere",
+    [
+        {"KAFKA_OPTS": "-Djava.security.auth.login.config=/jaas"},
+        {"KAFKA_LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG": 'M required user_admin="own";'},
+        {"KAFKA_MINIKAFKA_SCRAM_USERS": "admin=own"},
+        {"KAFKA_CLIENT_PASSWORD": "own"},
+    ],
+)
+def test_user_with_a_password_elsewhere_does_not_get_the_default(elsewhere):
+    files = {"/jaas": 'KafkaServer { M required username="admin"\n password="own"; };'}
+    with pytest.raises(SettingError, match="KAFKA_CLIENT_PASSWORDS: must be set"):
+        translated(SASL | {"KAFKA_CLIENT_USERS": "admin"} | elsewhere, files)
+
+
+def test_written_settings_with_a_default_password_can_be_loaded_again():
+    variables = SASL | {"KAFKA_CLIENT_USERS": "admin"}
+    written = translated(variables).values
+    assert translated(variables, file=written).values == written
+
+
 def test_default_user_is_announced_and_never_replaces_a_stored_password():
     found = translated(SASL)
     assert plain_users(found) == {"user": "bitnami"}
@@ -334,6 +378,15 @@ def test_mounted_files_combine_with_variables_as_in_their_images():
     assert bitnami.values["log.dirs"] == "/bitnami/kafka/data"
     with pytest.raises(SettingError, match="overridden"):
         translated(IMAGE | SASL, mounted)
+
+
+@pytest.mark.parametrize(("copy", "rack"), [("broker.rack=a", None), ("broker.rack=b", "b")])
+def test_images_own_server_properties_applies_only_after_a_change(copy, rack):
+    files = {
+        "/usr/local/share/minikafka/server.properties": "broker.rack=a",
+        "/opt/kafka/config/server.properties": copy,
+    }
+    assert translated(IMAGE, files).values.get("broker.rack") == rack
 
 
 def test_written_properties_are_read_back_unchanged():

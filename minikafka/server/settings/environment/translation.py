@@ -30,6 +30,8 @@ _MOUNTED_FILES: Final = (
     "/opt/kafka/config/server.properties",
     f"{bitnami.CONFIG}/server.properties",
 )
+#: The original of the image's own server.properties files. An unchanged copy is not a mounted file.
+_SAMPLE: Final = "/usr/local/share/minikafka/server.properties"
 _CLUSTER_ID_VARIABLES: Final = ("CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID")
 #: The settings whose variables the images take as unset if they are empty.
 _UNSET_IF_EMPTY: Final = ("advertised.listeners", "listeners", "process.roles")
@@ -145,6 +147,17 @@ def translate(environ: Mapping[str, str], sources: Sources, files: Files) -> Tra
     )
 
 
+def configures_broker(environ: Mapping[str, str], files: Files) -> bool:
+    """Return whether a container has a variable or a mounted file that only a broker would use."""
+    draft = Draft(environ, files)
+    keys = filter(None, (key_of(name) for name, text in draft.variables.items() if text))
+    return bool(_mounted_file(draft)[0]) or any(
+        key.startswith(("advertised.", "create.topics", "zookeeper.connect"))
+        or (_has_effect(key) and not key.startswith(("sasl.", "security.", "ssl.")))
+        for key in keys
+    )
+
+
 def _merge(draft: Draft, sources: Sources) -> tuple[dict[str, str], dict[str, str]]:
     """Merge the settings from the environment variables and from `sources` into `draft`.
 
@@ -196,7 +209,10 @@ def _mounted_file(draft: Draft) -> tuple[Mapping[str, str], bool]:
     if not draft.in_image:
         return {}, False
     exclusive = bitnami.mounted_settings(draft)
-    path = draft.first_file(exclusive, *_MOUNTED_FILES)
+    files = draft.files
+    sample = files.read(_SAMPLE) if files.exists(_SAMPLE) else None
+    present = filter(files.exists, (exclusive, *_MOUNTED_FILES))
+    path = next((each for each in present if each == exclusive or files.read(each) != sample), None)
     if path is None:
         return {}, False
     try:

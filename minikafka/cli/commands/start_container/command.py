@@ -1,0 +1,37 @@
+"""Replaces this process with the container's program, which thus receives its signals."""
+
+import os
+import sys
+from collections.abc import Sequence
+from typing import NoReturn
+
+from minikafka.cli.commands.start_container.choice import choose
+from minikafka.cli.exits import USAGE, UsageError
+from minikafka.properties import format_properties
+from minikafka.text_file import TextFileError
+
+
+def start_container(words: Sequence[str]) -> NoReturn:
+    """Start the program, or exit with status 2 if the variables allow none."""
+    try:
+        command, settings, warnings = choose(words, os.environ, _configures_broker, os.path.exists)
+    except (UsageError, TextFileError, OSError) as error:
+        print(f"minikafka-start: {error}", file=sys.stderr)
+        sys.exit(USAGE)
+    for text in warnings:
+        print(f"minikafka-start: warning: {text}", file=sys.stderr, flush=True)
+    if not settings:
+        os.execvp(command[0], command)
+    from minikafka.runtime.memory_files import as_path
+
+    # The settings contain passwords, which `ps` would show if they were arguments.
+    with as_path(format_properties(settings).encode()) as path:
+        os.set_inheritable(int(path.removeprefix("/dev/fd/")), True)
+        os.execvp(command[0], [*command, f"--command-config={path}"])
+
+
+def _configures_broker() -> bool:
+    from minikafka.server.node.container import LocalFiles
+    from minikafka.server.settings.environment.translation import configures_broker
+
+    return configures_broker(os.environ, LocalFiles())
