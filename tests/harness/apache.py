@@ -106,14 +106,14 @@ def install() -> None:
     if java() is None:
         raise RuntimeError(f"Apache Kafka {VERSION} needs Java {JAVA_AT_LEAST} or newer")
     if not installed():
-        _install_jars(ARTIFACTS, home() / "libs")
+        install_jars(ARTIFACTS, home() / "libs")
 
 
 def streams_jars() -> Path:
     """Return the class path of Kafka Streams. Its large jars are downloaded on first use."""
     directory = home() / "streams-libs"
     if not directory.exists():
-        _install_jars([f"org.apache.kafka:kafka-streams:{VERSION}"], directory)
+        install_jars([f"org.apache.kafka:kafka-streams:{VERSION}"], directory)
     return directory / "*"
 
 
@@ -121,11 +121,12 @@ def avro_jars() -> Path:
     """Return the class path of Java Avro, which is downloaded on first use."""
     directory = home() / "avro-libs"
     if not directory.exists():
-        _install_jars(["org.apache.avro:avro:1.12.0"], directory)
+        install_jars(["org.apache.avro:avro:1.12.0"], directory)
     return directory / "*"
 
 
-def _install_jars(artifacts: Sequence[str], directory: Path) -> None:
+def install_jars(artifacts: Sequence[str], directory: Path) -> None:
+    """Download artifacts, each `group:name:version[:classifier]`, with their dependencies."""
     maven = shutil.which("mvn")
     if maven is None:
         raise RuntimeError(f"install Maven to fetch Apache Kafka, {_BY_HAND}")
@@ -171,7 +172,7 @@ def _fetch(command: Sequence[str]) -> None:
 def _pom(artifacts: Sequence[str]) -> str:
     dependencies = "".join(
         "<dependency><groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version>"
-        "</dependency>".format(*artifact.split(":"))
+        "<classifier>{}</classifier></dependency>".format(*artifact.split(":"), "")
         for artifact in artifacts
     )
     return (
