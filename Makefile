@@ -25,7 +25,7 @@ MYPY_FOR = $(BIN)/mypy --platform $(1) --cache-dir .mypy_cache/$(1) --follow-imp
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools metrics test-kit windows image coverage bench answers clean
+.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools upstream metrics test-kit windows image coverage bench answers clean
 
 ##@ Every day
 
@@ -50,7 +50,7 @@ check: $(VENV)/.check  ## check formatting, lint, types, import layers, style ru
 	$(call MYPY_FOR,darwin)
 	$(call MYPY_FOR,win32)
 	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -m test_tidy \
-		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison metrics)
+		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison metrics upstream)
 	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples
 	PYTHONPATH=tests $(BIN)/python -m harness.page_checks
 	$(BIN)/lint-imports
@@ -119,6 +119,9 @@ setting-effects: $(VENV)/.test  ## check the effect of each setting on Apache Ka
 
 tools: foreign  ## compare the output of Kafka's tools on both kinds of cluster; about three minutes
 	PYTHONPATH=tests $(BIN)/python -m long_runs.tool_comparison $(TOOLS_ARGS)
+
+upstream: $(VENV)/.test  ## run Apache Kafka's own integration tests; needs Linux; about an hour, resumable
+	PYTHONPATH=tests $(BIN)/python -m long_runs.upstream $(UPSTREAM_ARGS)
 
 metrics: $(VENV)/.test  ## let Prometheus scrape three nodes under load; about two minutes
 	PYTHONPATH=tests $(BIN)/python -m long_runs.metrics
