@@ -21,10 +21,11 @@ from minikafka.console.arguments import Arguments, Json, RequestError
 from minikafka.console.options import ConsoleOptions
 from minikafka.console.routes import CHANGES, VIEWS
 from minikafka.console.views.cluster import keep_history
-from minikafka.console.views.topic_changes import PROTECTED_TOPICS
 from minikafka.console.watching.session import Session, SessionManager
 from minikafka.console.what_if.runner import SceneRunner
 from minikafka.operations import OperationError
+from minikafka.operations.errors import ProtectedTopicError
+from minikafka.operations.topic_changes import PROTECTED_TOPICS
 from minikafka.protocol.hosts import is_loopback
 from minikafka.runtime.entropy import new_nonce
 from minikafka.runtime.web_server import WebServer
@@ -119,6 +120,9 @@ class Console:
             return await handler(request)
         except RequestError as refusal:
             return web.Response(status=refusal.status, text=str(refusal))
+        except ProtectedTopicError as error:
+            text = f"The console does not {error.refused}."
+            return web.Response(status=HTTPStatus.FORBIDDEN, text=text)
         except OperationError as error:
             return web.Response(status=HTTPStatus.CONFLICT, text=str(error))
         except ClientError as error:

@@ -13,6 +13,14 @@ class NoOffsetsError(OperationError):
     """Raised when an offset reset names no partitions and the group has no committed offsets."""
 
 
+class ProtectedTopicError(OperationError):
+    """Raised when a change would damage an internal topic or the schema registry's topic."""
+
+    def __init__(self, refused: str) -> None:
+        super().__init__(f"cannot {refused}")
+        self.refused = refused
+
+
 def is_unsupported(error: ClientError) -> bool:
     """Return whether an error means that the broker is too old to support the request."""
     return isinstance(error, BrokerError) and error.code is ErrorCode.UNSUPPORTED_VERSION

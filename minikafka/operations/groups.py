@@ -8,7 +8,14 @@ from typing import Final, NamedTuple
 from minikafka.operations.coordinators import OFFSETS_TOPIC, list_from_coordinators
 from minikafka.operations.group_kinds import SHARE, STREAMS, Details, describe_any_group
 from minikafka.operations.survey import Survey
-from minikafka.operations.topics import describe_topics, log_ranges
+from minikafka.operations.topics import (
+    Topics,
+    describe_topics,
+    log_ranges,
+    partition_name,
+    partitions_of,
+)
+from minikafka.wording import counted, some_of
 from minikafka_client import (
     BrokerError,
     ErrorCode,
@@ -39,10 +46,21 @@ class PartitionProgress(NamedTuple):
     lost: int | None = None
     log_start_offset: int | None = None
 
+    @property
+    def possible_lag(self) -> int:
+        """The lag if it is known, or else the length of the log.
+
+        Without a committed offset, the lag depends on the consumer's `auto.offset.reset`, which
+        brokers do not know.
+        """
+        if self.lag is not None:
+            return self.lag
+        return (self.end_offset or 0) - (self.log_start_offset or 0)
+
 
 class GroupLag(NamedTuple):
     """A group and its position in every partition in which it has an offset or that is assigned to
-    one of its members.
+    one of its members, and in the other partitions of those topics unless they are empty.
 
     `group_type` is empty for a classic or consumer group that was requested by name. `details` is
     set only for share groups and streams groups.
@@ -70,9 +88,9 @@ class GroupLag(NamedTuple):
     def shown_lag(self) -> int | None:
         """The total lag to display, or None if the known lag is zero but some lag is unknown.
 
-        While a partition is unavailable, a positive total is only a lower bound.
+        If `is_partial` is true, a positive total is only a lower bound.
         """
-        is_unknown = self._is_partial or (
+        is_unknown = self.is_partial or (
             bool(self.partitions) and all(each.lag is None for each in self.partitions)
         )
         return self.total_lag or (None if is_unknown else 0)
@@ -82,11 +100,35 @@ class GroupLag(NamedTuple):
         """The number of lost offsets to display: `total_lost`, or None if that is zero but a
         partition is unavailable and may have lost some.
         """
-        return self.total_lost or (None if self._is_partial else 0)
+        is_unknown = any(each.end_offset is None for each in self.partitions)
+        return self.total_lost or (None if is_unknown else 0)
 
     @property
-    def _is_partial(self) -> bool:
-        return any(each.end_offset is None for each in self.partitions)
+    def is_partial(self) -> bool:
+        """Whether `total_lag` omits a partition that is unavailable or that may have lag."""
+        return any(
+            p.end_offset is None or (p.lag is None and p.possible_lag) for p in self.partitions
+        )
+
+    @property
+    def without_commit(self) -> dict[TopicPartition, int]:
+        """The length of each log that is not empty and in which the group has no offset."""
+        return {
+            each.topic_partition: each.possible_lag
+            for each in self.partitions
+            if each.offset is None and each.lag is None and each.possible_lag
+        }
+
+    @property
+    def omission(self) -> str | None:
+        """A sentence about the records in `without_commit`, or None if there are none."""
+        if not (logs := self.without_commit):
+            return None
+        return (
+            f"The lag of {self.group.group_id} omits up to {counted(sum(logs.values()), 'record')} "
+            f"in {some_of([*map(partition_name, logs)], 5)}, where the group has no committed "
+            "offset."
+        )
 
 
 class _GroupSnapshot(NamedTuple):
@@ -182,15 +224,16 @@ async def _read_empty_groups(
 
 
 async def _lags(survey: Survey, groups: Collection[_GroupSnapshot]) -> list[GroupLag]:
-    topic_partitions = {
-        topic_partition
-        for snapshot in groups
-        for topic_partition in (*snapshot.offsets, *snapshot.owners)
-    }
-    logs = await _existing_logs(survey, topic_partitions)
+    names = {each.topic for group in groups for each in (*group.offsets, *group.owners)}
+    # A group keeps its committed offsets for a while after a topic is deleted.
+    found = await survey.try_request(
+        "offsets", lambda _: describe_topics(survey, names, if_exists=True)
+    )
+    topics = found or {}
+    logs = await log_ranges(survey, sorted(partitions_of(topics))) if topics else {}
     return [
-        GroupLag(snapshot.group, _progress(snapshot, logs), snapshot.group_type, snapshot.details)
-        for snapshot in groups
+        GroupLag(each.group, _progress(each, topics, logs), each.group_type, each.details)
+        for each in groups
     ]
 
 
@@ -209,29 +252,14 @@ async def _read_group(
     return _GroupSnapshot(group, group_type if details is None else STREAMS, details, offsets, {})
 
 
-async def _existing_logs(
-    survey: Survey, topic_partitions: set[TopicPartition]
-) -> dict[TopicPartition, range]:
-    """Return the range from the log start offset to the end offset of each given partition.
-
-    Partitions of deleted topics are left out. They can occur because a group keeps its committed
-    offsets for a while after a topic is deleted.
-    """
-    names = {topic_partition.topic for topic_partition in topic_partitions}
-    there = await survey.try_request(
-        "offsets", lambda _: describe_topics(survey, names, if_exists=True)
-    )
-    if not there:
-        return {}
-    return await log_ranges(survey, sorted(p for p in topic_partitions if p.topic in there))
-
-
 def _progress(
-    snapshot: _GroupSnapshot, logs: Mapping[TopicPartition, range]
+    snapshot: _GroupSnapshot, topics: Topics, logs: Mapping[TopicPartition, range]
 ) -> list[PartitionProgress]:
     owners = snapshot.owners
+    known = {*snapshot.offsets, *owners}
+    others = partitions_of({name: topics[name] for name, _ in known if name in topics})
     rows = []
-    for topic_partition in sorted({*snapshot.offsets, *owners}):
+    for topic_partition in sorted(known.union(p for p in others if p not in logs or logs[p])):
         offset, log = snapshot.offsets.get(topic_partition), logs.get(topic_partition)
         start, end = (None, None) if log is None else (log.start, log.stop)
         lag = lost = None

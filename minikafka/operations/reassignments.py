@@ -7,13 +7,14 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from minikafka.operations.changes import PartialChangeError
 from minikafka.operations.cluster import Broker, list_brokers
 from minikafka.operations.errors import OperationError
 from minikafka.operations.placement import PartitionPlacement, place_replicas
 from minikafka.operations.sizes import log_dirs
 from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka.operations.topics import describe_topics, partition_name, partition_states
-from minikafka_client import PartitionInfo, Reassignment, TopicPartition
+from minikafka_client import BrokerError, ClientError, PartitionInfo, Reassignment, TopicPartition
 
 _FIRST_PAUSE_S: Final = 0.05
 _LONGEST_PAUSE_S: Final = 1.0
@@ -187,14 +188,33 @@ async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
             for topic_partition, move in (await list_moves(survey)).items()
             if topic_partition in targets
         ]
-        await cancel_moves(survey, [m for m in under_way if m.after != targets[m.topic_partition]])
-        await survey.admin.alter_partition_reassignments(targets)
+        replaced = [m for m in under_way if m.after != targets[m.topic_partition]]
+        await cancel_moves(survey, replaced)
+        try:
+            await _submit(survey, targets, "started")
+        except ClientError as error:
+            if names := [partition_name(move.topic_partition) for move in replaced]:
+                raise PartialChangeError(error, "cancelled the earlier moves of", names) from error
+            raise
 
 
 async def cancel_moves(survey: Survey, moves: Iterable[Move]) -> None:
     """Cancel reassignments, which restores the partitions' original replicas."""
     if topic_partitions := [move.topic_partition for move in moves]:
-        await survey.admin.alter_partition_reassignments(dict.fromkeys(topic_partitions))
+        await _submit(survey, dict.fromkeys(topic_partitions), "cancelled")
+
+
+async def _submit(
+    survey: Survey, targets: Mapping[TopicPartition, Sequence[int] | None], verb: str
+) -> None:
+    try:
+        await survey.admin.alter_partition_reassignments(targets)
+    except BrokerError as error:
+        # If the controller rejects only some partitions, the error lists them.
+        names, rejected = set(map(partition_name, targets)), set(error.where.split(", "))
+        if rejected < names:
+            raise PartialChangeError(error, verb, sorted(names - rejected)) from error
+        raise
 
 
 async def move_progress(survey: Survey, moves: Collection[Move]) -> list[MoveProgress]:

@@ -1,11 +1,12 @@
-"""Plans and applies a reset of a group's offsets."""
+"""Plans and applies a reset or a deletion of a group's offsets."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from minikafka.operations.changes import PartialChangeError, apply_steps
 from minikafka.operations.errors import NoOffsetsError, OperationError
 from minikafka.operations.group_kinds import SHARE, find_group, stored_offsets
 from minikafka.operations.survey import Survey
@@ -14,8 +15,10 @@ from minikafka.operations.topics import (
     first_offsets_from,
     offsets_at,
     partition_name,
+    partitions_of,
 )
-from minikafka_client import EARLIEST, LATEST, Admin, TopicPartition
+from minikafka_client import EARLIEST, LATEST, Admin, ClientError, GroupDescription, TopicPartition
+from minikafka_client.fetched import by_topic
 
 Offsets = Mapping[TopicPartition, int]
 
@@ -70,11 +73,16 @@ class OffsetChange(NamedTuple):
 
 
 class ResetPlan(NamedTuple):
-    """The changes that an offset reset will make to one group's committed offsets."""
+    """The changes that an offset reset will make to one group's committed offsets.
+
+    `left_out` holds the partitions of the group's topics that the default selection omits, because
+    they have no committed offset.
+    """
 
     group_id: str
     changes: list[OffsetChange]
     is_share_group: bool = False
+    left_out: Sequence[TopicPartition] = ()
 
 
 async def plan_reset(
@@ -84,20 +92,24 @@ async def plan_reset(
     topic_partitions: Iterable[TopicPartition] | None = None,
     *,
     is_share_group: bool = False,
+    whole_topics: bool = False,
 ) -> ResetPlan:
     """Compute the offsets that an offset reset would give a group, without committing them.
 
     Each offset is clamped between the start and the end of the partition's log. If
     `topic_partitions` is None, the reset covers the partitions for which `target` gives explicit
-    offsets, or else all partitions in which the group has offsets. A partition whose leader does
-    not respond is omitted and recorded as a failure in `survey`. `is_share_group` sets the type of
-    a group that does not exist yet.
+    offsets, or else all partitions in which the group has offsets. `whole_topics` extends the
+    latter to the other partitions of the same topics, unless the offsets are shifted.
+
+    A partition whose leader does not respond is omitted and recorded as a failure in `survey`.
+    `is_share_group` sets the type of a group that does not exist yet.
 
     Raises OperationError if the reset is impossible, and ClientError if the group's coordinator
     does not respond.
     """
     group = await survey.request(partial(find_group, survey.admin, group_id))
     stored: Offsets = {}
+    left_out = []
     if group is not None:
         if is_share_group and group.protocol_type != SHARE:
             raise OperationError(f"{group_id} is not a share group")
@@ -113,12 +125,14 @@ async def plan_reset(
             raise OperationError(
                 "the file or group to copy from has no offsets for the selected partitions"
             )
+    elif topic_partitions is not None:
+        wanted = list(topic_partitions)
     else:
-        wanted = (
-            await _in_existing_topics(survey, sorted(stored))
-            if topic_partitions is None
-            else list(topic_partitions)
-        )
+        topics = await describe_topics(survey, {topic for topic, _ in stored}, if_exists=True)
+        wanted = sorted(partitions_of(topics))
+        if not whole_topics or isinstance(target, ShiftBy):
+            left_out = [each for each in wanted if each not in stored]
+            wanted = [each for each in wanted if each in stored]
         if not wanted:
             raise NoOffsetsError(
                 f"the group {group_id} has no committed offsets; specify the topics to reset"
@@ -130,13 +144,14 @@ async def plan_reset(
             survey, {p: _requested_offset(target, p, stored.get(p)) for p in wanted}
         )
     changes = [OffsetChange(p, stored.get(p), new[p]) for p in wanted if p in new]
-    return ResetPlan(group_id, changes, is_share_group)
+    return ResetPlan(group_id, changes, is_share_group, left_out)
 
 
 async def apply_reset(admin: Admin, plan: ResetPlan) -> None:
     """Reset a group's offsets to the values in `plan`, creating the group if necessary.
 
-    Raises OperationError if the group has members.
+    Raises OperationError if the group has members, and PartialChangeError if the coordinator
+    accepts only some of the offsets.
     """
     group = await find_group(admin, plan.group_id)
     if group is not None and group.members:
@@ -144,21 +159,38 @@ async def apply_reset(admin: Admin, plan: ResetPlan) -> None:
             f"the group {plan.group_id} has members; stop them before you reset its offsets"
         )
     alter = admin.alter_share_group_offsets if plan.is_share_group else admin.alter_group_offsets
-    if plan.changes:
-        await alter(
-            plan.group_id, {change.topic_partition: change.after for change in plan.changes}
-        )
+    try:
+        if plan.changes:
+            await alter(plan.group_id, {each.topic_partition: each.after for each in plan.changes})
+    except ClientError as error:
+        # The coordinator accepts or rejects each partition separately, for example by its ACLs.
+        read = partial(_applied, admin, plan)
+        if done := await Survey(admin).try_request("offsets", read):
+            raise PartialChangeError(error, f"reset in {plan.group_id}", done) from error
+        raise
 
 
-async def _in_existing_topics(
-    survey: Survey, topic_partitions: list[TopicPartition]
-) -> list[TopicPartition]:
-    topics = await describe_topics(
-        survey, {topic_partition.topic for topic_partition in topic_partitions}, if_exists=True
-    )
-    return [
-        topic_partition for topic_partition in topic_partitions if topic_partition.topic in topics
-    ]
+async def _applied(admin: Admin, plan: ResetPlan, timeout_ms: float) -> list[str]:
+    group = await find_group(admin, plan.group_id, timeout_ms)
+    now = {} if group is None else await stored_offsets(admin, group, timeout_ms)
+    return [partition_name(p) for p, before, after in plan.changes if before != after == now.get(p)]
+
+
+async def delete_offsets(
+    admin: Admin, group: GroupDescription, topic_partitions: Iterable[TopicPartition]
+) -> None:
+    """Delete a group's offsets in the given partitions, or a share group's in their whole topics.
+
+    The coordinator accepts or rejects each topic separately, so each gets its own request.
+    """
+    name = group.group_id
+    steps = {
+        topic: partial(admin.delete_share_group_offsets, name, [topic])
+        if group.protocol_type == SHARE
+        else partial(admin.delete_group_offsets, name, [(topic, n) for n in numbers])
+        for topic, numbers in by_topic(topic_partitions).items()
+    }
+    await apply_steps(steps, "deleted the offsets in")
 
 
 def _requested_offset(

@@ -1,4 +1,4 @@
-"""Lists and describes transactions, and finds hanging transactions (KIP-664).
+"""Lists and describes transactions, and finds and aborts hanging transactions (KIP-664).
 
 A transaction is hanging if it is open in a partition but unknown to its coordinator. It blocks
 `read_committed` consumers indefinitely and prevents log compaction.
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from minikafka.operations.coordinators import TRANSACTIONS_TOPIC, list_from_coordinators
+from minikafka.operations.errors import OperationError
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import leaders_of, partition_name
 from minikafka_client import (
@@ -115,3 +116,19 @@ async def find_hanging(
             f"cannot determine whether an open transaction is hanging ({lookup.gaps[0]})",
         )
     return []
+
+
+async def abort_at(survey: Survey, topic_partition: TopicPartition, offset: int) -> None:
+    """Abort the open transaction that starts at `offset`, or raise OperationError if none does."""
+    describe = survey.admin.describe_producers
+    for producer in await survey.request(lambda ms: describe(topic_partition, timeout_ms=ms)):
+        if producer.transaction_start_offset == offset:
+            return await survey.admin.abort_transaction(
+                topic_partition,
+                producer_id=producer.producer_id,
+                producer_epoch=producer.epoch,
+                coordinator_epoch=max(0, producer.coordinator_epoch),
+            )
+    raise OperationError(
+        f"{partition_name(topic_partition)} has no open transaction that starts at offset {offset}"
+    )

@@ -205,6 +205,11 @@ class ErrorCode(IntEnum):
         """
         return self in _REFRESHING
 
+    @property
+    def is_too_large(self) -> bool:
+        """Whether a broker has rejected a record batch because of its size."""
+        return self in (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
+
 
 _RETRIABLE: Final = frozenset(
     {

@@ -17,6 +17,8 @@ Decompression never produces more than `limit_bytes` of output, whatever size th
 """
 
 import zlib
+from collections.abc import Iterable
+from contextlib import suppress
 from enum import IntEnum
 from struct import Struct
 from typing import Any
@@ -90,6 +92,23 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
             return bytes(_cramjam("zstd").zstd.compress(data, level))
         case _:
             raise CorruptRecordError(f"unknown compression codec id {codec}")
+
+
+def best_codec(
+    key: bytes | None, value: bytes | None, headers: Iterable[tuple[str, bytes | None]]
+) -> str | None:
+    """Return the installed codec that compresses a record best, or None if none helps.
+
+    A topic's size limit applies after compression, so a copy of a record may fit only if it is
+    compressed as well as the original was.
+    """
+    parts = (part for name, data in headers for part in (name.encode(errors="replace"), data))
+    data = b"".join(filter(None, (key, value, *parts)))
+    sizes: dict[str | None, int] = {None: len(data)}
+    for name in ("gzip", "zstd", "lz4", "snappy"):
+        with suppress(MissingExtraError):
+            sizes[name] = len(compress(CODEC_NAMES[name], data))
+    return min(sizes, key=sizes.__getitem__)
 
 
 def decompress(codec: int, data: Buffer, limit_bytes: int) -> bytes:

@@ -7,11 +7,11 @@ from __future__ import annotations
 import sys
 from argparse import Namespace
 from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import Final, TypeVar
 
 from minikafka.cli.commands.acls.arguments import RESOURCE_OPTIONS
 from minikafka.cli.commands.acls.selection import (
-    matching_acls,
     removal_filters,
     resource_filters,
     selected_acls,
@@ -19,6 +19,8 @@ from minikafka.cli.commands.acls.selection import (
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.standard_input import split_input
+from minikafka.operations.access import matching_acls
+from minikafka.operations.changes import apply_steps
 from minikafka.scripts.admin import ScriptAdmin, connected_admin
 from minikafka.scripts.java import exception_text
 from minikafka.scripts.options import CONNECTION, CONTROLLER, Options, Syntax
@@ -130,6 +132,7 @@ async def _add(admin: ScriptAdmin, options: Options) -> None:
 
 async def _remove(admin: ScriptAdmin, options: Options) -> None:
     answers = (line async for lines in split_input(sys.stdin.fileno(), b"\n") for line in lines)
+    steps = {}
     for resource, filters in _by_resource(removal_filters(_selection(options))).items():
         if "force" not in options:
             what = f"remove ACLs: \n{_entry_lines(filters)}\n from"
@@ -142,7 +145,8 @@ async def _remove(admin: ScriptAdmin, options: Options) -> None:
                 raise ToolError("The input has ended without an answer; use --force.")
             if answer.strip().lower() != b"y":
                 continue
-        await admin.delete_acls(filters)
+        steps[resource] = partial(admin.delete_acls, filters)
+    await apply_steps(steps, "removed the ACLs of")
 
 
 def _by_resource(acls: Iterable[A]) -> dict[str, list[A]]:

@@ -8,6 +8,7 @@ import re
 from typing import Final
 
 from minikafka.cli.exits import UsageError
+from minikafka.operations.access import change_credentials
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.scram import MIN_ITERATIONS, SCRAM_BY_NAME
 from minikafka.scripts.java import in_hash_order
@@ -65,13 +66,7 @@ async def alter(admin: Admin, entity: Entity, changes: Changes) -> None:
             "--bootstrap-server."
         )
     credentials = {k: None if text is None else _credential(k, text) for k, text in changes.items()}
-    for mechanism, credential in credentials.items():
-        if credential is None:
-            await admin.delete_scram_credential(user, mechanism)
-        else:
-            password, iterations = credential
-            await admin.upsert_scram_credential(user, mechanism, password, iterations=iterations)
-    return None
+    return await change_credentials(admin, user, credentials)
 
 
 async def _alter_quotas(admin: Admin, entity: Entity, changes: Changes) -> None:

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
+from minikafka.operations.changes import Outcome, try_steps
+from minikafka.operations.topic_changes import delete_topics
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.json_form import uuid_text
 from minikafka.scripts.admin import ScriptAdmin, connected_admin
@@ -136,16 +140,26 @@ async def _create(admin: ScriptAdmin, options: Options) -> None:
 
 async def _alter(admin: ScriptAdmin, options: Options) -> None:
     count, assignment = options.integer("partitions"), _assignment(options)
+    steps = {}
     for name in await _selected(admin, options):
         added = None
         if assignment is not None:
             added = list(assignment.values())[len((await admin.describe_topic(name)).partitions) :]
-        await admin.create_partitions(name, count, assignments=added)
+        steps[name] = partial(admin.create_partitions, name, count, assignments=added)
+    _check_outcome(await try_steps(steps), "altered")
 
 
 async def _delete(admin: ScriptAdmin, options: Options) -> None:
-    for name in await _selected(admin, options):
-        await admin.delete_topic(name, if_exists=True)
+    names = await _selected(admin, options)
+    _check_outcome(await delete_topics(admin, names, if_exists=True), "deleted")
+
+
+def _check_outcome(outcome: Outcome, verb: str) -> None:
+    """Raise the first error, as Kafka's tool does after it has tried every topic."""
+    for error in outcome.errors.values():
+        if outcome.done:
+            print(f"WARN These topics were {verb}: {', '.join(outcome.done)}", file=sys.stderr)
+        raise error
 
 
 async def _matching(admin: ScriptAdmin, options: Options) -> list[str]:

@@ -274,12 +274,14 @@ class GroupAdmin(AdminCalls):
         return await coordinator.committed(wanted, deadline, require_stable=require_stable)
 
     async def group_lag(
-        self, group_id: str, *, timeout_ms: float | None = None
+        self, group_id: str, *, whole_topics: bool = False, timeout_ms: float | None = None
     ) -> dict[TopicPartition, PartitionLag]:
         """Compute the lag of a consumer group.
 
         Args:
             group_id: The id of the group.
+            whole_topics: Whether to include every partition of the group's topics. Otherwise, the
+                result for a stopped group omits the partitions in which it has never committed.
             timeout_ms: The time limit for the call, including retries. Defaults to
                 `api_timeout_ms`.
 
@@ -303,6 +305,9 @@ class GroupAdmin(AdminCalls):
         await cluster.refresh(
             {topic_partition.topic for topic_partition in known}, self._remaining(deadline)
         )
+        if whole_topics:
+            for name in cluster.topics.keys() & {topic for topic, _ in known}:
+                known.update(TopicPartition(name, n) for n in cluster.topics[name].partitions)
         partitions = [
             topic_partition
             for topic_partition in sorted(known)

@@ -9,7 +9,6 @@ truncated.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Iterator, Mapping
 from contextvars import Context
@@ -17,8 +16,7 @@ from traceback import TracebackException
 from typing import Any, Final
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.records.compression import CODEC_NAMES, compress
-from minikafka.records.errors import MissingExtraError
+from minikafka.records.compression import best_codec
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
 from minikafka_client.config import ConnectionOptions
 from minikafka_client.errors import BrokerError, ClientError
@@ -29,7 +27,6 @@ logger = logging.getLogger(__name__)
 
 _HEADER_PREFIX: Final = "dead-letter."
 _MESSAGE_MAX_CHARACTERS: Final = 1000
-_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 _ORIGIN: Final = ("topic", "partition", "offset")
 _LOOKUP_TIMEOUT_MS: Final = 2000
 _RECHECK_INTERVAL_S: Final = 2.0
@@ -124,7 +121,7 @@ class DeadLetters:
         try:
             await self._write(self.producer, record, facts, trace)
         except BrokerError as refusal:
-            if refusal.code not in _TOO_LARGE:
+            if not refusal.code.is_too_large:
                 raise
             await self._write_smaller(record, facts, trace)
 
@@ -136,7 +133,7 @@ class DeadLetters:
         First use the codec that compresses the record best, and then drop the headers that describe
         the failure. This is rare, so each attempt uses a new producer.
         """
-        compression = _best_codec(record)
+        compression = best_codec(record.key, record.value, record.headers)
         for names in (tuple(facts), _ORIGIN, ()):
             tracer = self._options.get("tracer") if names else None
             producer = self._new_producer(compression=compression, tracer=tracer)
@@ -144,7 +141,7 @@ class DeadLetters:
                 await producer.start()
                 await self._write(producer, record, {name: facts[name] for name in names}, trace)
             except BrokerError as refusal:
-                if refusal.code not in _TOO_LARGE:
+                if not refusal.code.is_too_large:
                     raise
                 code = refusal.code
             else:
@@ -207,14 +204,3 @@ def _message(error: BaseException) -> str:
 
 def _origin(record: ConsumerRecord) -> str:
     return f"{record.topic}-{record.partition}@{record.offset}"
-
-
-def _best_codec(record: ConsumerRecord) -> str | None:
-    """Return the installed codec that compresses the record best, or None if none helps."""
-    parts = [record.key, record.value, *(value for _, value in record.headers)]
-    data = b"".join(part for part in parts if part)
-    sizes: dict[str | None, int] = {None: len(data)}
-    for name in ("gzip", "zstd", "lz4", "snappy"):
-        with contextlib.suppress(MissingExtraError):
-            sizes[name] = len(compress(CODEC_NAMES[name], data))
-    return min(sizes, key=sizes.__getitem__)

@@ -7,6 +7,7 @@ from typing import Final
 
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.operations import Survey, describe_topics, list_groups, partitions_of
+from minikafka.operations.topic_changes import PROTECTED_TOPICS
 from minikafka.server.regex.errors import PatternError
 from minikafka.server.regex.pattern import Pattern
 from minikafka_client import BrokerError, ErrorCode, GroupListing, TopicPartition
@@ -46,6 +47,21 @@ async def select_topics(survey: Survey, words: Sequence[str], *, regex: bool) ->
         return list(words)
     there = await survey.admin.list_topics(timeout_ms=survey.timeout_ms)
     return _some(select_names(there, words, regex=regex), "topic", words)
+
+
+async def topics_to_change(
+    survey: Survey, words: Sequence[str], *, regex: bool, if_exists: bool = False
+) -> list[str]:
+    """Resolve the topic arguments of a command that changes or deletes topics.
+
+    Patterns never match a protected topic. Unless `if_exists` is true, raises ToolError if they
+    match nothing.
+    """
+    if not regex:
+        return list(words)
+    found = matching(await survey.admin.list_topics(timeout_ms=survey.timeout_ms), words)
+    names = [name for name in found if name not in PROTECTED_TOPICS]
+    return names if if_exists else _some(names, "unprotected topic" if found else "topic", words)
 
 
 async def missing_topics(survey: Survey, names: Sequence[str]) -> list[str]:
@@ -91,10 +107,11 @@ async def select_partitions(
 ) -> list[TopicPartition]:
     """Return the distinct partitions selected by `TOPIC`, `TOPIC:1,2` or pattern arguments.
 
-    Raises BrokerError for an unknown topic and ToolError for an invalid argument.
+    Patterns never match a protected topic. Raises BrokerError for an unknown topic and ToolError
+    for an invalid argument.
     """
     if regex:
-        names = await select_topics(survey, words, regex=True)
+        names = await topics_to_change(survey, words, regex=True)
         return partitions_of(await describe_topics(survey, names))
     names = [word.partition(":")[0] for word in words]
     topics = await survey.admin.describe_topics(names, timeout_ms=survey.timeout_ms)

@@ -17,6 +17,7 @@ import json
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from minikafka.cli.exits import ToolError
@@ -44,7 +45,9 @@ def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
 
     Raises ToolError or OSError if the file is invalid or unreadable.
     """
-    return _read(path, lambda text: _json_entries(_plan(text), "replicas"), _replicas)
+    return _checked(
+        path, _read(path, lambda text: [*_json_entries(_plan(text), "replicas")]), _replicas
+    )
 
 
 def _plan(text: str) -> str:
@@ -68,12 +71,22 @@ def read_offsets(path: str, group: str | None = None) -> dict[TopicPartition, in
 
     Raises ToolError or OSError if the file is invalid or unreadable.
     """
+    groups = _read(path, _offset_entries)
+    if groups and groups.keys().isdisjoint((group, None)):
+        raise ToolError(
+            f"{path}: the file only has offsets of {some_of(sorted(map(str, groups)), 5)}; remove "
+            "the group column to use the file for any group"
+        )
+    entries = [entry for owner in groups if owner in (group, None) for entry in groups[owner]]
+    return _checked(path, entries, partial(_whole, "offset", at_least=-1 if group is None else 0))
 
-    def entries(text: str) -> Iterable[_Entry]:
-        is_json = text.lstrip().startswith(("{", "["))
-        return _json_entries(text, "offset") if is_json else _line_entries(text, group)
 
-    return _read(path, entries, lambda value: _whole("offset", value, -1 if group is None else 0))
+def read_offsets_by_group(path: str) -> dict[str | None, dict[TopicPartition, int]]:
+    """Read the offsets of all groups in a file. Those without a group have the key None."""
+    return {
+        group: _checked(path, entries, partial(_whole, "offset"))
+        for group, entries in _read(path, _offset_entries).items()
+    }
 
 
 def partitions_document(name: str, values: Mapping[TopicPartition, object]) -> dict[str, Any]:
@@ -89,19 +102,22 @@ def partitions_document(name: str, values: Mapping[TopicPartition, object]) -> d
     }
 
 
-def _read(
-    path: str, entries_of: Callable[[str], Iterable[_Entry]], parse: Callable[[Any], T]
-) -> dict[TopicPartition, T]:
+def _read(path: str, entries_of: Callable[[str], T]) -> T:
     try:
         text = decode_text(sys.stdin.buffer.read()) if path == "-" else read_text(path)
     except TextFileError as error:
         raise ToolError(str(error)) from None
     try:
-        entries = list(entries_of(text))
+        return entries_of(text)
     except json.JSONDecodeError as error:
         raise ToolError(f"{path}: the file must hold exactly one JSON document ({error})") from None
     except (ValueError, csv.Error, RecursionError) as error:
         raise ToolError(f"{path}: {error}") from None
+
+
+def _checked(
+    path: str, entries: Iterable[_Entry], parse: Callable[[Any], T]
+) -> dict[TopicPartition, T]:
     found: dict[TopicPartition, T] = {}
     for where, topic, partition, raw in entries:
         try:
@@ -145,7 +161,9 @@ def _listed(value: Any) -> list[Any]:
     return value if isinstance(value, list) else []
 
 
-def _line_entries(text: str, group: str | None) -> list[_Entry]:
+def _offset_entries(text: str) -> dict[str | None, list[_Entry]]:
+    if text.lstrip().startswith(("{", "[")):
+        return {None: list(_json_entries(text, "offset"))}
     delimiters = ",;\t "
     if declared := re.match(r'"?sep=([^\w"\r\n])"?\1*(?=[\r\n])', text):  # Excel's convention
         delimiters, text = declared[1], text[declared.end() :]
@@ -158,21 +176,14 @@ def _line_entries(text: str, group: str | None) -> list[_Entry]:
     titles = _COLUMNS[-4 if len(rows[0][1]) == 4 else -3 :]
     if set(_COLUMNS[1:]) <= set(header := [cell.lower() for cell in rows[0][1]]):
         titles, rows = header, rows[1:]
-    entries, groups = [], set()
+    groups: dict[str | None, list[_Entry]] = {}
     for number, cells in rows:
         if not len(titles) >= len(cells) > max(map(titles.index, _COLUMNS[1:])):
             raise ValueError(f"line {number} does not have the columns {','.join(titles)}")
         row = dict(zip(titles, cells, strict=False))
-        groups.add(owner := row.get("group", group))
-        if owner == group:
-            entries.append((f"line {number}", row["topic"], row["partition"], row["offset"]))
-    if groups and not entries:
-        others = some_of(sorted(map(str, groups)), 5)
-        raise ValueError(
-            f"the file only has offsets of {others}; remove the group column to use the file for "
-            "any group"
-        )
-    return entries
+        entry = (f"line {number}", row["topic"], row["partition"], row["offset"])
+        groups.setdefault(row.get("group"), []).append(entry)
+    return groups
 
 
 def _rows(text: str, delimiter: str) -> list[tuple[int, list[str]]]:

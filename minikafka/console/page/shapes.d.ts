@@ -161,7 +161,13 @@ type DraftPart = {
 };
 type DraftHeader = { name: string; value: string; valueAs: string };
 /** A record in the form in which it is edited. A part that is too large for that is null. */
-type Draft = { key: DraftPart | null; value: DraftPart | null; headers: DraftHeader[] | null };
+type Draft = {
+  key: DraftPart | null;
+  value: DraftPart | null;
+  headers: DraftHeader[] | null;
+  /** Where the record has failed, if it is a dead letter that holds the record's content. */
+  origin: { name: string; partition: number | null } | null;
+};
 type SchemaChoice = { label: string; messages: string[]; example: string };
 
 type DeadLetter = {
@@ -241,6 +247,8 @@ type Position = {
   committed: Long | null;
   end: Long | null;
   lag: Long | null;
+  /** The lag, or the length of the log if the group has no committed offset. */
+  possibleLag: Long;
   lost: Long | null;
   owners: string[];
 };

@@ -18,7 +18,6 @@ from minikafka.console.arguments import (
     long,
     places_text,
 )
-from minikafka.console.views.topic_changes import ordinary_topic
 from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.operations import Survey, offsets_at
 from minikafka.operations.dead_letters import (
@@ -152,21 +151,18 @@ def _selection(arguments: Arguments, ranges: Sequence[OffsetRange]) -> Selection
 
 def _chosen(arguments: Arguments, before: dict[int, int]) -> Selection:
     if places := arguments.places("places"):
-        return Selection(ranges=[OffsetRange(number, at, at) for number, at in places])
+        ranges = [OffsetRange(number, at, at) for number, at in places]
+        return Selection(ranges=ranges, required=frozenset(places))
     if not before:
         raise RequestError("Either the argument “places” or the argument “before” is required.")
-    # A range of one offset would require a dead letter there, so the ranges start below zero.
-    return _selection(arguments, [OffsetRange(n, -2, end - 1) for n, end in before.items()])
+    return _selection(arguments, [OffsetRange(n, 0, end - 1) for n, end in before.items()])
 
 
 async def _plan(scan: Scan, arguments: Arguments) -> ResendPlan:
     to_topic = arguments.text("to", "").strip() or None
     if to_topic == arguments.text("name"):
         raise RequestError("The target must be a topic other than the dead-letter topic.")
-    planned = await plan_resend(scan, to_topic)
-    for topic in planned.counts:
-        ordinary_topic(topic, "write to")
-    return planned
+    return await plan_resend(scan, to_topic)
 
 
 @asynccontextmanager

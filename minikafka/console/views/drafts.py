@@ -11,9 +11,11 @@ from minikafka.console.reading.formats import show
 from minikafka.console.views.records import decoder_for, named_entry
 from minikafka.console.views.writing import chosen_codec
 from minikafka.console.watching.session import Session
+from minikafka.operations.dead_letters import parse_dead_letter
 from minikafka.operations.schema_codecs import Codec
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
 from minikafka.records.record import Record
+from minikafka_client import ConsumerRecord
 
 _EDITED_CHARACTERS: Final = 1 << 20
 _EDITED_HEADERS: Final = 100
@@ -28,7 +30,8 @@ async def draft(session: Session, arguments: Arguments) -> Json:
     record = (await named_entry(session, arguments)).record
     decoder = decoder_for(session, arguments)
     await decoder.prepare([record])
-    return {part: _part(decoder, record, part) for part in PARTS} | {"headers": _headers(record)}
+    parts: Json = {part: _part(decoder, record, part) for part in PARTS}
+    return parts | {"headers": _headers(record), "origin": _origin(record)}
 
 
 async def schema(session: Session, arguments: Arguments) -> Json:
@@ -72,6 +75,17 @@ def _editing_note(codec: Codec, document: Document, payload: bytes) -> str:
     if document.message is None or Counter(again.indexes + again.data) == Counter(payload):
         return ""
     return "The record may have fields that its schema does not know. Editing drops them."
+
+
+def _origin(record: Record) -> Json | None:
+    """Return the topic and partition to which a dead letter should be sent back.
+
+    A dead letter without content has none, because its copy would be a tombstone there.
+    """
+    letter = parse_dead_letter(ConsumerRecord("", 0, *record))
+    if letter.origin is None or not letter.has_content:
+        return None
+    return {"name": letter.origin.topic, "partition": letter.origin.partition}
 
 
 def _headers(record: Record) -> list[Json] | None:

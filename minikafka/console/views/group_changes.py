@@ -14,7 +14,8 @@ from minikafka.operations import (
     apply_reset,
     plan_reset,
 )
-from minikafka.operations.group_kinds import SHARE
+from minikafka.operations.group_kinds import SHARE, describe_any_group
+from minikafka.operations.resets import delete_offsets
 from minikafka.operations.topics import partition_name
 from minikafka_client import EARLIEST, LATEST, TopicPartition
 
@@ -58,7 +59,9 @@ async def plan(session: Session, arguments: Arguments) -> Json:
     """
     topic_partitions = await _chosen_partitions(session, arguments)
     survey = await session.survey()
-    planned = await plan_reset(survey, arguments.text("id"), _target(arguments), topic_partitions)
+    planned = await plan_reset(
+        survey, arguments.text("id"), _target(arguments), topic_partitions, whole_topics=True
+    )
     if survey.gaps:
         raise RequestError(" ".join(describe_gaps(survey.gaps)))
     moves = [
@@ -86,11 +89,12 @@ async def reset(session: Session, arguments: Arguments) -> None:
 
 async def forget(session: Session, arguments: Arguments) -> None:
     """Delete a group's offsets in one topic."""
-    admin, group, topic = await session.admin(), arguments.text("id"), arguments.text("topic")
-    if arguments.text("type", "") == SHARE:
-        await admin.delete_share_group_offsets(group, [topic])
-    else:
-        await admin.delete_group_offsets(group, await _partitions_of(session, topic))
+    admin, partitions = (
+        await session.admin(),
+        await _partitions_of(session, arguments.text("topic")),
+    )
+    group, _ = await describe_any_group(admin, arguments.text("id"))
+    await delete_offsets(admin, group, partitions)
 
 
 async def delete(session: Session, arguments: Arguments) -> None:

@@ -135,7 +135,7 @@ def _summary(group: GroupLag) -> _Summary:
         topic_count=len(topics),
         lag=known_lag(group),
         lost=group.shown_lost,
-        is_partial=is_partial(group),
+        is_partial=group.is_partial,
         cause=next((each.title for each in lag_causes(group)), None),
     )
 
@@ -161,13 +161,6 @@ def _type(group: GroupListing) -> str:
 def known_lag(group: GroupLag) -> int | None:
     """Return a group's total lag, or None if it is unknown or the group has no offsets."""
     return group.shown_lag if group.partitions else None
-
-
-def is_partial(group: GroupLag) -> bool:
-    """Return whether a group's total lag is incomplete because the end offset of one of its
-    partitions is unknown.
-    """
-    return any(each.end_offset is None for each in group.partitions)
 
 
 def cost_s(group: GroupLag) -> float:

@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Any, Final
 
 from minikafka.console.arguments import Arguments, Json, RequestError, long
-from minikafka.console.views.group_list import cost_s, is_partial, known_lag, listing_query
+from minikafka.console.views.group_list import cost_s, known_lag, listing_query
 from minikafka.console.views.lag_causes import Cause, lag_causes, trend_of
 from minikafka.console.watching.logs import leader_offsets
 from minikafka.console.watching.query_cache import Query
@@ -72,7 +72,7 @@ async def single(session: Session, arguments: Arguments) -> Json:
         **paging,
         "lag": long(known_lag(found)),
         "lost": long(found.shown_lost),
-        "isPartial": is_partial(found),
+        "isPartial": found.is_partial,
         "isMeasuring": trend_of(history.commits.points, history.lags.points) is None,
         "causes": [each._asdict() for each in causes],
         "lags": list(history.lags.points),
@@ -91,8 +91,8 @@ async def _observe(
     for found in await group_lags(survey, [name]):
         now_ms, every_s, trend = session.now_ms(), cost_s(found), None
         history.poll(now_ms, found.group, every_s)
-        if (lag := known_lag(found)) is not None and not survey.gaps:
-            history.lags.add(now_ms, lag, every_s)
+        if any(each.lag is not None for each in found.partitions) and not survey.gaps:
+            history.lags.add(now_ms, found.total_lag, every_s)
             history.commits.add(now_ms, sum(each.offset or 0 for each in found.partitions), every_s)
             trend = trend_of(history.commits.points, history.lags.points)
         blocked = await _blocked(session, survey.for_optional_data(), found)
@@ -129,6 +129,7 @@ def _position(position: PartitionProgress, owners: list[str]) -> Json:
         "committed": long(position.offset),
         "end": long(position.end_offset),
         "lag": long(position.lag),
+        "possibleLag": long(position.possible_lag),
         "lost": long(position.lost),
         "owners": owners[:_OWNED_SHOWN],
     }

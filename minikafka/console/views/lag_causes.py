@@ -70,10 +70,14 @@ def lag_causes(
     `blocked` holds the partitions in which the group is waiting for an open transaction to end.
     """
     behind = [each for each in group.partitions if each.lag]
-    if not behind:
-        return
-    if not group.group.members:
+    if not group.group.members and (behind or group.without_commit):
         yield Cause("no members", "No consumer is running in this group, so nothing is consumed.")
+    if omission := group.omission:
+        yield Cause(
+            "no committed offset",
+            f"{omission} A consumer reads them only if it starts at the earliest offset.",
+        )
+    if not behind or not group.group.members:
         return
     if group.group.state in _REBALANCING:
         text = (

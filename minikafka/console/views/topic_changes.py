@@ -9,23 +9,18 @@ from http import HTTPStatus
 from typing import Final
 
 from minikafka.console.arguments import INT16_MAX, INT32_MAX, Arguments, RequestError
-from minikafka.console.reading.decoding import INTERNAL_TOPICS
 from minikafka.console.watching.history import some_of
 from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.operations import Survey
-from minikafka.operations.topics import partition_name
+from minikafka.operations.topic_changes import (
+    ALL_RECORDS,
+    delete_records,
+    may_end_compaction,
+    ordinary_topic,
+)
 from minikafka_client import BrokerError, ErrorCode, NewTopic, ResourceType, TopicPartition
 
-PROTECTED_TOPICS: Final = {
-    **dict.fromkeys(
-        INTERNAL_TOPICS, "the brokers store the state of groups or transactions in that topic"
-    ),
-    "_schemas": "the schema registry stores its schemas in that topic",
-}
-"""The topics whose records the console neither writes nor deletes, each with the reason."""
-
 _EMPTYING_TIMEOUT_S: Final = 30
-_HIGH_WATERMARK: Final = -1
 
 
 async def create(session: Session, arguments: Arguments) -> None:
@@ -50,7 +45,7 @@ async def configure(session: Session, arguments: Arguments) -> None:
     """Set one topic config, or reset it if the value is null. Other configs are kept (KIP-339)."""
     name, key = arguments.text("name"), arguments.text("key")
     value = arguments.text_or_null("value")
-    if key == "cleanup.policy" and value != "compact":
+    if may_end_compaction({key: value}):
         ordinary_topic(name, "let retention delete the records of")
     await (await session.admin()).alter_configs(ResourceType.TOPIC, name, {key: value})
 
@@ -72,13 +67,9 @@ async def empty(session: Session, arguments: Arguments) -> None:
     if offline := [f"{name}-{n}" for n, each in sorted(partitions.items()) if each.leader < 0]:
         text = f"Nothing was deleted, because there is no leader for {some_of(offline)}."
         raise RequestError(text, HTTPStatus.CONFLICT)
-    admin = await session.admin()
-    survey = Survey(admin, _EMPTYING_TIMEOUT_S)
-    emptied = await survey.each(
-        [TopicPartition(name, number) for number in sorted(partitions)],
-        partition_name,
-        lambda each, ms: admin.delete_records({each: _HIGH_WATERMARK}, timeout_ms=ms),
-    )
+    survey = Survey(await session.admin(), _EMPTYING_TIMEOUT_S)
+    everything = {TopicPartition(name, number): ALL_RECORDS for number in sorted(partitions)}
+    emptied = await delete_records(survey, everything)
     errors = [each.error for each in survey.gaps if isinstance(each.error, BrokerError)]
     if not emptied and any(each.code is ErrorCode.POLICY_VIOLATION for each in errors):
         raise RequestError(
@@ -95,19 +86,4 @@ def _confirmed_topic(arguments: Arguments, action: str) -> str:
     name = ordinary_topic(arguments.text("name"), action)
     if arguments.text("confirm", "") != name:
         raise RequestError("The name that you typed does not match the topic's name.")
-    return name
-
-
-def ordinary_topic(name: str, action: str) -> str:
-    """Return `name` unchanged, or raise RequestError if it is a protected topic such as
-    `__consumer_offsets` or `_schemas`. `action` is the verb for the error message.
-
-    Brokers allow such a topic to be deleted or given more partitions, but the state that is stored
-    in it would then be lost.
-    """
-    if name in PROTECTED_TOPICS:
-        raise RequestError(
-            f"The console does not {action} {name}, because {PROTECTED_TOPICS[name]}.",
-            HTTPStatus.FORBIDDEN,
-        )
     return name

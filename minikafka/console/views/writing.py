@@ -18,7 +18,6 @@ from minikafka.console.arguments import (
 )
 from minikafka.console.reading.decoding import NUMBERS, Decoder, sentence
 from minikafka.console.views.records import named_entry
-from minikafka.console.views.topic_changes import ordinary_topic
 from minikafka.console.watching.session import Session
 from minikafka.operations.schema_codecs import Codec
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
@@ -27,6 +26,7 @@ from minikafka.operations.schema_codecs.records import (
     subject_of,
     with_encoded,
 )
+from minikafka.operations.topic_changes import ordinary_topic
 from minikafka.records.json_text import check_json, compact
 from minikafka.records.record import Headers, Record
 from minikafka_client import Producer, SchemaRegistryError

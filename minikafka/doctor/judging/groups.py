@@ -79,20 +79,13 @@ def stalled_partitions(samples: Sequence[GroupLag]) -> dict[TopicPartition, Part
         topic_partition: history[-1]
         for topic_partition, history in histories.items()
         if topic_partition in owned
-        and _backlog(history[-1]) > _MARKER
+        and history[-1].possible_lag > _MARKER
         and not any(_has_progressed(*pair) for pair in pairwise(history))
     }
 
 
-def _backlog(progress: PartitionProgress) -> int:
-    """Return a partition's lag, or the length of its log if the group has no committed offset."""
-    if progress.lag is not None:
-        return progress.lag
-    return (progress.end_offset or 0) - (progress.log_start_offset or 0)
-
-
 def _is_behind(sample: GroupLag) -> bool:
-    return any(_backlog(each) > _MARKER for each in sample.partitions)
+    return any(each.possible_lag > _MARKER for each in sample.partitions)
 
 
 def _has_progressed(before: PartitionProgress, after: PartitionProgress) -> bool:
@@ -103,7 +96,7 @@ def _has_progressed(before: PartitionProgress, after: PartitionProgress) -> bool
     offset can stay the same while later records are acknowledged.
     """
     done_before, done_after = (
-        (each.end_offset or 0) - _backlog(each) - (each.lost or 0) for each in (before, after)
+        (each.end_offset or 0) - each.possible_lag - (each.lost or 0) for each in (before, after)
     )
     return before.offset != after.offset or (bool(before.lag) and done_after > done_before)
 
@@ -232,7 +225,7 @@ def _stalled_group(
         and each.offset + _MARKER < activity.overdue_below.get(topic_partition, 0)
         for topic_partition, each in stuck.items()
     )
-    backlog = counted(sum(map(_backlog, stuck.values())), "record")
+    backlog = counted(sum(each.possible_lag for each in stuck.values()), "record")
     where = f"{named('partition', partition_names(stuck))} during {duration(activity.watched_ms)}"
     describe = command("groups", "describe", group_id)
     is_note = not is_overdue or activity.watched_ms < CONCLUSIVE_MS

@@ -1,10 +1,11 @@
 """Reads the origin and the cause of a dead letter from its headers.
 
 The SDK's services add `dead-letter.*` headers to the failed record. A broker writes a new record
-with `__dlq.errors.*` headers (KIP-1191).
+with `__dlq.errors.*` headers (KIP-1191). Spring for Apache Kafka adds `kafka_dlt-*` headers, or
+`kafka_original-*` and `kafka_exception-*` if the record has passed through its retry topics.
 
 Any client can write to a dead-letter topic, so a header that is missing or malformed counts as
-unknown. `parse_dead_letter` is the only function that knows the names of the headers.
+unknown. No other module of the tools knows the names of the headers.
 """
 
 from __future__ import annotations
@@ -16,6 +17,9 @@ from minikafka_client import ConsumerRecord
 
 _PREFIX: Final = "dead-letter."
 _BROKER_PREFIX: Final = "__dlq.errors."
+_SPRING_HEADER: Final = re.compile(
+    r"kafka_(?:dlt-)?(?:key-)?((?:original|exception)-.+)|retry_topic-.+"
+)
 _TOPIC_NAME: Final = re.compile(r"[a-zA-Z0-9._-]{1,249}")
 _NUMBER: Final = re.compile(r"[0-9]{1,19}")
 
@@ -77,7 +81,7 @@ class DeadLetter(NamedTuple):
 def parse_dead_letter(record: ConsumerRecord) -> DeadLetter:
     """Parse the headers of a record from a dead-letter topic, and return a `DeadLetter`.
 
-    The headers may have been written by a broker, or by the SDK's `Service` or `ShareService`.
+    The headers may have been written by a broker, by the SDK's services or by Spring.
     """
     facts = _facts(record, _PREFIX)
     # A record with both kinds of headers is a broker's dead letter on which a service has failed.
@@ -93,6 +97,8 @@ def parse_dead_letter(record: ConsumerRecord) -> DeadLetter:
             error_message=facts.get("message"),
             is_from_broker=True,
         )
+    if not facts and (letter := _of_spring(record)).origin:
+        return letter
     origin, key = _origin(facts), record.key
     # A service makes up this key for a record without one, if the topic is compacted.
     if origin and key == f"{origin.topic}-{origin.partition}@{origin.offset}".encode():
@@ -106,6 +112,33 @@ def parse_dead_letter(record: ConsumerRecord) -> DeadLetter:
         attempts=_number(facts.get("attempts")),
         error_class=facts.get("error.class"),
         error_message=facts.get("error.message"),
+    )
+
+
+def _of_spring(record: ConsumerRecord) -> DeadLetter:
+    """Parse Spring's headers. If a record has failed several times, the last failure counts."""
+    facts, headers = {}, []
+    for name, value in record.headers:
+        if not (match := _SPRING_HEADER.fullmatch(name)):
+            headers.append((name, value))
+        elif match[1] and value:
+            fact = match[1].removeprefix("original-")
+            # Spring writes big-endian numbers, but other libraries that use its names write text.
+            is_binary = fact in ("partition", "offset", "timestamp") and not value.isdigit()
+            if is_binary and len(value) in (4, 8):
+                facts[fact] = str(int.from_bytes(value, signed=True))
+            else:
+                facts[fact] = value.decode(errors="replace")
+    return DeadLetter(
+        record=record,
+        key=record.key,
+        headers=tuple(headers),
+        origin=_origin(facts),
+        group=facts.get("consumer-group"),
+        attempts=None,
+        # The outer exception is usually Spring's ListenerExecutionFailedException.
+        error_class=facts.get("exception-cause-fqcn") or facts.get("exception-fqcn"),
+        error_message=facts.get("exception-message"),
     )
 
 

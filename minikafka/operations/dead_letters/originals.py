@@ -13,8 +13,8 @@ from contextlib import aclosing, asynccontextmanager
 from typing import Any, Final, NamedTuple
 
 from minikafka.operations.dead_letters.formats import DeadLetter
-from minikafka.operations.dead_letters.reading import RangeReader, open_reader
 from minikafka.operations.errors import OperationError
+from minikafka.operations.reading import RangeReader, open_reader
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import describe_topics, offsets_at, partition_name
 from minikafka_client import EARLIEST, LATEST, ClientError, ConsumerRecord, TopicPartition
@@ -125,7 +125,7 @@ class Originals:
 
     async def _read_window(self, topic_partition: TopicPartition, offsets: range) -> _Window:
         found, total_bytes = {}, 0
-        async with aclosing(self._reader.records(topic_partition, offsets)) as records:
+        async with aclosing(self._reader.records({topic_partition: offsets})) as records:
             async for record in records:
                 found[record.offset] = record
                 if (total_bytes := total_bytes + size_bytes(record)) >= _WINDOW_BYTES:

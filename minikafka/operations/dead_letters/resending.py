@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter, OrderedDict
-from collections.abc import AsyncGenerator, Container, Mapping
+from collections.abc import AsyncGenerator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 from zlib import crc32
@@ -18,17 +18,17 @@ from minikafka.operations.dead_letters.formats import DeadLetter
 from minikafka.operations.dead_letters.originals import Originals, open_originals, size_bytes
 from minikafka.operations.dead_letters.scanning import Scan
 from minikafka.operations.errors import OperationError
+from minikafka.operations.topic_changes import ordinary_topic
 from minikafka.operations.topics import Topics, describe_topics
+from minikafka.records.compression import best_codec
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
-from minikafka_client import BrokerError, ConfigError, Delivery, ErrorCode, Producer
+from minikafka_client import BrokerError, Delivery, Producer
 
 _REMEMBERED_ORIGINS: Final = 100_000
 _TOPICS_AT_MOST: Final = 10_000
 _FAILURES_NAMED: Final = 20
 _CHUNK_RECORDS: Final = 5_000
 _CHUNK_BYTES: Final = 512 << 10
-_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
-_CODECS: Final = ("gzip", "zstd", "lz4", "snappy")
 
 
 @dataclass
@@ -70,12 +70,13 @@ async def plan_resend(scan: Scan, to_topic: str | None = None) -> ResendPlan:
     unavailable are recorded there too.
 
     Raises OperationError if a record that was selected by its exact offset does not exist, has no
-    destination topic, or needs an original record that is unavailable.
+    destination topic, or needs an original record that is unavailable. Raises ProtectedTopicError
+    if a destination is protected, because any client can name one in a dead letter's headers.
     """
     plan = ResendPlan(to_topic)
     async with contextlib.aclosing(_routed(scan, plan)) as routed:
         async for _, topic in routed:
-            plan.counts[topic] += 1
+            plan.counts[ordinary_topic(topic, "resend dead letters to")] += 1
             if len(plan.counts) > _TOPICS_AT_MOST:
                 raise OperationError(
                     f"the dead letters come from more than {_TOPICS_AT_MOST:,} topics; "
@@ -98,12 +99,11 @@ async def _routed(scan: Scan, plan: ResendPlan) -> AsyncGenerator[tuple[DeadLett
     original is among the last `_REMEMBERED_ORIGINS` that were seen.
     """
     recent: OrderedDict[object, None] = OrderedDict()
-    named = {each[:2] for each in scan.selection.ranges if each.first == each.last}
-    async with contextlib.aclosing(_restored(scan, plan, named)) as letters:
+    async with contextlib.aclosing(_restored(scan, plan)) as letters:
         async for letter in letters:
             record, origin = letter.record, letter.origin
             if origin is None:
-                if (record.partition, record.offset) not in named:
+                if (record.partition, record.offset) not in scan.selection.required:
                     plan.without_origin += 1
                 elif plan.to_topic is None:
                     raise OperationError(
@@ -127,15 +127,12 @@ async def _routed(scan: Scan, plan: ResendPlan) -> AsyncGenerator[tuple[DeadLett
             yield letter, plan.to_topic or origin.topic
 
 
-async def _restored(
-    scan: Scan, plan: ResendPlan, named: Container[tuple[int, int]]
-) -> AsyncGenerator[DeadLetter]:
+async def _restored(scan: Scan, plan: ResendPlan) -> AsyncGenerator[DeadLetter]:
     """Yield the selected dead letters. For each one that a broker wrote, first fetch the key, the
     value and the headers from the original record.
 
     If the original record is unavailable and no copy can be sent instead, the dead letter is
-    skipped and counted in `plan`. If its partition and offset are in `named`, which holds the
-    individually selected positions, OperationError is raised instead.
+    skipped and counted in `plan`. If its position is required, OperationError is raised instead.
     """
     originals: Originals | None = None
     async with contextlib.AsyncExitStack() as stack:
@@ -150,7 +147,7 @@ async def _restored(
             try:
                 restored = await _restore(letter, originals, plan)
             except OperationError as error:
-                if (letter.record.partition, letter.record.offset) in named:
+                if (letter.record.partition, letter.record.offset) in scan.selection.required:
                     raise OperationError(f"{letter.position} cannot be resent: {error}") from error
                 plan.without_original += 1
                 if plan.without_original <= _FAILURES_NAMED:
@@ -229,26 +226,14 @@ class Resender:
             self.last_position = letter.position
 
     async def _acknowledged(self, delivery: Delivery, letter: DeadLetter, topic: str) -> None:
-        """Wait until the broker acknowledges a resent dead letter. If the broker rejects it as too
-        large, send it again with each installed compression codec in turn.
-
-        A topic's size limit applies after compression, so the record may have fitted the first time
-        only because its producer compressed it.
-        """
-        codecs = iter(_CODECS)
-        while True:
-            try:
-                await delivery
-                return
-            except BrokerError as refusal:
-                if refusal.code not in _TOO_LARGE:
-                    raise
-                for codec in codecs:
-                    with contextlib.suppress(ConfigError):  # The codec is not installed.
-                        delivery = self._send(await self._producer(codec), letter, topic)
-                        break
-                else:
-                    raise
+        """Wait for a dead letter's acknowledgement. If it is too large, send it compressed."""
+        try:
+            await delivery
+        except BrokerError as refusal:
+            if not refusal.code.is_too_large:
+                raise
+            codec = best_codec(letter.key, letter.record.value, letter.headers)
+            await self._send(await self._producer(codec), letter, topic)
 
     def _send(self, producer: Producer, letter: DeadLetter, topic: str) -> Delivery:
         origin, partition = letter.origin, None

@@ -7,9 +7,9 @@ from contextlib import aclosing, asynccontextmanager
 from typing import Any
 
 from minikafka.operations.dead_letters.formats import DeadLetter, parse_dead_letter
-from minikafka.operations.dead_letters.reading import RangeReader, open_reader
-from minikafka.operations.dead_letters.selection import OffsetRange, Selection
+from minikafka.operations.dead_letters.selection import Selection
 from minikafka.operations.errors import OperationError
+from minikafka.operations.reading import RangeReader, open_reader
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import offsets_at, partition_name
 from minikafka.wording import some_of
@@ -36,7 +36,7 @@ class Scan:
         self.client = client
         self._reader = reader
         self._offsets = {each: [*parts] for each, parts in offsets.items()}
-        self._unseen = {each for each in selection.ranges if each.first == each.last}
+        self._unseen = set(selection.required)
 
     async def letters(self) -> AsyncGenerator[DeadLetter]:
         """Yield the selected records, ordered by partition and then by offset.
@@ -48,12 +48,10 @@ class Scan:
             for index, part in enumerate(parts):
                 reached = part.start
                 try:
-                    async with aclosing(self._reader.records(topic_partition, part)) as records:
+                    async with aclosing(self._reader.records({topic_partition: part})) as records:
                         async for record in records:
                             reached = record.offset + 1
-                            self._unseen.discard(
-                                OffsetRange(record.partition, record.offset, record.offset)
-                            )
+                            self._unseen.discard((record.partition, record.offset))
                             if self.selection.matches(letter := parse_dead_letter(record)):
                                 yield letter
                 except ClientError as error:
@@ -62,12 +60,12 @@ class Scan:
                     break
 
     def require_named_records(self) -> None:
-        """Raise OperationError if the user selected a single offset at which there is no record.
+        """Raise OperationError if there is no record at a required position of the selection.
 
         Call this after iterating over `letters`, which notes the offsets that it finds.
         """
         if self._unseen:
-            names = some_of([str(each) for each in sorted(self._unseen)])
+            names = some_of([f"{number}:{offset}" for number, offset in sorted(self._unseen)])
             raise OperationError(f"no record was found at {names}")
 
 

@@ -16,10 +16,6 @@ class OffsetRange(NamedTuple):
     first: int
     last: int
 
-    def __str__(self) -> str:
-        more = "" if self.first == self.last else f"-{self.last}"
-        return f"{self.partition}:{self.first}{more}"
-
 
 @dataclass(frozen=True, kw_only=True)
 class Selection:
@@ -28,9 +24,13 @@ class Selection:
     By default, every record is selected. `cause` is a text to search for in the error's class and
     message, ignoring case. `since_ms` (inclusive) and `until_ms` (exclusive) limit the time at
     which the dead letter was written.
+
+    `required` holds the (partition, offset) pairs within `ranges` that the user has named
+    individually. It is an error if such a record is missing or cannot be resent.
     """
 
     ranges: Sequence[OffsetRange] = ()
+    required: frozenset[tuple[int, int]] = frozenset()
     origin_topic: str | None = None
     group: str | None = None
     cause: str | None = None

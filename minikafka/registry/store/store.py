@@ -29,7 +29,6 @@ _PATIENCE_S: Final = 2.0
 """How long a request waits for the cluster before it is answered from memory."""
 _RETRY_S: Final = 0.1
 _LOG: Final = logging.getLogger("minikafka.registry")
-_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 _SEQUENCE_TAKEN: Final = (
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
     ErrorCode.DUPLICATE_SEQUENCE_NUMBER,
@@ -202,7 +201,7 @@ class Store:
             text = f"Timed out while accessing the topic {topic}: {reason}"
             raise RegistryError(Code.STORE_TIMEOUT, text) from None
         except ClientError as error:
-            if isinstance(error, BrokerError) and error.code in _TOO_LARGE:
+            if isinstance(error, BrokerError) and error.code.is_too_large:
                 text = f"The schema is too large for max.message.bytes of the topic {topic}"
                 raise RegistryError(Code.SCHEMA_TOO_LARGE, text) from None
             raise RegistryError(

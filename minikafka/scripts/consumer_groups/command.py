@@ -13,7 +13,7 @@ from minikafka.scripts.consumer_groups.offsets import RESET_OPTIONS, delete_offs
 from minikafka.scripts.consumer_groups.selection import consumer_groups, selected_groups
 from minikafka.scripts.java import exception_text, message_of
 from minikafka.scripts.options import CONNECTION, Options, Syntax
-from minikafka_client import BrokerError, ClientError
+from minikafka_client import ClientError
 
 SYNTAX: Final = Syntax(
     "List, describe and delete consumer groups, and manage their offsets.",
@@ -115,7 +115,7 @@ async def _delete(admin: ScriptAdmin, options: Options) -> None:
         try:
             await admin.delete_group(group)
             deleted.append(f"'{group}'")
-        except BrokerError as error:
+        except ClientError as error:
             reason = exception_text(error)
             failures.append(f"* Group '{group}' could not be deleted due to: {reason}")
     if not failures:

@@ -56,6 +56,8 @@ async def _offsets(admin: ScriptAdmin, group: GroupDescription, verbose: bool) -
         members = {member.member_id: _identity(member) for member in lag.group.members}
         for each in lag.partitions:
             offset, end = each.offset, each.end_offset
+            if offset is None and each.member_id is None:
+                continue  # Kafka's tool omits such a partition.
             rows.append(
                 {
                     "GROUP": group.group_id,

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 import sys
+from functools import partial
 from typing import Final
 
 from minikafka.cli.exits import UsageError
-from minikafka.cli.notation.partition_files import read_offsets
+from minikafka.cli.notation.partition_files import read_offsets_by_group
 from minikafka.cli.notation.times import date_ms
 from minikafka.operations import (
     OperationError,
@@ -22,15 +23,16 @@ from minikafka.operations import (
     apply_reset,
     plan_reset,
 )
+from minikafka.operations.changes import apply_steps
 from minikafka.operations.errors import NoOffsetsError
 from minikafka.operations.group_kinds import find_group
 from minikafka.runtime.clock import WallClock
 from minikafka.scripts.admin import ScriptAdmin
 from minikafka.scripts.consumer_groups.selection import selected_groups, selected_partitions
 from minikafka.scripts.consumer_groups.tables import print_table
-from minikafka.scripts.java import exception_text
+from minikafka.scripts.java import exception_text, message_of
 from minikafka.scripts.options import Options
-from minikafka_client import EARLIEST, LATEST, BrokerError, ErrorCode, TopicPartition
+from minikafka_client import EARLIEST, LATEST, BrokerError, ClientError, ErrorCode, TopicPartition
 
 RESET_OPTIONS: Final = {
     "to-earliest": "reset to the start of the log",
@@ -63,16 +65,13 @@ async def reset_offsets(admin: ScriptAdmin, options: Options) -> None:
         print(
             "WARN: No action will be performed as the --execute option is missing.", file=sys.stderr
         )
-    rows = []
     groups = await selected_groups(admin, options)
-    for group in groups:
-        plan = await _plan(admin, options, group, _target(options, scenario, group))
-        if plan.changes and "execute" in options:
-            try:
-                await apply_reset(admin, plan)
-            except OperationError as error:  # A member has joined in the meantime.
-                raise BrokerError(ErrorCode.UNKNOWN_MEMBER_ID, group, str(error)) from error
-        rows += [(group, *change.topic_partition, change.after) for change in plan.changes]
+    targets = _targets(options, scenario, groups)
+    plans = [await _plan(admin, options, group, targets.get(group)) for group in groups]
+    if "execute" in options:
+        steps = {plan.group_id: partial(_commit, admin, plan) for plan in plans if plan.changes}
+        await apply_steps(steps, "these groups were reset")
+    rows = [(p.group_id, *each.topic_partition, each.after) for p in plans for each in p.changes]
     titles = ("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET")
     if "export" in options:
         first_column = 1 if len(options.values("group")) == 1 else 0
@@ -84,6 +83,13 @@ async def reset_offsets(admin: ScriptAdmin, options: Options) -> None:
         print()
 
 
+async def _commit(admin: ScriptAdmin, plan: ResetPlan) -> None:
+    try:
+        await apply_reset(admin, plan)
+    except OperationError as error:  # A member has joined in the meantime.
+        raise BrokerError(ErrorCode.UNKNOWN_MEMBER_ID, plan.group_id, str(error)) from error
+
+
 def _csv_cell(value: str | int) -> str:
     """Format a value as a CSV cell. Like the CSV library that Kafka uses, this quotes a string that
     is long or that contains a comma or any character with a lower ASCII code.
@@ -93,7 +99,9 @@ def _csv_cell(value: str | int) -> str:
     return str(value)
 
 
-async def _plan(admin: ScriptAdmin, options: Options, group: str, target: ResetTarget) -> ResetPlan:
+async def _plan(
+    admin: ScriptAdmin, options: Options, group: str, target: ResetTarget | None
+) -> ResetPlan:
     """Compute the new offsets for `--reset-offsets` without committing them. If any selected
     partition does not exist or has no leader, raise an error instead of returning a partial plan.
     """
@@ -103,6 +111,9 @@ async def _plan(admin: ScriptAdmin, options: Options, group: str, target: ResetT
             f"\nError: Assignments can only be reset if the group '{group}' is inactive, but the "
             f"current state is {found.state}."
         )
+        return ResetPlan(group, [])
+    if target is None:
+        print(f"\nError: No reset plan for group {group} found")
         return ResetPlan(group, [])
     partitions = None
     if "topic" in options and "all-topics" not in options and "from-file" not in options:
@@ -120,7 +131,17 @@ async def _plan(admin: ScriptAdmin, options: Options, group: str, target: ResetT
     return plan
 
 
-def _target(options: Options, scenario: str, group: str) -> ResetTarget:
+def _targets(options: Options, scenario: str, groups: list[str]) -> dict[str, ResetTarget]:
+    if scenario != "from-file":
+        return dict.fromkeys(groups, _target(options, scenario))
+    offsets = read_offsets_by_group(options.require(scenario))
+    # As in Kafka, lines without a group apply only if exactly one --group is given.
+    if None in offsets and len(options.values("group")) == 1:
+        offsets.setdefault(groups[0], {}).update(offsets[None])
+    return {group: ToOffsets(offsets[group]) for group in groups if group in offsets}
+
+
+def _target(options: Options, scenario: str) -> ResetTarget:
     match scenario:
         case "to-earliest" | "to-latest":
             return ToTime(EARLIEST if scenario == "to-earliest" else LATEST)
@@ -132,8 +153,6 @@ def _target(options: Options, scenario: str, group: str) -> ResetTarget:
             return ToTime(date_ms(options.require(scenario), "--to-datetime"))
         case "by-duration":
             return ToTime(max(0, WallClock().now_ms() - duration_ms(options.require(scenario))))
-        case "from-file":
-            return ToOffsets(read_offsets(options.require(scenario), group))
         case _:
             return ToCurrent()
 
@@ -151,7 +170,8 @@ def duration_ms(text: str) -> int:
 
 async def delete_offsets(admin: ScriptAdmin, options: Options) -> None:
     group = options.require("group")
-    results: dict[TopicPartition, BrokerError | None] = {}
+    results: dict[TopicPartition, ClientError | None] = {}
+    planned = []
     for word in options.values("topic"):
         partitions = [TopicPartition(word, -1)]  # This stands for a topic that does not exist.
         try:
@@ -160,18 +180,22 @@ async def delete_offsets(admin: ScriptAdmin, options: Options) -> None:
             existing = (await admin.describe_topic(word.partition(":")[0])).partitions
             missing = [each for each in partitions if each.partition not in existing]
             results |= dict.fromkeys(missing, BrokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
-            partitions = [each for each in partitions if each.partition in existing]
+            planned.append([each for each in partitions if each.partition in existing])
+        except BrokerError as error:
+            results |= dict.fromkeys(partitions, error)
+    for partitions in planned:
+        try:
             await admin.delete_group_offsets(group, partitions)
             results |= dict.fromkeys(partitions)
-        except BrokerError as error:
+        except ClientError as error:
             results |= dict.fromkeys(partitions, error)
     failure = next((error for p, error in results.items() if error and p.partition >= 0), None)
     if failure is None:
         print(f"Request succeeded for deleting offsets from group {group}.")
-    elif failure.code in _PARTITION_ERRORS:
+    elif isinstance(failure, BrokerError) and failure.code in _PARTITION_ERRORS:
         print("\nError: Encountered some partition-level error, see the follow-up details.")
     else:
-        print(f"\nError: {failure.message}")
+        print(f"\nError: {message_of(failure)}")
     rows = [
         {
             "TOPIC": topic,

@@ -88,10 +88,11 @@ class _BrokerScraper:
         await in_slices(self._groups.write_members(out))
         consumed: dict[str, set[int]] = {}
         await in_slices(find_shared(self._services, consumed))
-        await in_slices(self._groups.find_consumed(consumed))
+        await in_slices(self._groups.find_consumed(self._services.image, consumed))
         await in_slices(self._starts.request_offsets(consumed))
         await in_slices(self._ends.request_offsets(consumed))
         await self._starts.wait_for_responses()
         await self._ends.wait_for_responses()
         await in_slices(self._groups.write_offsets(out, self._starts, self._ends))
+        await in_slices(self._groups.write_omitted(out, consumed, self._starts, self._ends))
         await in_slices(write_backlog(out, self._services, self._starts, self._ends))

@@ -7,7 +7,6 @@ from typing import Final
 
 from minikafka.cli.commands.acls.selection import (
     checked_principal,
-    matching_acls,
     removal_filters,
     resource_filters,
     selected_acls,
@@ -16,6 +15,7 @@ from minikafka.cli.connecting.administration import Action, run_admin
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.terminal.confirmation import ask_yes_no, is_interactive
 from minikafka.cli.terminal.output import print_json, print_table
+from minikafka.operations.access import matching_acls
 from minikafka.wording import counted
 from minikafka_client import (
     Acl,
@@ -58,7 +58,9 @@ async def _add(admin: Admin, options: Namespace) -> int:
 async def _remove(admin: Admin, options: Namespace) -> int:
     filters = removal_filters(options)
     if not options.yes and is_interactive():
-        count = len(await matching_acls(admin, filters))
+        # An ACL that is added while the question is open must stay.
+        filters = [AclFilter(*each) for each in await matching_acls(admin, filters)]
+        count = len(filters)
         if count and not await ask_yes_no(f"This removes {counted(count, 'ACL')}. Continue?"):
             raise ToolError("nothing was removed")
     _print(await admin.delete_acls(filters), options)

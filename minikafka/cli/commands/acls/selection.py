@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from itertools import product
 from typing import Final
 
@@ -15,7 +15,6 @@ from minikafka_client import (
     AclFilter,
     AclOperation,
     AclResourceType,
-    Admin,
     PatternType,
     PermissionType,
 )
@@ -39,10 +38,6 @@ ACLs that combine a resource type with any other operation, but those ACLs have 
 """
 
 _Resource = tuple[AclResourceType, str, PatternType]
-
-
-async def matching_acls(admin: Admin, filters: Iterable[AclFilter]) -> list[Acl]:
-    return sorted({acl for each in filters for acl in await admin.describe_acls(each)})
 
 
 def _resources(options: Namespace) -> list[_Resource]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
-from minikafka.cli.connecting.arguments import add_admin_connection
+from minikafka.cli.connecting.arguments import add_admin_connection, add_yes
 
 KINDS: Final = ("topic", "broker", "broker-logger", "client-metrics", "group")
 
@@ -50,6 +50,7 @@ def parser() -> ArgumentParser:
     altering.add_argument(
         "--validate-only", action="store_true", help="validate the changes without applying them"
     )
+    add_yes(altering)
     for action in actions.choices.values():
         add_admin_connection(action)
         action.add_argument(

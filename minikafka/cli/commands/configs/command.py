@@ -17,8 +17,10 @@ from minikafka.cli.connecting.client_configs import ADMIN, Arguments, configured
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.connecting.selection import require_topics
 from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.cli.terminal.confirmation import confirm_protected
 from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.operations import Survey, list_brokers
+from minikafka.operations.topic_changes import may_end_compaction
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client import (
     Admin,
@@ -121,19 +123,27 @@ def _as_json(entry: ConfigEntry, *, with_docs: bool) -> dict[str, Any]:
     return shown | ({"documentation": entry.documentation} if with_docs else {})
 
 
+def _changes(options: Namespace) -> dict[str, tuple[ConfigOperation, str] | None]:
+    """Return one operation for each key, because Kafka accepts no more in one request."""
+    changes: dict[str, tuple[ConfigOperation, str] | None] = dict.fromkeys(options.delete)
+    for option in ("set", "append", "subtract"):
+        operation = ConfigOperation[option.upper()]
+        for word in getattr(options, option):
+            ((key, value),) = key_values([word], f"--{option}").items()
+            earlier = changes.get(key, (operation, ""))
+            if earlier is None or earlier[0] is not operation:
+                raise UsageError(f"{key} can be changed in only one way at a time")
+            is_added = option != "set" and key in changes
+            changes[key] = (operation, f"{earlier[1]},{value}" if is_added else value)
+    return changes
+
+
 async def _alter(survey: Survey, options: Namespace) -> None:
-    changes: dict[str, tuple[ConfigOperation, str] | None] = {}
-    for words, operation in (
-        (options.set, ConfigOperation.SET),
-        (options.append, ConfigOperation.APPEND),
-        (options.subtract, ConfigOperation.SUBTRACT),
-    ):
-        for key, value in key_values(words, f"--{operation.name.lower()}").items():
-            changes[key] = (operation, value)
-    changes |= dict.fromkeys(options.delete)
-    if not changes:
+    if not (changes := _changes(options)):
         raise UsageError("nothing to change; specify --set, --delete, --append or --subtract")
     name = await _name(survey, options)
+    if options.kind == "topic" and may_end_compaction(changes) and not options.validate_only:
+        await confirm_protected([name], "Changing the cleanup.policy of", yes=options.yes)
     await survey.admin.alter_configs(
         _kind(options.kind), name, changes, validate_only=options.validate_only
     )

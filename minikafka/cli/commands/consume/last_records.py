@@ -9,13 +9,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping
-from typing import Final
 
 from minikafka.operations import Survey
+from minikafka.operations.reading import RangeReader, UnreadRangesError
 from minikafka.operations.topics import partition_name
 from minikafka_client import Consumer, TopicPartition
-
-_POLL_MS: Final = 20
 
 
 async def last_records_start(
@@ -60,26 +58,13 @@ async def _read(
     found = {
         topic_partition: deque[int](maxlen=at_most[topic_partition]) for topic_partition in windows
     }
-    reading = {
-        topic_partition: window.start for topic_partition, window in windows.items() if window
-    }
-    tail_reader.assign(reading)
-    while reading:
-        batch = await tail_reader.next_batch(_POLL_MS)
-        looked_at = list(reading)
-        if batch is not None:
-            topic_partition = TopicPartition(batch.topic, batch.partition)
-            found[topic_partition].extend(
-                each.offset for each in batch if each.offset in windows[topic_partition]
-            )
-            looked_at = [topic_partition]
-        for topic_partition in looked_at:
-            if await has_stalled(survey, tail_reader, topic_partition):
-                del found[topic_partition]
-            elif await tail_reader.position(topic_partition) < windows[topic_partition].stop:
-                continue
-            del reading[topic_partition]
-            tail_reader.assign(list(reading))
+    try:
+        async for record in RangeReader(survey, tail_reader).records(windows):
+            found[TopicPartition(record.topic, record.partition)].append(record.offset)
+    except UnreadRangesError as error:
+        for topic_partition, reason in error.reasons.items():
+            survey.record_gap(partition_name(topic_partition), reason)
+            del found[topic_partition]
     return found
 
 

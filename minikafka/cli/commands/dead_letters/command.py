@@ -71,8 +71,10 @@ def _selection(options: Namespace) -> Selection:
     if "" in (options.origin, options.group, options.cause):
         # An unset shell variable must not select every dead letter.
         raise UsageError("--origin, --group and --cause must not be empty")
+    ranges = tuple(map(_offset_range, options.positions))
     return Selection(
-        ranges=tuple(map(_offset_range, options.positions)),
+        ranges=ranges,
+        required=frozenset((number, first) for number, first, last in ranges if first == last),
         origin_topic=options.origin,
         group=options.group,
         cause=options.cause,

@@ -12,7 +12,7 @@ from minikafka.cli.connecting.administration import SurveyAction, run_survey
 from minikafka.cli.connecting.selection import groups_matching, select_names
 from minikafka.cli.exits import UsageError
 from minikafka.cli.terminal.confirmation import confirm
-from minikafka.cli.terminal.output import by_topic_text, print_json, print_table
+from minikafka.cli.terminal.output import by_topic_text, print_json, print_message, print_table
 from minikafka.operations import GroupLag, PartitionProgress, Survey, group_lags, list_groups
 from minikafka.operations.groups import lags_of_listed
 from minikafka.wording import counted
@@ -41,8 +41,12 @@ async def _list(survey: Survey, options: Namespace) -> None:
 
 async def _lags(survey: Survey, options: Namespace) -> list[GroupLag]:
     if options.groups and options.regex:
-        return await lags_of_listed(survey, await groups_matching(survey, options.groups))
-    return await group_lags(survey, options.groups or None)
+        lags = await lags_of_listed(survey, await groups_matching(survey, options.groups))
+    else:
+        lags = await group_lags(survey, options.groups or None)
+    for omission in filter(None, (each.omission for each in lags)):
+        print_message(omission)
+    return lags
 
 
 async def _lag(survey: Survey, options: Namespace) -> None:
@@ -50,7 +54,8 @@ async def _lag(survey: Survey, options: Namespace) -> None:
     documents = [_lag_json(each) for each in lags]
     # While groups or partitions are missing, a sum is a lower bound, and zero says nothing.
     nothing = None if survey.gaps else 0
-    total = sum(each.total_lag for each in lags) or nothing
+    is_partial = any(each.without_commit for each in lags)
+    total = sum(each.total_lag for each in lags) or (None if is_partial else nothing)
     lost = sum(each.total_lost for each in lags) or nothing
     if options.json:
         print_json({"totalLag": total, "totalLost": lost, "groups": documents})
@@ -79,6 +84,7 @@ def _lag_json(lag: GroupLag) -> dict[str, Any]:
                 topics.get(each.topic_partition.topic, 0) + each.lag
             )
     unavailable = {each.topic_partition.topic for each in lag.partitions if each.end_offset is None}
+    unavailable |= {topic for topic, _ in lag.without_commit}
     return {
         "group": lag.group.group_id,
         "protocolType": lag.group.protocol_type,
@@ -87,6 +93,7 @@ def _lag_json(lag: GroupLag) -> dict[str, Any]:
         "lag": lag.shown_lag,
         "lost": lag.shown_lost,
         "unknownPartitions": sum(each.lag is None for each in lag.partitions),
+        "recordsWithoutCommit": sum(lag.without_commit.values()),
         "topics": {name: sum_ for name, sum_ in topics.items() if sum_ or name not in unavailable},
     }
 
@@ -180,6 +187,8 @@ async def _delete(survey: Survey, options: Namespace) -> None:
     )
     if options.json:
         print_json(list(deleted))
+    elif deleted and survey.gaps:
+        print_message(f"minikafka groups: deleted: {', '.join(deleted)}")
 
 
 _ACTIONS: Final[dict[str, SurveyAction]] = {

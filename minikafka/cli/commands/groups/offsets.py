@@ -21,10 +21,12 @@ from minikafka.operations import (
     ToTime,
     apply_reset,
     plan_reset,
+    resets,
 )
 from minikafka.operations.errors import NoOffsetsError
 from minikafka.operations.group_kinds import SHARE, describe_any_group, stored_offsets
 from minikafka.operations.topics import partition_name
+from minikafka.wording import some_of
 from minikafka_client import EARLIEST, LATEST, MAX_TIMESTAMP, TopicPartition
 
 
@@ -52,6 +54,11 @@ async def reset_offsets(survey: Survey, options: Namespace) -> None:
         print_json({"group": options.group, "executed": is_executed, "offsets": table})
     else:
         print_table(("topic", "partition", "before", "after" if is_executed else "would be"), rows)
+    if plan.left_out:
+        print_message(
+            f"minikafka groups: the reset omits {some_of([*map(partition_name, plan.left_out)], 5)}"
+            ", where the group has no committed offset; select whole topics with --topic"
+        )
     if isinstance(target, ToOffsets):
         for topic_partition, _, after in plan.changes:
             if (asked := target.offsets[topic_partition]) != after:
@@ -114,12 +121,9 @@ async def delete_offsets(survey: Survey, options: Namespace) -> None:
     admin, name = survey.admin, options.group
     topic_partitions = await select_partitions(survey, options.topics)
     group, _ = await survey.request(partial(describe_any_group, admin, name))
-    if group.protocol_type != SHARE:
-        await admin.delete_group_offsets(name, topic_partitions)
-    elif any(":" in word for word in options.topics):
+    if group.protocol_type == SHARE and any(":" in word for word in options.topics):
         raise UsageError("offsets of a share group can only be deleted for whole topics")
-    else:
-        await admin.delete_share_group_offsets(name, dict.fromkeys(options.topics))
+    await resets.delete_offsets(admin, group, topic_partitions)
     if options.json:
         print_json(
             {

@@ -8,13 +8,12 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from minikafka.cli.commands.schemas.schema_files import with_references
-from minikafka.cli.exits import IncompleteError, ToolError, UsageError
+from minikafka.cli.exits import IncompleteError, UsageError
 from minikafka.cli.terminal.confirmation import confirm
-from minikafka.cli.terminal.output import joined, print_json, print_message, print_rows, print_table
+from minikafka.cli.terminal.output import print_json, print_message, print_rows, print_table
+from minikafka.operations.schema_deletion import delete_schemas, live_versions, plan_schema_deletion
 from minikafka.runtime.printable import printable
-from minikafka_client.errors import SchemaRegistryError
 from minikafka_client.schema_registry import SchemaRegistry
-from minikafka_client.schema_registry.lag import is_not_found
 
 
 async def _list(registry: SchemaRegistry, options: Namespace) -> None:
@@ -26,7 +25,7 @@ async def _list(registry: SchemaRegistry, options: Namespace) -> None:
         else:
             sys.stdout.writelines(f"{printable(name)}\n" for name in names)
         return
-    live, rows = await _live_versions(registry, subject), []
+    live, rows = await live_versions(registry, subject), []
     for number in await registry.list_versions(subject, deleted=deleted):
         found = await registry.get_version(subject, number, deleted=deleted)
         rows.append((number, found.schema_id, found.schema.schema_type, number not in live))
@@ -77,7 +76,7 @@ async def _check(registry: SchemaRegistry, options: Namespace) -> None:
         print_json({"subject": subject, "compatible": not reasons, "reasons": reasons})
     if reasons:
         raise IncompleteError([f"the schema is not compatible with {subject}:", *reasons])
-    if not await _live_versions(registry, subject):
+    if not await live_versions(registry, subject):
         print_message(f"minikafka schemas: {subject} has no versions to compare the schema with")
     if not options.json:
         sys.stdout.write(f"The schema is compatible with {printable(subject)}.\n")
@@ -95,42 +94,19 @@ async def _compatibility(registry: SchemaRegistry, options: Namespace) -> None:
 
 async def _delete(registry: SchemaRegistry, options: Namespace) -> None:
     subject, permanent = options.subject, options.permanent
-    versions = await registry.list_versions(subject, deleted=permanent)
-    live = await _live_versions(registry, subject)
-    if options.version is not None:
-        # As in the registry, the latest version of a permanent deletion may be a soft-deleted one.
-        wanted = max(versions) if options.version == "latest" else options.version
-        if wanted not in versions:
-            raise ToolError(f"{subject} has no version {wanted}, only {joined(versions)}")
-        versions = [wanted]
-    what = f"version{'s' if len(versions) > 1 else ''} {joined(versions)} of {subject}"
+    plan = await plan_schema_deletion(registry, subject, options.version, permanent=permanent)
     how = "permanently deleted" if permanent else "soft-deleted"
     if not options.dry_run:
         if permanent:
             warning = "Records that were written with these schemas may become unreadable."
-            await confirm(f"This permanently deletes {what}. {warning}", yes=options.yes)
-        # A registry permanently deletes only what is already soft-deleted.
-        steps = [False] if set(versions) & set(live) else []
-        for is_permanent in [*steps, True] if permanent else steps:
-            if options.version is None:
-                await registry.delete_subject(subject, permanent=is_permanent)
-            else:
-                await registry.delete_version(subject, versions[0], permanent=is_permanent)
+            await confirm(f"This permanently deletes {plan}. {warning}", yes=options.yes)
+        await delete_schemas(registry, plan)
     if options.json:
-        result = {"subject": subject, "versions": versions, "permanent": permanent}
+        result = {"subject": subject, "versions": plan.versions, "permanent": permanent}
         print_json(result | {"executed": not options.dry_run})
     else:
         summary = f"Would have {how}" if options.dry_run else how.capitalize()
-        sys.stdout.write(f"{summary} {printable(what)}.\n")
-
-
-async def _live_versions(registry: SchemaRegistry, subject: str) -> list[int]:
-    try:
-        return await registry.list_versions(subject)
-    except SchemaRegistryError as error:
-        if not is_not_found(error):
-            raise
-        return []
+        sys.stdout.write(f"{summary} {printable(str(plan))}.\n")
 
 
 ACTIONS: Final[dict[str, Callable[[SchemaRegistry, Namespace], Awaitable[None]]]] = {

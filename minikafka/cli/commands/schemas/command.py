@@ -13,6 +13,7 @@ from minikafka.cli.connecting.client_security import is_security_key
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.connecting.schema_registry import explained, new_registry, registry_extra
 from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.operations import OperationError
 from minikafka_client.errors import SchemaRegistryError
 
 
@@ -35,6 +36,8 @@ def run(options: Namespace) -> int:
                 await actions.ACTIONS[options.action](registry, options)
             except SchemaRegistryError as error:
                 raise ToolError(explained(error)) from error
+            except OperationError as error:
+                raise ToolError(str(error)) from error
         return OK
 
     return run_async(work())

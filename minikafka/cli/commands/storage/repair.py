@@ -60,7 +60,16 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
         is_repaired = bool(losses) and not options.dry_run and _is_wanted(options)
         if is_repaired:
             wall_ms = WallClock().now_ms()
-            kept = [path for _, log, own in found for path in log.skip(own, wall_ms)]
+            kept: list[str] = []
+            for partition, log, own in found:
+                try:
+                    kept += log.skip(own, wall_ms)
+                except OSError as error:
+                    done = ", ".join(dict.fromkeys(each["file"] for each in losses[: len(kept)]))
+                    raise ToolError(
+                        f"the repair stopped in {partition.path}: {error}; repaired before that: "
+                        f"{done or 'nothing'}"
+                    ) from error
             for loss, path in zip(losses, kept, strict=True):
                 loss["keptIn"] = path
     if options.json:

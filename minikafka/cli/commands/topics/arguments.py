@@ -50,6 +50,7 @@ def parser() -> ArgumentParser:
         metavar="N",
         help="the new total number of partitions",
     )
+    add_yes(altering)
 
     offsets = actions.add_parser(
         "offsets", help="show the earliest or latest offsets, or the offsets at a time"

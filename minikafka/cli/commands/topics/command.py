@@ -11,10 +11,15 @@ from minikafka.cli.commands.topics.records import delete_records
 from minikafka.cli.connecting.administration import SurveyAction, key_values, run_survey
 from minikafka.cli.connecting.client_configs import ADMIN
 from minikafka.cli.connecting.client_security import is_security_key
-from minikafka.cli.connecting.selection import matching, require_topics, select_names, select_topics
+from minikafka.cli.connecting.selection import (
+    require_topics,
+    select_names,
+    select_topics,
+    topics_to_change,
+)
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.times import time_ms
-from minikafka.cli.terminal.confirmation import confirm
+from minikafka.cli.terminal.confirmation import confirm, confirm_protected
 from minikafka.cli.terminal.output import joined, print_json, print_rows, print_table
 from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import (
@@ -26,6 +31,7 @@ from minikafka.operations import (
     partitions_of,
     topic_sizes,
 )
+from minikafka.operations.topic_changes import delete_topics
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.json_form import uuid_text
 from minikafka.runtime.printable import printable
@@ -171,26 +177,20 @@ def _assignments(text: str | None) -> dict[int, list[int]] | None:
 
 
 async def _delete(survey: Survey, options: Namespace) -> None:
-    admin, names = survey.admin, options.topics
-    if options.regex and options.if_exists:
-        names = matching(await admin.list_topics(), names)
-    elif options.regex:
-        names = await select_topics(survey, names, regex=True)
+    if_exists = options.if_exists
+    names = await topics_to_change(survey, options.topics, regex=options.regex, if_exists=if_exists)
+    await confirm_protected(names, "Deleting", yes=options.yes)
     if options.regex and names:
         what = (
             f"This deletes {counted(len(names), 'topic')}, including all records: "
             f"{', '.join(names)}."
         )
         await confirm(what, yes=options.yes)
-    deleted, failures = [], []
-    for name in names:
-        try:
-            await admin.delete_topic(name)
-        except BrokerError as error:
-            if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION or not options.if_exists:
-                failures.append(f"{error}{' (a pattern needs --regex)' if '*' in name else ''}")
-            continue
-        deleted.append(name)
+    deleted, errors = await delete_topics(survey.admin, names, if_exists=if_exists)
+    failures = [
+        f"{error}{' (a pattern needs --regex)' if '*' in name else ''}"
+        for name, error in errors.items()
+    ]
     if options.json:
         print_json(deleted)
     if failures:
@@ -200,6 +200,7 @@ async def _delete(survey: Survey, options: Namespace) -> None:
 
 async def _alter(survey: Survey, options: Namespace) -> None:
     await require_topics(survey, [options.topic])
+    await confirm_protected([options.topic], "Adding partitions to", yes=options.yes)
     await survey.admin.create_partitions(options.topic, options.partitions)
     if options.json:
         print_json({"name": options.topic, "partitions": options.partitions})

@@ -13,15 +13,19 @@ from minikafka.cli.connecting.selection import select_partitions
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.partition_files import read_offsets
 from minikafka.cli.notation.times import time_ms
-from minikafka.cli.terminal.confirmation import ask_yes_no, confirm, is_interactive
+from minikafka.cli.terminal.confirmation import (
+    ask_yes_no,
+    confirm,
+    confirm_protected,
+    is_interactive,
+)
 from minikafka.cli.terminal.output import print_rows
-from minikafka.operations import Survey, offsets_at
-from minikafka.operations.topics import first_offsets_from, leaders_of, partition_name
+from minikafka.operations import Survey, topic_changes
+from minikafka.operations.topic_changes import ALL_RECORDS, plan_record_deletion
+from minikafka.operations.topics import first_offsets_from, partition_name
 from minikafka.wording import counted, some_of
-from minikafka_client import EARLIEST, LATEST, TopicPartition
+from minikafka_client import TopicPartition
 
-_ALL_RECORDS: Final = -1
-"""The special offset that deletes all records of a partition."""
 _COLUMNS: Final = {"topic": "topic", "partition": "partition", "start offset": "startOffset"}
 
 Offsets = Mapping[TopicPartition, int]
@@ -32,15 +36,8 @@ async def delete_records(survey: Survey, options: Namespace) -> None:
     start offsets.
     """
     before = await _offsets(survey, options)
-
-    async def delete(topic_partition: TopicPartition, timeout_ms: float) -> int:
-        starts = await survey.admin.delete_records(
-            {topic_partition: before[topic_partition]}, timeout_ms=timeout_ms
-        )
-        return starts[topic_partition]
-
-    leaders = await leaders_of(survey, before)
-    starts = await survey.each(leaders, partition_name, delete, leaders.get)
+    await confirm_protected((topic for topic, _ in before), "Deleting records of", yes=options.yes)
+    starts = await topic_changes.delete_records(survey, before)
     print_rows(
         _COLUMNS,
         [(*topic_partition, start) for topic_partition, start in starts.items()],
@@ -61,7 +58,7 @@ async def _offsets(survey: Survey, options: Namespace) -> Offsets:
     suffix = "" if options.partition is None else f":{options.partition}"
     topic_partitions = await select_partitions(survey, [options.topic + suffix])
     if options.before is None:
-        everything = dict.fromkeys(topic_partitions, _ALL_RECORDS)
+        everything = dict.fromkeys(topic_partitions, ALL_RECORDS)
         if not options.yes and is_interactive() and not await _may_empty(survey, everything):
             raise ToolError("nothing was deleted")
         return everything
@@ -78,7 +75,7 @@ async def _confirmed(survey: Survey, before: Offsets, *, yes: bool) -> Offsets:
 
     Return the entries of `before` for the partitions whose records could be counted.
     """
-    counts = await _counts(survey, before)
+    counts = await plan_record_deletion(survey, before)
     if losing := [
         f"{partition_name(topic_partition)} ({n:,})" for topic_partition, n in counts.items() if n
     ]:
@@ -88,26 +85,10 @@ async def _confirmed(survey: Survey, before: Offsets, *, yes: bool) -> Offsets:
 
 
 async def _may_empty(survey: Survey, everything: Offsets) -> bool:
-    count = sum((await _counts(survey, everything)).values())
+    count = sum((await plan_record_deletion(survey, everything)).values())
     (topic, partition), *others = everything
     which = f"{len(everything)} partitions" if others else f"partition {partition}"
     return await ask_yes_no(
         f"This deletes about {counted(count, 'record')}, which is every record in {which} of "
         f"{topic}. Continue?"
     )
-
-
-async def _counts(survey: Survey, before: Offsets) -> dict[TopicPartition, int]:
-    """Return how many offsets would be deleted from each partition.
-
-    The count is 0 if the requested offset is beyond the end of the log, because the broker rejects
-    that request.
-    """
-    starts = await offsets_at(survey, before, EARLIEST)
-    counts = {}
-    for topic_partition, end in (await offsets_at(survey, starts, LATEST)).items():
-        offset = end.offset if before[topic_partition] == _ALL_RECORDS else before[topic_partition]
-        counts[topic_partition] = (
-            max(0, offset - starts[topic_partition].offset) if offset <= end.offset else 0
-        )
-    return counts

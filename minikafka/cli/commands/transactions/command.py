@@ -9,12 +9,16 @@ from typing import Any, Final
 
 from minikafka.cli.connecting.administration import SurveyAction, run_survey
 from minikafka.cli.connecting.selection import select_partitions
-from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal.output import by_topic_text, print_json, print_table
 from minikafka.operations import Survey
-from minikafka.operations.transactions import describe_transactions, find_hanging, list_transactions
+from minikafka.operations.transactions import (
+    abort_at,
+    describe_transactions,
+    find_hanging,
+    list_transactions,
+)
 from minikafka.runtime.clock import WallClock
-from minikafka_client import ProducerDescription, TopicPartition, TransactionDescription
+from minikafka_client import TopicPartition, TransactionDescription
 
 
 def run(options: Namespace) -> int:
@@ -103,13 +107,7 @@ async def _find_hanging(survey: Survey, options: Namespace) -> None:
 
 async def _abort(survey: Survey, options: Namespace) -> None:
     topic_partition, offset = TopicPartition(options.topic, options.partition), options.start_offset
-    producer = await _producer_at(survey, topic_partition, offset)
-    await survey.admin.abort_transaction(
-        topic_partition,
-        producer_id=producer.producer_id,
-        producer_epoch=producer.epoch,
-        coordinator_epoch=max(0, producer.coordinator_epoch),
-    )
+    await abort_at(survey, topic_partition, offset)
     if options.json:
         print_json(
             {
@@ -118,19 +116,6 @@ async def _abort(survey: Survey, options: Namespace) -> None:
                 "startOffset": offset,
             }
         )
-
-
-async def _producer_at(
-    survey: Survey, topic_partition: TopicPartition, offset: int
-) -> ProducerDescription:
-    describe = survey.admin.describe_producers
-    for producer in await survey.request(lambda ms: describe(topic_partition, timeout_ms=ms)):
-        if producer.transaction_start_offset == offset:
-            return producer
-    raise ToolError(
-        f"{topic_partition.topic}-{topic_partition.partition} has no open transaction that starts "
-        f"at offset {offset}"
-    )
 
 
 _ACTIONS: Final[dict[str, SurveyAction]] = {

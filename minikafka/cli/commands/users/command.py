@@ -11,6 +11,7 @@ from typing import Final
 from minikafka.cli.connecting.administration import Action, run_admin
 from minikafka.cli.exits import OK, UsageError
 from minikafka.cli.terminal.output import print_json, print_table
+from minikafka.operations.access import change_credentials
 from minikafka.protocol.scram import SCRAM_BY_NAME
 from minikafka_client import Admin
 
@@ -57,18 +58,15 @@ async def _list(admin: Admin, options: Namespace) -> int:
 async def _set(admin: Admin, options: Namespace) -> int:
     # Set both mechanisms by default, so that the old password does not stay valid for one of them.
     mechanisms = sorted(set(options.mechanisms or SCRAM_BY_NAME))
-    for mechanism in mechanisms:
-        await admin.upsert_scram_credential(
-            options.user, mechanism, options.password, iterations=options.iterations
-        )
+    credential = (options.password, options.iterations)
+    await change_credentials(admin, options.user, dict.fromkeys(mechanisms, credential))
     return _done(options, mechanisms)
 
 
 async def _delete(admin: Admin, options: Namespace) -> int:
     user = options.user
     mechanisms = options.mechanisms or (await admin.describe_scram_credentials([user]))[user]
-    for mechanism in set(mechanisms):
-        await admin.delete_scram_credential(user, mechanism)
+    await change_credentials(admin, user, dict.fromkeys(sorted(mechanisms)))
     return _done(options, sorted(set(mechanisms)))
 
 

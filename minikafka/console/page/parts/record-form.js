@@ -34,8 +34,9 @@ export async function editRecord(record, kind) {
   const { name, partition, offset } = record;
   /** @type {Draft} */
   const draft = await get("record/draft", record);
+  const proposed = draft.origin?.name ?? name;
   const parts = PARTS.flatMap((part) =>
-    draft[part] ? new PartEditor(name, part, draft[part]) : [],
+    draft[part] ? new PartEditor(proposed, part, draft[part]) : [],
   );
   const tooLarge = [...PARTS, /** @type {const} */ ("headers")].filter((part) => !draft[part]);
   const target = { name: "toPartition", type: "number", min: 0, placeholder: "automatic" };
@@ -48,8 +49,8 @@ export async function editRecord(record, kind) {
       h(
         "div.pair.even",
         { key: "target" },
-        field("Target topic", h("input", { name: "to", value: name, required: true })),
-        field("Partition", h("input", target), hint),
+        field("Target topic", h("input", { name: "to", value: proposed, required: true })),
+        field("Partition", h("input", { ...target, value: draft.origin?.partition ?? "" }), hint),
       ),
       tooLarge.length > 0 && notice("info", `Too large to edit here: ${tooLarge.join(", ")}.`),
       kind !== "record" &&

@@ -16,26 +16,31 @@ const TARGETS = {
   shift: "Shift by a number of offsets",
 };
 const MAX_ROWS = 200;
+/** No topic can have this name. */
+const OTHER = "*";
 
 /** @param {string} id @param {GroupView} group @param {Position} [only] the partition to reset */
 export function resetOffsets(id, { topics, type }, only) {
   const choices = {
     "": "All of the group's topics",
     ...Object.fromEntries(topics.map((t) => [t, t])),
+    [OTHER]: "Another topic…",
   };
   const when = { name: "time", type: "datetime-local", step: 1, required: true };
   const number = { name: "number", pattern: "-?[0-9]+", required: true };
   openForm({
     title: `Reset the ${only ? `offset in ${only.topic}-${only.partition}` : "offsets"} of ${id}`,
-    body: ({ to }) => [
-      !only && field("Topic", select(choices, { name: "topic", value: "" })),
+    body: ({ to, topic }) => [
+      !only && topics.length > 0 && field("Topic", select(choices, { name: "topic", value: "" })),
+      (topic === OTHER || !topics.length) &&
+        field("Topic name", h("input", { name: "typed", required: true })),
       field("Reset to", select(TARGETS, { name: "to" })),
       to === "time" && field(`Time in ${ZONE}`, h("input", when)),
       (to === "offset" || to === "shift") && field("Number", h("input", number)),
     ],
     action: "Preview the reset",
-    submit: async ({ topic, to, time, number }) => {
-      const where = { topic: only?.topic ?? topic, partition: only?.partition };
+    submit: async ({ topic, typed, to, time, number }) => {
+      const where = { topic: only?.topic ?? typed ?? topic, partition: only?.partition };
       const plan = await post("group/plan", {
         id,
         ...where,

@@ -68,7 +68,7 @@ function summary(group, isQueue) {
     { key: "summary" },
     facts(
       [isQueue ? "Backlog" : "Lag", total(lag, isPartial)],
-      ["Lost", total(lost, isPartial)],
+      ["Lost", total(lost, isPartial && group.missing.length > 0)],
       ["Members", count(memberCount)],
       ["Topics", count(topics.length)],
     ),
@@ -149,18 +149,19 @@ function positions(id, group, isQueue) {
     member: "Member",
     reset: "",
   };
+  const atMost = (/** @type {Long | number} */ n) => (Number(n) ? `up to ${count(n)}` : "0");
   const none = h("span.muted", null, "none");
   return table(
     columns,
     group.rows.map((row) => {
-      const { topic, partition, committed, end, lag, lost, owners } = row;
+      const { topic, partition, committed, end, lag, possibleLag, lost, owners } = row;
       const name = `${topic}-${partition}`;
       const props = { class: "quiet", "aria-label": `Reset ${name}`, ...whenIdle(group) };
       const reset = button("Reset", () => resetOffsets(id, group, row), props);
       return [
         name,
         topicLink(topic, name),
-        committed === null ? none : figure(lag),
+        lag === null && end !== null ? figure(possibleLag, atMost) : figure(lag),
         lag !== null && h("div.meter", { "--share": `${(Number(lag) / most) * 100}%` }),
         committed === null ? none : lostCell(lost),
         committed === null ? none : count(committed),

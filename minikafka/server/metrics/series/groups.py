@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
     from minikafka.server.coordinators.group.state import GroupsState
     from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+    from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.metrics.exposition import Exposition
     from minikafka.server.metrics.partition_offsets import PartitionOffsets
 
@@ -57,10 +58,11 @@ class GroupSeries:
                     members.add(len(group.members), label("consumergroup", group_id))
                 yield
 
-    def find_consumed(self, consumed: dict[str, set[int]]) -> Iterator[None]:
-        """Add every partition that has a committed offset to `consumed`, keyed by topic."""
-        for _, topic, committed in self._offsets():
-            consumed.setdefault(topic, set()).update(committed)
+    def find_consumed(self, image: MetadataImage, consumed: dict[str, set[int]]) -> Iterator[None]:
+        """Add the partitions of every topic that has a committed offset to `consumed`."""
+        for _, name, _ in self._offsets():
+            if (topic := image.topics.get(name)) is not None:
+                consumed.setdefault(name, set()).update(topic.partitions)
             yield
 
     def write_offsets(
@@ -120,3 +122,25 @@ class GroupSeries:
                 uncommitted.add(lag_total, of_topic)
                 lag_ms.add(longest_ms, of_topic)
                 lost.add(lost_total, of_topic)
+
+    def write_omitted(
+        self,
+        out: Exposition,
+        consumed: Mapping[str, set[int]],
+        starts: PartitionOffsets,
+        ends: PartitionOffsets,
+    ) -> Iterator[None]:
+        """Write how many records the lag omits, if any. The lag itself is kafka_exporter's."""
+        omitted = out.gauge(
+            "minikafka_consumergroup_records_without_commit",
+            "Number of offsets in the topic's partitions where the group has no committed offset.",
+        )
+        for group_id, topic, committed in self._offsets():
+            total = 0
+            for index in consumed.get(topic, ()):
+                yield
+                if index not in committed or committed[index].offset < 0:
+                    start, end = starts.get(topic, index), ends.get(topic, index)
+                    total += 0 if start is None or end is None else end.lag(start.offset)
+            if total:
+                omitted.add(total, f"{label('consumergroup', group_id)},{label('topic', topic)}")

@@ -43,7 +43,6 @@ _BATCHES_PER_LEADER: Final = 8
 _BACKOFF_MS: Final = (20, 1000)
 _WARN_AFTER_S: Final = 1.0
 _WARN_EVERY_S: Final = 60.0
-_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 _DELAYED: Final = (
     "share group %s: %s: %d dead letter(s) cannot be written to %s yet, and will be retried: %s"
 )
@@ -157,9 +156,9 @@ class DeadLetterWriter:
                 if error.code.retriable:
                     raise
                 # The topic's leader may have a lower default size limit than this broker.
-                if error.code in _TOO_LARGE and batch.letter_count > 1:
+                if error.code.is_too_large and batch.letter_count > 1:
                     limits = limits._replace(max_count=batch.letter_count // 2)
-                elif error.code in _TOO_LARGE and batch.has_copies:
+                elif error.code.is_too_large and batch.has_copies:
                     limits, copies = limits._replace(max_count=1), False
                 else:
                     return _give_up(source, failed, batch.letter_count, destination.topic, error)
