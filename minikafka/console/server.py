@@ -28,6 +28,7 @@ from minikafka.operations.errors import ProtectedTopicError
 from minikafka.operations.topic_changes import PROTECTED_TOPICS
 from minikafka.protocol.hosts import is_loopback
 from minikafka.runtime.entropy import new_nonce
+from minikafka.runtime.ports import listening_socket
 from minikafka.runtime.web_server import WebServer
 from minikafka.testing.cluster import Cluster
 from minikafka_client import Admin, ClientError
@@ -91,8 +92,7 @@ class Console:
         Admin(self._options.bootstrap, **self._options.client)
         self._options.new_registry()
         host = self._options.host
-        family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        listener = socket.create_server((host, self._options.port), family=family)
+        listener = listening_socket(host, self._options.port)
         await self._server.start(listener)
         name = socket.gethostname() if host in ("", "0.0.0.0", "::") else host
         self.url = f"http://{f'[{name}]' if ':' in name else name}:{listener.getsockname()[1]}/"

@@ -19,6 +19,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from minikafka.runtime.connection_table import ConnectionTable
 from minikafka.runtime.event_loop import SelectorLoop
+from minikafka.runtime.ports import listening_socket
 from minikafka.runtime.tasks import Scope
 
 T = TypeVar("T")
@@ -184,11 +185,7 @@ async def accept_connections(
 
 
 def _listen(host: str, port: int) -> socket.socket:
-    if host in ("", "::") and socket.has_dualstack_ipv6():
-        listener = socket.create_server(("", port), family=socket.AF_INET6, dualstack_ipv6=True)
-    else:
-        family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        listener = socket.create_server((host, port), family=family)
+    listener = listening_socket(host, port)
     listener.setblocking(False)
     return listener
 

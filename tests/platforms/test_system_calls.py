@@ -12,12 +12,13 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from harness.ipv6 import needs_ipv6
 
 from minikafka.runtime.event_loop import run_in_new_loop
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.memory_files import as_path, secret_as_path
 from minikafka.runtime.pipes import PipeWatch
-from minikafka.runtime.ports import is_port_taken
+from minikafka.runtime.ports import is_port_taken, listening_socket
 from minikafka.runtime.system import change_name, raise_descriptor_limit
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.node.configuration import load
@@ -187,3 +188,15 @@ def test_loop_watches_more_than_512_sockets() -> None:
             held.enter_context(near)
             held.enter_context(far)
         run_in_new_loop(receive(pairs))
+
+
+@needs_ipv6
+@pytest.mark.parametrize("host", ["0.0.0.0", "::"])
+def test_http_port_on_all_interfaces_accepts_both_families(host):
+    with listening_socket(host, 0) as listener:
+        for ip in ("127.0.0.1", "::1"):
+            with (
+                socket.create_connection((ip, listener.getsockname()[1])),
+                listener.accept()[0] as peer,
+            ):
+                assert peer.getpeername()[0].endswith(ip)

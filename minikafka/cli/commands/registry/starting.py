@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from minikafka.cli.exits import ToolError
 from minikafka.extras import missing_package
+from minikafka.runtime.ports import listening_socket
 
 if TYPE_CHECKING:
     from ssl import SSLContext
@@ -23,8 +24,7 @@ def listen(host: str, port: int) -> socket.socket:
     if reason := missing_package("registry"):
         raise ToolError(reason)
     try:
-        family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        return socket.create_server((host, port), family=family)
+        return listening_socket(host, port)
     except (OSError, OverflowError) as error:
         reason = getattr(error, "strerror", None) or str(error)
         raise ToolError(f"the registry cannot listen on {host}:{port}: {reason}") from error
