@@ -179,7 +179,10 @@ A broker tells clients its address in metadata responses. The host comes from \
 `advertised.listeners`, or otherwise from
 `listeners`. If that host is empty, or is 0.0.0.0 in `listeners`, each client receives the address \
 to which it
-connected.
+connected. Other brokers advertise the machine's full host name, as does a TLS listener \
+whose host is empty in
+`advertised.listeners`. If looking that name up takes over 250 ms, the broker uses \
+the short name in the meantime.
 
 ## Signals and exit statuses
 
