@@ -1,5 +1,6 @@
 """Tests the test kit's schema registry: resets, snapshots, the fixture and pytest's options."""
 
+import asyncio
 import socket
 
 import pytest
@@ -9,6 +10,9 @@ from testing.projects import Project
 
 from minikafka.registry.core.errors import Code
 from minikafka.testing import Cluster, ClusterError
+from minikafka_client.schema_registry import SchemaRegistry
+from minikafka_client.schema_registry.avro import AvroSerializer
+from minikafka_client.serializers import SerializationContext
 
 A, B, C = record("A"), record("B"), record("C")
 
@@ -41,15 +45,58 @@ def test_another_cluster_has_another_registry(kafka_registry):
 """
 
 
-def test_reset_empties_the_registry_but_frees_no_id(one):
+def test_reset_empties_the_subjects_but_keeps_the_ids(one):
     registry = HttpRegistry(one.start_registry())
     first = registry.register("s", A)
     registry.put("/config", compatibility="NONE")
     assert one.clients() == one.reset() == []
-    assert registry.get(f"/schemas/ids/{first}") == Code.SCHEMA_NOT_FOUND
+    assert registry.get(f"/schemas/ids/{first}") == A
+    assert (
+        registry.get("/subjects?deleted=true")
+        == registry.get(f"/schemas/ids/{first}/subjects")
+        == []
+    )
+    assert registry.get("/subjects/s/versions/1?deleted=true") == Code.SUBJECT_NOT_FOUND
     assert (registry.get("/subjects"), one.topics()) == ([], {})
     assert registry.get("/config") == {"compatibilityLevel": "BACKWARD"}
-    assert registry.register("s", B) > first
+    assert registry.register("s", B) != first
+    assert registry.register("again", A) == first
+    registry.delete("/subjects/again")
+    registry.delete("/subjects/again?permanent=true")
+    assert registry.get(f"/schemas/ids/{first}") == Code.SCHEMA_NOT_FOUND
+
+
+def test_old_id_keeps_its_references_when_their_subject_is_reused(one):
+    registry = HttpRegistry(one.start_registry())
+    order = record("Order", part="Part") | {
+        "references": [{"name": "Part", "subject": "part", "version": 1}]
+    }
+    parts = {}
+    for part in (record("Part", "a"), record("Part", "b"), record("Part", "a")):
+        registry.register("part", part)
+        parts[registry.register("order", order)] = part
+        one.reset()
+        for schema_id, expected in parts.items():
+            (reference,) = registry.get(f"/schemas/ids/{schema_id}")["references"]
+            found = registry.get("/subjects/{subject}/versions/{version}".format(**reference))
+            assert found["schema"] == expected["schema"]
+    assert len(parts) == 2
+    # A serializer that writes to a new topic does not register its dependencies again.
+    assert registry.register("new", order) == min(parts)
+
+
+def test_one_serializer_serves_several_tests_with_their_own_event_loops(one):
+    url, context = one.start_registry(), SerializationContext("t", "value")
+    serializer = AvroSerializer(SchemaRegistry(url), '"long"')
+
+    async def write_and_resolve():
+        data = (await serializer.bind(context))(1)
+        async with SchemaRegistry(url) as fresh:
+            return await fresh.get_schema(int.from_bytes(data[1:5]))
+
+    for _ in range(2):
+        assert asyncio.run(write_and_resolve()).text == '"long"'
+        one.reset()
 
 
 def test_snapshots_are_restored_in_any_order(one):
@@ -63,11 +110,9 @@ def test_snapshots_are_restored_in_any_order(one):
     other = one.snapshot()
     for snapshot, subjects in [(early, "a"), (late, "ab"), (other, "c"), (late, "ab")]:
         one.restore(snapshot)
-        known = [
-            name for name, each in ids.items() if registry.get(f"/schemas/ids/{each}") != 40403
-        ]
-        assert known == registry.get("/subjects") == list(subjects)
-        assert registry.register("d", record("D")) > ids["c"]
+        assert [registry.get(f"/schemas/ids/{each}") for each in ids.values()] == [A, B, C]
+        assert registry.get("/subjects") == list(subjects)
+        assert registry.register("d", record("D")) not in ids.values()
 
 
 def test_faults_for_clients_and_time_do_not_affect_the_registry(one):

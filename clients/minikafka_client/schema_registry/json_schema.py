@@ -9,7 +9,13 @@ from urllib.parse import urljoin
 from minikafka_client.checks import is_enabled
 from minikafka_client.extras import requires_extra
 from minikafka_client.schema_registry.client import SchemaRegistry
-from minikafka_client.schema_registry.json_dialect import adapted
+from minikafka_client.schema_registry.json_dialect import (
+    VALIDATORS,
+    UnsupportedPatternError,
+    adapted,
+    definitions_of,
+    draft_of,
+)
 from minikafka_client.schema_registry.reading import Decode, RegistryDeserializer, T
 from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema
 from minikafka_client.schema_registry.subjects import SubjectNameStrategy, topic_name_strategy
@@ -17,9 +23,7 @@ from minikafka_client.schema_registry.writing import DocumentSerializer
 from minikafka_client.serializers import serialize_json
 
 with requires_extra("json-schema"):
-    from jsonschema import Draft4Validator, Draft7Validator
     from jsonschema.exceptions import best_match
-    from jsonschema.validators import validator_for
     from referencing import Registry, Resource
     from referencing.exceptions import Unresolvable
     from referencing.jsonschema import specification_with
@@ -47,14 +51,15 @@ class JsonSchemaSerializer(DocumentSerializer[T]):
 
     def _check(self, schema: Schema) -> None:
         if self._validate:
-            with _bounded_recursion("schema"):
+            with _bounded_recursion("schema"), _with_advice():
                 root = _document(schema)
                 _draft(root).check_schema(root)
 
     def _compile(self, writer: ResolvedSchema) -> Callable[[Any], bytes]:
         if not self._validate:
             return serialize_json
-        parse = validating_parser(writer)
+        with _with_advice():
+            parse = validating_parser(writer)
 
         def encode(document: Any) -> bytes:
             payload = serialize_json(document)
@@ -92,7 +97,8 @@ class JsonSchemaDeserializer(RegistryDeserializer[T]):
         self._without_schema = None if is_enabled(validate) else json.loads
 
     def _compile(self, writer: ResolvedSchema) -> Decode:
-        return validating_parser(writer)
+        with _with_advice():
+            return validating_parser(writer)
 
 
 def validating_parser(writer: ResolvedSchema) -> Decode:
@@ -126,6 +132,14 @@ def validating_parser(writer: ResolvedSchema) -> Decode:
 
 
 @contextmanager
+def _with_advice() -> Iterator[None]:
+    try:
+        yield
+    except UnsupportedPatternError as error:
+        raise ValueError(f"{error}; see validate=False") from None
+
+
+@contextmanager
 def _bounded_recursion(what: str) -> Iterator[None]:
     """Raise ValueError if the block reaches Python's recursion limit.
 
@@ -144,22 +158,15 @@ def _bounded_recursion(what: str) -> Iterator[None]:
 def _document(schema: Schema) -> Any:
     document = adapted(json.loads(schema.text))
     if isinstance(document, dict) and "definitions" in document:
-        # Confluent's registry accepts `#/$defs/x` as a reference to `#/definitions/x`.
-        document["$defs"] = document["definitions"] | document.get("$defs", {})
+        document["$defs"] = dict(definitions_of(document))
     return document
 
 
 def _draft(root: Any) -> Any:
-    """Return the validator class for the JSON Schema draft that the schema's `$schema` names.
-
-    If the schema names no known draft, use draft 7, as Confluent's Java serializer does. Use draft
-    4 instead if the schema is valid in draft 4 but not in draft 7.
-    """
-    fits_7, fits_4 = (
-        draft(draft.META_SCHEMA).is_valid for draft in (Draft7Validator, Draft4Validator)
-    )
-    unnamed = Draft7Validator if fits_7(root) or not fits_4(root) else Draft4Validator
-    return validator_for(root, unnamed)
+    """Return the validator class for the draft of a schema."""
+    return VALIDATORS[
+        draft_of(root, lambda n: VALIDATORS[n](VALIDATORS[n].META_SCHEMA).is_valid(root))
+    ]
 
 
 def _resources(writer: ResolvedSchema, root: Any, draft: Any) -> Registry[Any]:

@@ -1,4 +1,8 @@
-"""Reads the bodies of requests. Unknown fields are ignored, and null counts as absent."""
+"""Reads the bodies of requests. A field that is null counts as absent.
+
+Unknown settings are refused. Unknown fields beside a schema are ignored, because tools that copy
+schemas send back whole responses.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +20,16 @@ from minikafka.registry.core.content import (
 from minikafka.registry.core.contracts import RULE_LISTS
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.core.proposal import SchemaRequest
-from minikafka.registry.core.settings import CONFIG_FIELDS, LEVEL, LEVELS, MODES
+from minikafka.registry.core.settings import (
+    CONFIG_FIELDS,
+    LEVEL,
+    LEVELS,
+    MODES,
+    POLICY,
+    unsupported,
+)
 from minikafka.registry.formats.limits import MAX_DEPENDENCY_COUNT
+from minikafka.registry.formats.schema import shortened
 
 T = TypeVar("T")
 
@@ -25,6 +37,7 @@ BODY_MAX_BYTES: Final = 8 << 20
 CONTRACT_MAX_CHARACTERS: Final = 256 << 10
 """The size limit of the metadata and of the rule set, as JSON."""
 _CONTRACT_MAX_DEPTH: Final = 8
+_TAG_FIELDS: Final = ("schemaTagsToAdd", "schemaTagsToRemove", "propagateSchemaTags")
 _TYPE_NAMES: Final = {
     str: "a string",
     int: "an integer",
@@ -51,12 +64,19 @@ def _not_a_number(text: str) -> NoReturn:
     raise ValueError(f"{text} is not a number")
 
 
+def refuse(settings: Json, code: Code) -> None:
+    """Raise an error that names the unsupported `settings`, unless all are empty or false."""
+    if given := [f"{name}={json.dumps(value)}" for name, value in settings.items() if value]:
+        raise RegistryError(code, shortened(f"The registry does not support {', '.join(given)}."))
+
+
 def schema_request(body: Json, *, normalize: bool) -> SchemaRequest:
     """Parse the body of a request that contains a schema.
 
     Raises `INVALID_SCHEMA`, `INVALID_VERSION` or `INVALID_RULE_SET` for a malformed field, and
     `SCHEMA_TOO_LARGE` if a size limit is exceeded.
     """
+    refuse({name: body.get(name) for name in _TAG_FIELDS}, Code.INVALID_SCHEMA)
     references = _field(body, "references", list) or []
     if len(references) > MAX_DEPENDENCY_COUNT:
         text = f"Invalid schema: it has more than {MAX_DEPENDENCY_COUNT} references"
@@ -77,8 +97,8 @@ def config_changes(body: Json) -> Json:
     """Return the config fields that a request body sets.
 
     The result uses the field names of the stored config, so `compatibility` becomes
-    `compatibilityLevel`. Raises `INVALID_LEVEL` if the body sets no field or an unknown
-    compatibility level.
+    `compatibilityLevel`. Raises `INVALID_LEVEL` if the body sets no field, or a field or a value
+    that is not supported.
     """
     body = {**body, LEVEL: body.get("compatibility") or body.get(LEVEL)}
     changes: dict[str, Any] = {}
@@ -90,8 +110,10 @@ def config_changes(body: Json) -> Json:
         else:
             changes[name] = _field(body, name, kind, Code.INVALID_LEVEL)
     changes = {name: value for name, value in changes.items() if value is not None}
-    if LEVEL in changes:
-        changes[LEVEL] = changes[LEVEL].upper()
+    changes |= {name: changes[name].upper() for name in (LEVEL, POLICY) if name in changes}
+    refuse(
+        unsupported(body | changes | {"compatibility": None, "subject": None}), Code.INVALID_LEVEL
+    )
     if not changes or changes.get(LEVEL, LEVELS[0]) not in LEVELS:
         text = f"Invalid compatibility level. Valid values are {', '.join(LEVELS)}."
         raise RegistryError(Code.INVALID_LEVEL, text)
@@ -103,6 +125,7 @@ def mode(body: Json) -> str:
 
     Raises `INVALID_MODE` if the field is missing or is not a known mode.
     """
+    refuse({**body, "mode": None, "subject": None}, Code.INVALID_MODE)
     name = (_field(body, "mode", str, Code.INVALID_MODE) or "").upper()
     if name not in MODES:
         raise RegistryError(

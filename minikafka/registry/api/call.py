@@ -20,6 +20,13 @@ from minikafka.registry.core.subjects import DEFAULT_CONTEXT, qualified
 T = TypeVar("T")
 
 INTEGER: Final = re.compile(r"-?[0-9]{1,10}")
+_LIMITED_PARAMETERS: Final = {
+    "format": ("default", "resolved", "serialized"),
+    "aliases": ("false",),
+    **dict.fromkeys(("referenceFormat", "reference_format"), ("default", "qualified")),
+    **dict.fromkeys(("findTags", "ruleType", "resourceType", "associationType", "lifecycle"), ()),
+}
+"""Confluent's query parameters that are not fully implemented, with the values that are."""
 
 
 @dataclass
@@ -41,6 +48,11 @@ class Call:
     context: str | None = None
     accepts_new_fields: bool = False
     analyses: Analyses = field(default_factory=Analyses)
+
+    def __post_init__(self) -> None:
+        for name, supported in _LIMITED_PARAMETERS.items():
+            if self.text(name).lower() not in supported:
+                bodies.refuse({name: self.text(name)}, Code.BAD_REQUEST)
 
     @cached_property
     def body(self) -> Json:
@@ -89,6 +101,11 @@ class Call:
 
     def flag(self, *names: str) -> bool:
         """Return whether any of the named query parameters has the value `true`, ignoring case."""
+        for name in names:
+            if self.text(name).lower() in ("1", "yes", "on"):
+                raise RegistryError(
+                    Code.BAD_REQUEST, f"The parameter '{name}' must be true or false"
+                )
         return any(self.text(name).lower() == "true" for name in names)
 
     def page(self, items: Sequence[T]) -> list[T]:

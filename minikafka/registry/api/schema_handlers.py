@@ -16,11 +16,12 @@ from minikafka.registry.api.call import Call
 from minikafka.registry.core import deletion, queries, registration
 from minikafka.registry.core.analysis import Format
 from minikafka.registry.core.content import SCHEMA_TYPES, Json
+from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.core.records import Decision, Version
 from minikafka.registry.core.references import source_of
 from minikafka.registry.core.settings import resolve_alias
 from minikafka.registry.core.state import RegistryState
-from minikafka.registry.core.subjects import ALL_CONTEXTS, context_of
+from minikafka.registry.core.subjects import ALL_CONTEXTS, context_of, qualified
 
 
 class SchemaText(NamedTuple):
@@ -32,14 +33,18 @@ class SchemaText(NamedTuple):
 
 
 def _text(call: Call, state: RegistryState, version: Version) -> str:
-    if wanted := call.text("format"):
+    if wanted := call.text("format").lower():
         source = source_of(state, version.subject, version.content)
         return call.analyses.result(Format(source, wanted))
     return version.content.text
 
 
 def _schema(call: Call, version: Version) -> dict[str, Any]:
-    return ({"guid": version.guid} if call.accepts_new_fields else {}) | version.content.to_json()
+    fields = version.content.to_json()
+    if (call.text("referenceFormat") or call.text("reference_format")).lower() == "qualified":
+        for each in fields.get("references", ()):
+            each["subject"] = qualified(each["subject"], context_of(version.subject))
+    return ({"guid": version.guid} if call.accepts_new_fields else {}) | fields
 
 
 def _listed(call: Call, version: Version) -> dict[str, Any]:
@@ -68,6 +73,9 @@ def list_subjects(call: Call, state: RegistryState) -> list[str]:
 
 
 def list_versions(call: Call, state: RegistryState) -> list[int]:
+    if call.flag("deletedAsNegative"):
+        found = queries.versions(state, call.subject(state), deleted=True)
+        return call.page([-each.version if each.is_deleted else each.version for each in found])
     only_deleted = call.flag("deletedOnly", "deleted_only")
     found = queries.versions(
         state, call.subject(state), deleted=only_deleted or call.flag("deleted")
@@ -76,7 +84,8 @@ def list_versions(call: Call, state: RegistryState) -> list[int]:
 
 
 def _version(call: Call, state: RegistryState) -> Version:
-    return queries.version(state, call.subject(state), call.version, deleted=call.flag("deleted"))
+    key = call.subject(state), call.version
+    return state.retired.target(*key) or queries.version(state, *key, deleted=call.flag("deleted"))
 
 
 def get_version(call: Call, state: RegistryState) -> Json:
@@ -93,7 +102,10 @@ def list_referrers(call: Call, state: RegistryState) -> list[int]:
 
 
 def get_latest_with_metadata(call: Call, state: RegistryState) -> Json:
-    wanted = dict(zip(call.query.get("key", ()), call.query.get("value", ()), strict=False))
+    keys, values = call.query.get("key", ()), call.query.get("value", ())
+    if len(keys) != len(values):
+        raise RegistryError(Code.BAD_REQUEST, "Each parameter 'key' needs one parameter 'value'")
+    wanted = dict(zip(keys, values, strict=True))
     found = queries.latest_with(state, call.subject(state), wanted, deleted=call.flag("deleted"))
     return _described(call, state, found)
 
@@ -106,7 +118,8 @@ def look_up(call: Call, state: RegistryState) -> Json:
 
 
 def register(call: Call, state: RegistryState) -> Decision[Json]:
-    records, version = registration.register(state, call.analyses, call.subject(state), call.schema)
+    request = call.schema._replace(force=call.flag("force"))
+    records, version = registration.register(state, call.analyses, call.subject(state), request)
     # Clients would cache a schema in this response in place of the one that they sent.
     more = {"version": version.version, "guid": version.guid} if call.accepts_new_fields else {}
     return Decision(records, {"id": version.id, **more})

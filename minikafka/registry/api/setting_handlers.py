@@ -50,7 +50,7 @@ def put_mode(call: Call, state: RegistryState) -> Decision[Json]:
 
 
 def delete_mode(call: Call, state: RegistryState) -> Decision[Json]:
-    records, mode = settings.delete_mode(state, call.scope)
+    records, mode = settings.delete_mode(state, call.scope, recursive=call.flag("recursive"))
     return Decision(records, {"mode": mode})
 
 

@@ -172,6 +172,7 @@ class Compare:
     level: str
     source: Source
     earlier: tuple[tuple[int, Source], ...]
+    lenient: bool
 
     def run(self, parser: Parser) -> list[str]:
         new = parser.parse(self.source)
@@ -185,9 +186,12 @@ class Compare:
         return []
 
     def _reasons(self, new: ParsedSchema, old: ParsedSchema) -> list[str]:
-        reasons = []
-        if self.level.startswith(("BACKWARD", "FULL")):
-            reasons += [f"new schema as the reader: {each}" for each in new.incompatibilities(old)]
-        if self.level.startswith(("FORWARD", "FULL")):
-            reasons += [f"old schema as the reader: {each}" for each in old.incompatibilities(new)]
-        return reasons
+        return [
+            f"{age} schema as the reader: {each}"
+            for level, age, reader, writer in (
+                ("BACKWARD", "new", new, old),
+                ("FORWARD", "old", old, new),
+            )
+            if self.level.startswith((level, "FULL"))
+            for each in reader.incompatibilities(writer, lenient=self.lenient)
+        ]

@@ -26,6 +26,8 @@ class SchemaRequest(NamedTuple):
     id: int | None = None
     version: int | None = None
     normalize: bool = False
+    force: bool = False
+    """Whether a registration skips the compatibility check."""
 
 
 class Proposal(NamedTuple):
@@ -68,7 +70,10 @@ def propose(
     )
     if effective_mode(state, subject) == IMPORT and request.id is not None:
         return Proposal(plain, [each for each in same if each.content == plain])
-    if flaw is not None and not same:
+    validates = config.get("validateNewSchemas")
+    if validates and not same:  # Normalization also validates the defaults of Avro fields.
+        _, flaw = analyses.result(Print(source_of(state, subject, sent), normalize=True))
+    if flaw is not None and not same and validates is not False:
         raise RegistryError(Code.INVALID_SCHEMA, flaw)
     content = _with_contract(latest[0].content if latest else schema, schema, request, config)
     matches = [

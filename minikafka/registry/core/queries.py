@@ -87,11 +87,11 @@ def with_id(state: RegistryState, schema_id: int, subject: str = "") -> list[Ver
     Raises `SCHEMA_NOT_FOUND` if no version has the id.
     """
     context, name = split(subject)
-    if found := state.with_id(context, schema_id):
+    if found := state.with_id(context, schema_id) or state.retired.with_id(context, schema_id):
         return found
     if name and context == DEFAULT_CONTEXT:
         for other in sorted(state.highest_ids):
-            found = state.with_id(other, schema_id)
+            found = state.with_id(other, schema_id) or state.retired.with_id(other, schema_id)
             if any(each.subject == qualified(name, other) for each in found):
                 return found
     raise schema_not_found(schema_id)
@@ -102,7 +102,7 @@ def with_guid(state: RegistryState, guid: str) -> list[Version]:
 
     Raises `SCHEMA_NOT_FOUND` if there are none.
     """
-    found = state.with_guid(guid.lower())
+    found = state.with_guid(guid.lower()) or state.retired.with_guid(guid.lower())
     if not found:
         raise schema_not_found(guid)
     return found

@@ -29,6 +29,8 @@ def referenced(
     reference names none. Raises `INVALID_SCHEMA` if the version does not exist.
     """
     target = qualified(reference.subject, context_of(subject))
+    if retired := state.retired.target(target, reference.version):
+        return retired
     if reference.version == LATEST:
         found = next(reversed(state.versions(target)), None)
     else:

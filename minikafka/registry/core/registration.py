@@ -10,6 +10,7 @@ from minikafka.registry.core.references import referenced, source_of
 from minikafka.registry.core.settings import (
     IMPORT,
     LEVEL,
+    POLICY,
     effective_config,
     effective_mode,
     require_writable,
@@ -32,10 +33,18 @@ def look_up(
     matches.
     """
     queries.versions(state, subject, deleted=deleted)
-    for each in propose(state, analyses, subject, request._replace(id=None)).matches:
-        if deleted or not each.is_deleted:
-            return each
-    raise queries.schema_not_found()
+    error = queries.schema_not_found()
+    # The schema may have been registered with normalization, although this request has none.
+    for normalize in sorted({request.normalize, True}):
+        attempt = request._replace(id=None, normalize=normalize)
+        try:
+            for each in propose(state, analyses, subject, attempt).matches:
+                if deleted or not each.is_deleted:
+                    return each
+        except RegistryError as invalid:
+            if normalize == request.normalize:  # Normalization refuses more schemas.
+                error = invalid
+    raise error
 
 
 def check_compatibility(
@@ -101,7 +110,8 @@ def _appended(
     if request.version not in (None, number):
         text = f"Invalid schema: the next version of {subject} is {number}, not {request.version}"
         raise RegistryError(Code.INVALID_SCHEMA, text)
-    if reasons := _incompatibilities(state, analyses, subject, content, state.versions(subject)):
+    earlier = [] if request.force else state.versions(subject)
+    if reasons := _incompatibilities(state, analyses, subject, content, earlier):
         raise RegistryError(
             Code.INCOMPATIBLE_SCHEMA,
             "Schema being registered is incompatible with an earlier schema for subject "
@@ -111,7 +121,9 @@ def _appended(
     for same in (*proposal.matches, *sorted(state.with_schema(context, content), key=_id_of)):
         if same.content == content:
             return same._replace(subject=subject, version=number, is_deleted=False)
-    schema_id = _successor(state.highest_ids.get(context, 0), f"The ids of context '{context}'")
+    schema_id = state.retired.id_of(context, content) or _successor(
+        state.highest_ids.get(context, 0), f"The ids of context '{context}'"
+    )
     return Version(subject, number, schema_id, content, content.guid)
 
 
@@ -145,7 +157,8 @@ def _incompatibilities(
     if level == "NONE" or not earlier:
         return []
     sources = tuple((each.version, source_of(state, subject, each.content)) for each in earlier)
-    return analyses.result(Compare(level, source_of(state, subject, content), sources[::-1]))
+    source, lenient = source_of(state, subject, content), config.get(POLICY) == "LENIENT"
+    return analyses.result(Compare(level, source, sources[::-1], lenient))
 
 
 def _id_of(version: Version) -> int:

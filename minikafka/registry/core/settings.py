@@ -22,9 +22,11 @@ from minikafka.registry.core.state import RegistryState
 from minikafka.registry.core.subjects import (
     GLOBAL,
     context_of,
+    is_in_scope,
     qualified,
     require_valid,
     scopes_of,
+    split,
 )
 
 LEVEL: Final = "compatibilityLevel"
@@ -37,9 +39,14 @@ LEVELS: Final = (
     "FULL",
     "FULL_TRANSITIVE",
 )
+POLICY: Final = "compatibilityPolicy"
 CONFIG_FIELDS: Final = {
     LEVEL: str,
+    POLICY: str,
     "normalize": bool,
+    "validateFields": bool,
+    "validateNewSchemas": bool,
+    "validateRules": bool,
     "alias": str,
     "compatibilityGroup": str,
     "defaultMetadata": dict,
@@ -47,12 +54,23 @@ CONFIG_FIELDS: Final = {
     "defaultRuleSet": dict,
     "overrideRuleSet": dict,
 }
-"""The fields of a config that take effect, with their types."""
+"""The fields of a config with their types."""
+_CHOICES: Final = {POLICY: ("STRICT", "LENIENT"), "validateFields": (), "validateRules": ()}
+"""The fields of which only some values are implemented. Any field may be empty or false."""
 
 READWRITE: Final = "READWRITE"
 IMPORT: Final = "IMPORT"
 _READONLY_OVERRIDE: Final = "READONLY_OVERRIDE"
 MODES: Final = (READWRITE, "READONLY", _READONLY_OVERRIDE, IMPORT)
+
+
+def unsupported(config: Json) -> Json:
+    """Return the fields of a config that ask for something that the registry does not implement."""
+    return {
+        name: value
+        for name, value in config.items()
+        if value and (name not in CONFIG_FIELDS or value not in _CHOICES.get(name, [value]))
+    }
 
 
 def effective_config(state: RegistryState, scope: str) -> Json:
@@ -82,7 +100,8 @@ def config_of(state: RegistryState, scope: str, *, inherited: bool = False) -> J
             text = f"Subject '{scope}' does not have subject-level compatibility configured"
             raise RegistryError(Code.LEVEL_NOT_CONFIGURED, text)
         config = {LEVEL: config[LEVEL], **state.configs[scope]}
-    return {name: value for name, value in config.items() if name in CONFIG_FIELDS}
+    shown = CONFIG_FIELDS.keys() - unsupported(config).keys()
+    return {name: value for name, value in config.items() if name in shown}
 
 
 def resolve_alias(state: RegistryState, subject: str) -> str:
@@ -98,6 +117,8 @@ def update_config(state: RegistryState, scope: str, changes: Json) -> Decision[N
     """
     require_valid(scope, may_be_context=True)
     require_writable(state, scope)
+    if changes.get("alias") and not split(scope)[1]:
+        raise RegistryError(Code.INVALID_SUBJECT, "Only a subject can have the field 'alias'.")
     merged = {**state.configs.get(scope, {}), **changes}
     config = {name: value for name, value in merged.items() if value not in ("", {})} or None
     return Decision([] if config == state.configs.get(scope) else [SetConfig(scope, config)], None)
@@ -173,12 +194,15 @@ def set_mode(state: RegistryState, scope: str, mode: str, *, force: bool = False
     return Decision(records, None)
 
 
-def delete_mode(state: RegistryState, scope: str) -> Decision[str]:
+def delete_mode(state: RegistryState, scope: str, *, recursive: bool = False) -> Decision[str]:
     """Remove the mode, such as `READONLY`, that is set on `scope` (a subject, a schema context or
     the whole registry).
 
-    The result is the mode as it was before the removal.
+    With `recursive`, the modes of a context's subjects are removed too. The result is the mode as
+    it was before the removal.
     """
-    if scope != GLOBAL and scope not in state.modes:
+    if scope != GLOBAL and scope not in state.modes and not recursive:
         raise subject_not_found(scope)
-    return Decision([SetMode(scope, None)] if scope in state.modes else [], mode_of(state, scope))
+    scopes = [s for s in state.modes if s == scope or (recursive and is_in_scope(s, scope))]
+    mode = mode_of(state, scope, inherited=scope not in state.modes)
+    return Decision([SetMode(each, None) for each in scopes], mode)

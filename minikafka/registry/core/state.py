@@ -16,6 +16,7 @@ from minikafka.registry.core.records import (
     SetMode,
     Version,
 )
+from minikafka.registry.core.retired import RetiredSchemas
 from minikafka.registry.core.subjects import context_of, is_in_scope, qualified
 
 _Index = dict[Hashable, dict[tuple[str, int], Version]]
@@ -35,6 +36,7 @@ class RegistryState:
             field names are the same as in the registry's topic.
         modes: The mode, such as `READONLY`, with the same kinds of keys as `configs`.
         highest_ids: The highest schema id that each context has ever used. It never decreases.
+        retired: The schemas from before a reset. Only the test kit's registry has any.
     """
 
     def __init__(self, highest_ids: Mapping[str, int] | None = None) -> None:
@@ -42,6 +44,7 @@ class RegistryState:
         self.configs: dict[str, Json] = {}
         self.modes: dict[str, str] = {}
         self.highest_ids = dict(highest_ids or {})
+        self.retired = RetiredSchemas(self.subjects)
         self._by_id: _Index = {}
         self._by_guid: _Index = {}
         self._by_schema: _Index = {}
@@ -143,6 +146,7 @@ class RegistryState:
     def _put(self, version: Version) -> None:
         self._remove(version.subject, version.version)
         self.subjects.setdefault(version.subject, {})[version.version] = version
+        self.retired.supersede(version)
         self._note_id(context_of(version.subject), version.id)
         for index, key in self._keys(version):
             index.setdefault(key, {})[version.subject, version.version] = version

@@ -51,9 +51,9 @@ def qualified(subject: str, context: str = DEFAULT_CONTEXT) -> str:
 
 def scopes_of(subject: str) -> list[str]:
     """Return the names under which a subject's config and mode are looked up, in order of
-    precedence: the subject itself, its schema context, and `GLOBAL`.
+    precedence: the subject itself, its schema context, `GLOBAL`, and Confluent's global context.
     """
-    return list(dict.fromkeys([subject, qualified("", context_of(subject)), GLOBAL]))
+    return list(dict.fromkeys([subject, qualified("", context_of(subject)), GLOBAL, ":.__GLOBAL:"]))
 
 
 def is_in_scope(subject: str, scope: str) -> bool:

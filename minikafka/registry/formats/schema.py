@@ -51,11 +51,11 @@ class ParsedSchema(Protocol):
         referenced types inlined). For any other value, the ordinary `text` is returned.
         """
 
-    def incompatibilities(self, writer: "ParsedSchema") -> list[str]:
+    def incompatibilities(self, writer: "ParsedSchema", *, lenient: bool = False) -> list[str]:
         """Return the reasons why this schema cannot read data that was written with `writer`.
 
         The schemas also count as incompatible if they have different schema types, or if they are
-        too complex to compare.
+        too complex to compare. `lenient` lets a JSON schema add and remove optional properties.
         """
 
 

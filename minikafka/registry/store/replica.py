@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, NoReturn
 
-from minikafka.registry.core.records import Record
+from minikafka.registry.core.records import Record, SetConfig
+from minikafka.registry.core.settings import unsupported
 from minikafka.registry.core.state import RegistryState
 from minikafka.registry.store.encoding import decode, encode_key, encode_value
 from minikafka.registry.store.log import Batch, KeyAndValue, SchemaLog
@@ -37,12 +38,13 @@ class Replica:
             batch's keys and values when it reads the batch.
     """
 
-    def __init__(self, log: SchemaLog) -> None:
+    def __init__(self, log: SchemaLog, *, retires_schemas: bool = False) -> None:
         self.state = RegistryState()
         self.is_loaded = False
         self.failure: ClientError | None = None
         self.watched: dict[int, list[KeyAndValue] | None] = {}
         self._log = log
+        self._retires_schemas = retires_schemas
         self._generation = log.generation
         self._other_spellings: dict[bytes, set[bytes]] = {}
         self._waiters: list[asyncio.Future[ClientError | None]] = []
@@ -133,7 +135,10 @@ class Replica:
             if self.state.subjects and self._log.topic_id is None:
                 _LOG.warning("the topic %s was deleted, with all schemas", self._log.topic)
             # Clients have cached the old ids, so those must not get another meaning.
-            self.state, self.is_loaded = RegistryState(self.state.highest_ids), False
+            state = RegistryState(self.state.highest_ids)
+            if self._retires_schemas:
+                state.retired.inherit(self.state.retired)
+            self.state, self.is_loaded = state, False
             self._other_spellings.clear()
 
     def _replay(self, batch: Batch) -> None:
@@ -147,6 +152,8 @@ class Replica:
                     "skipped the record at offset %d of %s: %s", offset, self._log.topic, error
                 )
                 continue
+            if isinstance(record, SetConfig) and (ignored := unsupported(record.config or {})):
+                _LOG.warning("unsupported settings are stored for %r: %s", record.scope, ignored)
             if record is not None and key is not None:
                 self.state.replay(record)
                 if batch.sequence is None or value is None:

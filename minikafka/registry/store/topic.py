@@ -31,12 +31,14 @@ class StoreOptions(NamedTuple):
         topic: The name of the topic.
         replication_factor: The number of replicas of a new topic. None stands for three, or for
             the number of running brokers if that is lower.
+        retires_schemas: Whether ids still resolve after the topic has been deleted or replaced.
     """
 
     bootstrap: str
     client: Mapping[str, Any]
     topic: str = "_schemas"
     replication_factor: int | None = None
+    retires_schemas: bool = False
 
 
 class UnsuitableTopicError(ClientError):

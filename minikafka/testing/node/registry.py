@@ -51,7 +51,7 @@ class _Commands:
             listener = socket.create_server((host, port))
         except (OSError, OverflowError) as error:
             raise ClusterError(f"the registry cannot listen on {host}:{port}: {error}") from None
-        server = RegistryServer(listener, StoreOptions(bootstrap, {}))
+        server = RegistryServer(listener, StoreOptions(bootstrap, {}, retires_schemas=True))
         self._server = await self._resources.enter_async_context(server)
         return int(listener.getsockname()[1])
 

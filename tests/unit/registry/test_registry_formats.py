@@ -83,3 +83,62 @@ def test_wrong_avro_default_is_refused_only_with_normalize(registry):
     assert registry.register("s", wrong) == 1
     assert registry.register("s", wrong, "?normalize=true") == 1
     assert registry.register("s", record("R", "a"), "?normalize=true") == 2
+
+
+CONNECT = """import "confluent/type/decimal.proto";
+message Value {
+  option (confluent.message_meta) = { doc: "A row" };
+  confluent.type.Decimal price = 1 [(confluent.field_meta) = {
+    params: [{ value: "2", key: "scale" }, { value: "9", key: "precision" }]
+  }];
+} // The end"""
+
+
+@pytest.mark.parametrize("is_foreign", [False, True])
+def test_connects_options_need_no_import(registry, is_foreign):
+    if is_foreign:
+        store(registry, "row", 1, proto(CONNECT))
+    assert registry.register("row", proto(CONNECT)) == 1
+    assert "precision" in registry.get("/schemas/ids/1")["schema"]
+    assert (
+        registry.post("/subjects/row", registry.get("/schemas/ids/1?format=serialized"))["id"] == 1
+    )
+    assert registry.register("user", proto("message M { Value v = 1; }", "row")) == 2
+    assert registry.register("row", proto("message Value { bool price = 1; }")) == 409
+
+
+def test_carriage_returns_end_comments(registry):
+    ids = [registry.register("s", proto(f"// Note{end}message M {{}}")) for end in "\r\n"]
+    assert ids == [1, 1]
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        {"schema": '{"type":"int","y":2,"x":1}'},
+        proto("message M { int32 b = 2; int32 a = 1; }"),
+        json_schema(type="string", title="T"),
+    ],
+)
+def test_normalized_schema_is_found_by_its_original_text(registry, body):
+    registry.register("s", body, "?normalize=true")
+    assert registry.post("/subjects/s", body)["id"] == 1
+    assert registry.register("s", body) == 2
+    assert registry.post("/subjects/s", body)["id"] == 2
+
+
+def test_lenient_policy_is_inherited_and_can_be_overridden(registry):
+    grown = json_schema(properties={"a": {"type": "string"}})
+    registry.put("/config", compatibilityPolicy="lenient")
+    registry.put("/config/strict", compatibilityPolicy="STRICT")
+    registry = registry.restarted()
+    for subject, result in (("strict", Code.INCOMPATIBLE_SCHEMA), ("other", 2)):
+        registry.register(subject, json_schema())
+        assert registry.register(subject, grown) == result
+
+
+def test_lookup_is_independent_of_the_validation_of_new_schemas(registry):
+    store(registry, "s", 1, {"schemaType": "JSON", "schema": '{"$ref":"gone","title":"T"}'})
+    assert registry.post("/subjects/s", json_schema(title="T", **{"$ref": "gone"}))["id"] == 1
+    wrong_default = {"schema": record("R", "a")["schema"].replace(":0", ":null")}
+    assert registry.post("/subjects/s", wrong_default) == Code.SCHEMA_NOT_FOUND

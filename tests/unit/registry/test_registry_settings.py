@@ -1,5 +1,7 @@
 """Tests configs, modes, imports, metadata and rule sets."""
 
+import json
+
 import pytest
 from harness.registry_requests import record
 
@@ -191,3 +193,74 @@ def test_compatibility_is_checked_within_a_group(registry):
 )
 def test_malformed_contract_is_refused(registry, contract, code):
     assert registry.register("s", A | contract) == code
+
+
+@pytest.mark.parametrize(
+    "field",
+    [
+        {"compatibilityPolicy": "LOGICAL"},
+        {"validateFields": True},
+        {"validateRules": True},
+        {"aliasForDeks": "other"},
+        {"normalise": True},
+    ],
+)
+def test_unsupported_config_is_refused_by_name_but_loads_from_the_topic(registry, field):
+    (name,) = field
+    assert registry.put("/config", compatibility="NONE", **field) == Code.INVALID_LEVEL
+    assert (name in registry.message, registry.log) == (True, [])
+    assert registry.put("/config", compatibility="NONE", **{name: None}) == {
+        "compatibility": "NONE"
+    }
+    registry.append(
+        b'{"keytype":"CONFIG"}', json.dumps({"compatibilityLevel": "FULL", **field}).encode()
+    )
+    assert registry.get("/config") == {"compatibilityLevel": "FULL"}
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "body", "name"),
+    [
+        ("PUT", "/config", {"alias": "s"}, "alias"),
+        ("PUT", "/mode", {"mode": "IMPORT", "force": True}, "force"),
+        ("POST", "/subjects/s/versions", A | {"schemaTagsToAdd": [{}]}, "schemaTagsToAdd"),
+        ("POST", "/subjects/s/versions?normalize=1", A, "normalize"),
+        ("GET", "/schemas?aliases=false&ruleType=CEL", None, "ruleType"),
+        ("GET", "/schemas/ids/1?format=logical", None, "format"),
+        ("GET", "/subjects/s/metadata?key=a", None, "value"),
+    ],
+)
+def test_argument_without_effect_is_refused_by_name(registry, method, path, body, name):
+    assert registry.ask(method, path, body).status in (400, 422)
+    assert (name in registry.message, registry.log) == (True, [])
+
+
+def test_validation_of_new_schemas_can_be_tightened_and_relaxed(registry):
+    wrong_default, wrong_name = {"schema": A["schema"].replace(":0", ":null")}, record("a-b")
+    registry.put("/config/on", validateNewSchemas=True)
+    registry.put("/config/off", validateNewSchemas=False)
+    assert [registry.register(s, wrong_name) for s in ("s", "off")] == [Code.INVALID_SCHEMA, 1]
+    assert [registry.register(s, wrong_default) for s in ("on", "s")] == [Code.INVALID_SCHEMA, 2]
+
+
+def test_forced_registration_and_negative_numbers_for_deleted_versions(registry):
+    registry.register("s", A)
+    assert [registry.register("s", STRING, query) for query in ("", "?force=true")] == [409, 2]
+    registry.delete("/subjects/s/versions/1")
+    assert registry.get("/subjects/s/versions?deletedAsNegative=true") == [-1, 2]
+
+
+def test_references_can_be_qualified_with_their_context(registry):
+    registry.register(":.eu:r", A)
+    references = [{"name": "R", "subject": "r", "version": 1}]
+    registry.register(":.eu:s", {"schema": '["R"]', "references": references})
+    found = registry.get("/subjects/:.eu:s/versions/1?referenceFormat=qualified")
+    assert found["references"][0]["subject"] == ":.eu:r"
+
+
+def test_modes_are_deleted_recursively_in_one_context(registry):
+    for scope in ("s", ":.eu:a", ":.eu:b", ":.__GLOBAL:"):
+        registry.put(f"/mode/{scope}", mode="READONLY")
+    registry.delete("/mode/:.eu:?recursive=true")
+    assert list(registry.state.modes) == ["s", ":.__GLOBAL:"]
+    assert registry.register(":.eu:a", A) == Code.NOT_PERMITTED

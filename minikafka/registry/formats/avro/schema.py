@@ -25,7 +25,7 @@ class AvroSchema:
         with bounded_recursion():
             return print_schema(self.root, inlined=self.definitions)
 
-    def incompatibilities(self, writer: ParsedSchema) -> list[str]:
+    def incompatibilities(self, writer: ParsedSchema, *, lenient: bool = False) -> list[str]:
         if not isinstance(writer, AvroSchema):
             return [type_changed(self, writer)]
         resolution = Resolution(self.definitions, writer.definitions)

@@ -25,7 +25,8 @@ from minikafka.server.regex.pattern import Pattern
 
 
 class Comparison:
-    def __init__(self) -> None:
+    def __init__(self, *, lenient: bool = False) -> None:
+        self.is_lenient = lenient
         self.budget = Budget()
         self._failures: dict[tuple[Node, Node], Sequence[str]] = {}
         # These pairs are compatible, or are assumed to be while their comparison is in progress.
@@ -123,7 +124,9 @@ class Comparison:
         The schemas are compatible if the reader's schema accepts any one part of the `allOf`, or
         accepts all parts merged into one schema.
         """
-        if any(not self.reasons(reader, part) for part in writer.parts):
+        # The lenient rules would take a property that another part declares for a new one.
+        needs_all = self.is_lenient and isinstance(reader, Constraints) and reader.properties
+        if not needs_all and any(not self.reasons(reader, part) for part in writer.parts):
             return ()
         if isinstance(reader, Combination) and self._has_matching_branch(reader, writer):
             return ()

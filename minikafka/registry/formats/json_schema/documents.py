@@ -3,20 +3,22 @@
 A `$ref` is only ever looked up in these documents. Nothing is read from a file or a URL.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any, Final
 from urllib.parse import unquote, urljoin
 
 from minikafka.registry.formats import json_text
-from minikafka.registry.formats.json_schema.drafts import (
-    DEFAULT_DRAFT,
-    KeywordValidator,
-    draft_of,
-    subschemas,
-)
+from minikafka.registry.formats.json_schema.drafts import KeywordValidator, subschemas
 from minikafka.registry.formats.limits import Budget
 from minikafka.registry.formats.schema import InvalidSchemaError
+from minikafka_client.schema_registry.json_dialect import (
+    DEFAULT_DRAFT,
+    definitions_of,
+    draft_of,
+    named_draft,
+)
 
 _MAX_LOCATION_LENGTH: Final = 300
 _MAX_URI_LENGTH: Final = 2000
@@ -40,6 +42,7 @@ class Subschema:
 class Documents:
     def __init__(self, budget: Budget) -> None:
         self._budget = budget
+        self._trial_budget = Budget()
         self._validator = KeywordValidator(budget)
         # Objects are keyed by identity. The documents are kept, so that no identity is reused.
         self._roots: list[Any] = []
@@ -56,7 +59,8 @@ class Documents:
         known_count = len(self._subschemas)
         uri = name.partition("#")[0].removeprefix("./")
         self._roots.append(root)
-        self._index(root, f"{uri}#", Subschema({}, DEFAULT_DRAFT, "", uri, root), strict)
+        draft = draft_of(root, lambda each: self._is_valid(root, each))
+        self._index(root, f"{uri}#", Subschema({}, draft, "", uri, root), strict)
         self._named[uri] = root
         return list(
             islice(reversed(self._subschemas.values()), len(self._subschemas) - known_count)
@@ -82,12 +86,23 @@ class Documents:
         parent = self.subschema(resource)
         for token in unquote(fragment).split("/")[1:]:
             parent = self._subschemas.get(id(value), parent)
-            value = _child(value, token.replace("~1", "/").replace("~0", "~"))
+            if value is resource and token == "$defs" and fragment != "/$defs":
+                value = definitions_of(resource)
+            else:
+                value = _child(value, token.replace("~1", "/").replace("~0", "~"))
         if not isinstance(value, dict | bool):
             return None
         # The target may be under a keyword that the draft does not know.
         self._index(value, reference, parent, strict=False)
         return value
+
+    def _is_valid(self, root: Any, draft: int) -> bool:
+        parent = Subschema({}, draft, "", "", root)
+        try:
+            Documents(self._trial_budget)._index(root, "#", parent, strict=True)
+        except InvalidSchemaError:
+            return False
+        return True
 
     def _index(self, value: Any, location: str, parent: Subschema, strict: bool) -> None:
         if isinstance(value, bool) or id(value) in self._subschemas:
@@ -101,7 +116,9 @@ class Documents:
                 )
             return
         self._budget.spend(5)
-        draft = draft_of(value, parent.draft)
+        draft = named_draft(value.get("$schema")) or parent.draft
+        if draft == 3:  # Only the keywords that later drafts have kept can be compared.
+            draft, strict = DEFAULT_DRAFT, False
         keywords = self._validator.valid_keywords(value, draft, location, strict=strict)
         base_uri, resource = parent.base_uri, parent.resource
         identifier = keywords.get("$id", keywords.get("id") if draft == 4 else None)
@@ -131,4 +148,4 @@ def _joined(base_uri: str, uri: str) -> str:
 def _child(value: Any, token: str) -> Any:
     if isinstance(value, list) and token.isdecimal() and len(token) < 10:
         return value[int(token)] if int(token) < len(value) else None
-    return value.get(token) if isinstance(value, dict) else None
+    return value.get(token) if isinstance(value, Mapping) else None

@@ -6,23 +6,13 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-import jsonschema
-
 from minikafka.registry.formats import json_text
 from minikafka.registry.formats.limits import Budget
 from minikafka.registry.formats.schema import InvalidSchemaError
 from minikafka.server.regex.errors import PatternError
 from minikafka.server.regex.syntax import parse
+from minikafka_client.schema_registry.json_dialect import VALIDATORS, python_pattern
 
-DEFAULT_DRAFT: Final = 7
-_VALIDATORS: Final[Mapping[int, Any]] = {
-    4: jsonschema.Draft4Validator,
-    6: jsonschema.Draft6Validator,
-    7: jsonschema.Draft7Validator,
-    2019: jsonschema.Draft201909Validator,
-    2020: jsonschema.Draft202012Validator,
-}
-_META_SCHEMA: Final = re.compile(r"https?://json-schema\.org/draft(?:-0([467])|/(2019|2020)-\d\d)/")
 _COMPANIONS: Final = {
     "then": "if",
     "else": "if",
@@ -36,10 +26,11 @@ the same drafts.
 """
 _ANY_STRING: Final = ("title", "description", "$ref", "$id", "pattern", "format")
 _STEPS_PER_VALIDATION: Final = 100
-_WRONG_IN_EVERY_DIALECT: Final = ("missing ", "unexpected )", "trailing backslash")
-"""The errors that make a pattern invalid. The parser implements RE2, so it also reports other
-errors for valid ECMAScript patterns, such as a lookahead.
+_UNBALANCED: Final = ("missing ", "unexpected )", "trailing backslash")
+"""The errors that make a pattern invalid, unless the SDK's serializers can use it. The parser
+implements RE2, so it also reports other errors for valid ECMAScript patterns, such as a lookahead.
 """
+_UNICODE_PROPERTY: Final = re.compile(r"\\[pP]\{[^}]*\}")
 
 _ONE_SCHEMA: Final = (
     *("additionalProperties", "unevaluatedProperties", "propertyNames", "not", "if", "then"),
@@ -51,17 +42,8 @@ _DEFINITIONS: Final = ("definitions", "$defs")
 _ANNOTATIONS: Final = (*_DEFINITIONS, "$schema", "$id", "$anchor", "title", "description")
 
 
-def draft_of(schema: Mapping[str, Any], default: int) -> int:
-    match = _META_SCHEMA.match(str(schema.get("$schema")))
-    return int(match[1] or match[2]) if match else default
-
-
-def is_meta_schema(uri: str) -> bool:
-    return _META_SCHEMA.match(uri) is not None
-
-
 def has_effect(keyword: str, draft: int) -> bool:
-    return _COMPANIONS.get(keyword, keyword) in _VALIDATORS[draft].VALIDATORS
+    return _COMPANIONS.get(keyword, keyword) in VALIDATORS[draft].VALIDATORS
 
 
 def subschemas(keywords: Mapping[str, Any], draft: int) -> Iterator[tuple[str, Any]]:
@@ -104,7 +86,7 @@ class KeywordValidator:
         key = (draft, json_text.dump(outline))
         if key not in self._problems:
             self._budget.spend(_STEPS_PER_VALIDATION)
-            validator = _VALIDATORS[draft](_VALIDATORS[draft].META_SCHEMA)
+            validator = VALIDATORS[draft](VALIDATORS[draft].META_SCHEMA)
             self._problems[key] = {
                 str(error.path[0]) if error.path else "": error.message
                 for error in validator.iter_errors(outline)
@@ -125,9 +107,18 @@ class KeywordValidator:
                 try:
                     parse(pattern)
                 except PatternError as error:
-                    if error.reason.startswith(_WRONG_IN_EVERY_DIALECT):
+                    if error.reason.startswith(_UNBALANCED) and not self._is_usable(pattern):
                         return {keyword: str(error)}
         return {}
+
+    def _is_usable(self, pattern: str) -> bool:
+        self._budget.spend(_STEPS_PER_VALIDATION * len(pattern))
+        try:
+            # A property expands to thousands of ranges, which do not matter for the syntax.
+            python_pattern(_UNICODE_PROPERTY.sub(r"\\d", pattern))
+        except ValueError:
+            return False
+        return True
 
 
 def _outline(keyword: str, value: Any) -> Any:

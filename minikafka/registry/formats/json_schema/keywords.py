@@ -31,6 +31,7 @@ class Comparer(Protocol):
     """
 
     budget: Budget
+    is_lenient: bool
 
     def reasons(self, reader: Node, writer: Node) -> Sequence[str]: ...
 
@@ -135,6 +136,10 @@ class KeywordRules:
     def _properties(self) -> Iterator[str]:
         reader, writer = self._reader, self._writer
         for name in {**reader.properties, **writer.properties}:
+            if self._comparer.is_lenient and (name in reader.properties) != (
+                name in writer.properties
+            ):
+                continue
             reasons = self._comparer.reasons(
                 self._schema_of(name, reader), self._schema_of(name, writer)
             )
@@ -145,7 +150,7 @@ class KeywordRules:
                     "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
                     f"The reader adds the property '{name}', but the writer already allows it "
                     'with other values. A writer with "additionalProperties": false would allow '
-                    "the addition",
+                    "the addition, and so would the config compatibilityPolicy=LENIENT",
                 )
             elif name not in reader.properties:
                 yield self._reason(
@@ -173,12 +178,12 @@ class KeywordRules:
                 "PATTERN_PROPERTIES_NARROWED",
                 f"The reader is stricter about properties that match {pattern!r}",
             )
-        yield from self._inner(
-            reader.additional_properties,
-            writer.additional_properties,
-            "ADDITIONAL_PROPERTIES_NARROWED",
-            "The reader does not accept all additional properties that the writer allows",
-        )
+        ours, theirs = reader.additional_properties, writer.additional_properties
+        # The lenient rules let an object be closed, but the values of a map must stay readable.
+        is_map = isinstance(ours, Combination) and isinstance(theirs, Combination)
+        if is_map or not self._comparer.is_lenient:
+            problem = "The reader does not accept all additional properties that the writer allows"
+            yield from self._inner(ours, theirs, "ADDITIONAL_PROPERTIES_NARROWED", problem)
         if not self._accepts(reader.property_names, writer.property_names):
             yield self._reason("PROPERTY_NAMES_NARROWED", "The reader allows fewer property names")
 

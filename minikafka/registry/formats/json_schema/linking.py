@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from minikafka.registry.formats import json_text
 from minikafka.registry.formats.json_schema.documents import Documents, Subschema
-from minikafka.registry.formats.json_schema.drafts import has_effect, is_meta_schema
+from minikafka.registry.formats.json_schema.drafts import has_effect
 from minikafka.registry.formats.json_schema.nodes import (
     ANYTHING,
     NOTHING,
@@ -24,6 +24,7 @@ from minikafka.registry.formats.json_schema.nodes import (
 )
 from minikafka.registry.formats.limits import Budget
 from minikafka.registry.formats.schema import InvalidSchemaError
+from minikafka_client.schema_registry.json_dialect import named_draft
 
 _REFERENCES: Final = ("$ref", "$dynamicRef", "$recursiveRef")
 _COMBINATIONS: Final = ("allOf", "anyOf", "oneOf")
@@ -95,7 +96,7 @@ class Linker:
 
     def _target(self, reference: Any, source: Subschema) -> Node:
         target = self._documents.target(str(reference), source)
-        if target is None and self._strict and not is_meta_schema(str(reference)):
+        if target is None and self._strict and not named_draft(reference):
             raise InvalidSchemaError(
                 f"The $ref {reference!r} at {source.location} cannot be resolved. The registry "
                 "reads no files or URLs. To refer to another schema, list it under that name in "

@@ -21,10 +21,13 @@ class JsonSchema:
     def formatted(self, format: str) -> str:
         return self.text
 
-    def incompatibilities(self, writer: ParsedSchema) -> list[str]:
+    def incompatibilities(self, writer: ParsedSchema, *, lenient: bool = False) -> list[str]:
         if not isinstance(writer, JsonSchema):
             return [type_changed(self, writer)]
-        return bounded_reasons(lambda: Comparison().reasons(self.root, writer.root))
+        reasons = bounded_reasons(lambda: Comparison().reasons(self.root, writer.root))
+        if reasons and lenient:
+            return bounded_reasons(lambda: Comparison(lenient=True).reasons(self.root, writer.root))
+        return reasons
 
 
 def parse(

@@ -43,6 +43,11 @@ _TOKEN: Final = re.compile(
     r"""|"(?:[^"\\\n]++|\\.)*+"?|'(?:[^'\\\n]++|\\.)*+'?|//[^\n]*|/\*.*?(?:\*/|\Z)""",
     re.DOTALL,
 )
+_META_FILE: Final = "confluent/meta.proto"
+_META_OPTION: Final = re.compile(r"\(\s*\.?confluent\.\w+_meta\s*\)")
+_META_IMPORT: Final = re.compile(
+    rf"""(^|;)[ \t]*import\s*(public\s*)?["']{_META_FILE}""", re.MULTILINE
+)
 _MAP_ENTRY_MARK: Final = 536_870_909
 """Java's serializer writes maps with `option map_entry = true`, which protoc refuses in text.
 
@@ -64,7 +69,21 @@ def compile_schema(text: str, dependencies: Sequence[Dependency]) -> list[FileDe
             sources[dependency.name] = _source(dependency.name, dependency.text)
     sources[_ROOT_NAME] = _source(_ROOT_NAME, text)
     with TemporaryDirectory(prefix="minikafka-protoc-") as directory:
-        files = _run_protoc(Path(directory), sources)
+        try:
+            files = _run_protoc(Path(directory), sources)
+        except InvalidSchemaError as error:
+            # Kafka Connect uses Confluent's options without importing them. This is only a second
+            # attempt, because other schemas get these options from a file with another name.
+            if not _META_OPTION.search(str(error)):
+                raise
+            for name, each in sources.items():
+                if (
+                    isinstance(each, str)
+                    and _META_OPTION.search(each)
+                    and not _META_IMPORT.search(each)
+                ):
+                    sources[name] = f'{each}\nimport "{_META_FILE}";'
+            files = _run_protoc(Path(directory), sources)
     for file in files:
         _check_names(file)
         _restore_map_entries(file)
@@ -73,7 +92,8 @@ def compile_schema(text: str, dependencies: Sequence[Dependency]) -> list[FileDe
 
 def _source(name: str, text: str) -> str | FileDescriptorProto:
     if not _BASE64.fullmatch(text.strip()):
-        return _prepared(text)
+        # For protoc, a carriage return does not end a comment.
+        return _prepared(text if "\n" in text.strip() else text.replace("\r", "\n"))
     try:
         file = FileDescriptorProto.FromString(b64decode(text.strip() + "=="))
     except (binascii.Error, DecodeError):

@@ -28,7 +28,7 @@ class ProtobufSchema:
         file.name = "default"
         return b64encode(file.SerializeToString()).decode()
 
-    def incompatibilities(self, writer: ParsedSchema) -> list[str]:
+    def incompatibilities(self, writer: ParsedSchema, *, lenient: bool = False) -> list[str]:
         if not isinstance(writer, ProtobufSchema):
             return [type_changed(self, writer)]
         return bounded_reasons(lambda: differences(self.files, writer.files))

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from harness.registry_stand_in import StandIn, framed, read, write
 
+from minikafka.registry.formats.parsing import parse_schema
 from minikafka_client import ConfigError
 from minikafka_client.schema_registry import Schema, SchemaReference, SchemaRegistry
 from minikafka_client.schema_registry.json_schema import (
@@ -21,6 +22,14 @@ CASES: dict[str, tuple[Any, Any, Any]] = {  # schema, valid, not valid
     "draft 4 unnamed": ({"minimum": 1, "exclusiveMinimum": True}, 2, 1),
     "draft 7 unnamed": ({"const": 1}, 1, 2),
     "draft 2020": ({"$schema": DRAFT_2020, "prefixItems": [INTEGER], "items": False}, [1], ["1"]),
+    "draft 2020 unnamed": ({"prefixItems": [INTEGER]}, [1], ["1"]),
+    "draft 3": (
+        {"$schema": DRAFT_4.replace("4", "3"), "properties": {"a": {"required": True}}},
+        {"a": 1},
+        {},
+    ),
+    "any character": ({"pattern": "^[^]$"}, "\n", "ab"),
+    "posix classes": ({"pattern": r"^\p{Alpha}[\p{Punct}\p{Digit}]\P{XDigit}$"}, "é[g", "é[f"),
     "cents": ({"multipleOf": 0.01}, 19.99, 19.991),
     "a tuple": ({"type": "array", "items": INTEGER}, (1, 2), (1, "2")),
     "a number as key": ({"required": ["1"]}, {1: 0}, {2: 0}),
@@ -106,3 +115,9 @@ async def test_validation_can_be_turned_off(server: StandIn, registry: SchemaReg
 async def test_invalid_json_schema_is_rejected(registry: SchemaRegistry) -> None:
     with pytest.raises(ConfigError, match="not valid"):
         JsonSchemaSerializer(registry, {"type": "nothing"})
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_registry_accepts_what_the_serializer_accepts(case: str) -> None:
+    first, second = (parse_schema("JSON", json.dumps(CASES[case][0])) for _ in range(2))
+    assert first.incompatibilities(second) == []

@@ -47,7 +47,7 @@ def test_printed_form_has_no_spaces_and_is_sorted_only_by_normalization() -> Non
         ({"allOf": []}, "#/allOf"),
         ({"dependencies": {"a": [1]}}, "#/dependencies"),
         ({"pattern": "(a"}, "missing closing"),
-        ({"exclusiveMinimum": True, "minimum": 1}, "#/exclusiveMinimum"),
+        (DRAFT_2019 | {"exclusiveMinimum": True, "minimum": 1}, "#/exclusiveMinimum"),
         (DRAFT_2020 | {"items": [TEXT]}, "#/items"),
         ({"definitions": {"unused": {"$ref": "#/absent"}}}, "cannot be resolved"),
         ({"$ref": "http://[bad"}, "is invalid|cannot be resolved"),
@@ -157,6 +157,9 @@ def conditional(then: Any) -> dict[str, Any]:
             "PATTERN_PROPERTIES_NARROWED",
         ),
         ({}, {"propertyNames": {"maxLength": 3}}, "PROPERTY_NAMES_NARROWED"),
+        ({"prefixItems": [NUMBER]}, {"prefixItems": [WHOLE]}, "ITEMS_NARROWED"),
+        ({"minimum": 1}, {"minimum": 1, "exclusiveMinimum": True}, "BOUND_NARROWED"),
+        (NUMBER, {"$ref": "#/$defs/a", "definitions": {"a": WHOLE}}, "TYPE_NARROWED"),
         ({}, {"required": ["a"]}, "REQUIRED_PROPERTY_ADDED"),
         ({}, DRAFT_2019 | {"dependentRequired": {"a": ["b"]}}, "DEPENDENCY_NARROWED"),
         ({}, {"dependencies": {"a": {"minProperties": 2}}}, "DEPENDENCY_NARROWED"),
@@ -266,3 +269,19 @@ def test_compatible_reader_accepts_the_values_of_generated_writers() -> None:
                 compatible_count += 1
                 assert written <= accepted, (reader.text, writer.text)
     assert compatible_count > 300
+
+
+@pytest.mark.parametrize(
+    ("reader", "writer", "is_allowed"),
+    [
+        (having(a=having(b=TEXT)), having(a=having()), True),
+        (having() | CLOSED, having(a=TEXT), True),
+        (having(a=TEXT) | {"required": ["a"]}, having(), False),
+        (having(a=TEXT), having(a=WHOLE), False),
+        (having(a=TEXT), {"allOf": [having(a=WHOLE), having(b=TEXT)]}, False),
+        ({"additionalProperties": TEXT}, {"additionalProperties": WHOLE}, False),
+    ],
+)
+def test_lenient_policy_allows_only_optional_properties_to_differ(reader, writer, is_allowed):
+    assert parsed(reader).incompatibilities(parsed(writer))
+    assert (not parsed(reader).incompatibilities(parsed(writer), lenient=True)) == is_allowed
