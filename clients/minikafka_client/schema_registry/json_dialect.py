@@ -42,6 +42,7 @@ _KEYWORDS_WITH_NAMES: Final = (
 _TOKEN: Final = re.compile(
     r"\\[pPu]\{[^}]*\}|\\k<\w+>|\\c[A-Za-z]|\\.|\(\?<(?![=!])|\[\^?\]|.", re.DOTALL
 )
+_CLASS_ESCAPE: Final = re.compile(r"\\[dswp]", re.IGNORECASE)
 _CATEGORY_NAMES: Final = {
     "Letter": "L",
     "Lowercase_Letter": "Ll",
@@ -169,8 +170,11 @@ class _Translated(str):
 def python_pattern(original: str) -> str:
     """Translate a regular expression to Python's syntax. Raise ValueError if that fails."""
     parts, is_in_class = [], False
-    for token in _TOKEN.findall(original):
-        parts.append(_translated(token, is_in_class=is_in_class))
+    tokens = _TOKEN.findall(original)
+    for at, token in enumerate(tokens):
+        # Python would take the hyphen in `[\w-.]` for a range.
+        is_hyphen = token == "-" and any(map(_CLASS_ESCAPE.match, tokens[at - 1 : at + 2]))
+        parts.append(r"\-" if is_hyphen else _translated(token, is_in_class=is_in_class))
         is_in_class = token not in ("]", "[]", "[^]") if is_in_class else token == "["
     pattern = _Translated("".join(parts))
     pattern.original = original

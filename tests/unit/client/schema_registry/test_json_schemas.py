@@ -30,6 +30,7 @@ CASES: dict[str, tuple[Any, Any, Any]] = {  # schema, valid, not valid
     ),
     "any character": ({"pattern": "^[^]$"}, "\n", "ab"),
     "posix classes": ({"pattern": r"^\p{Alpha}[\p{Punct}\p{Digit}]\P{XDigit}$"}, "é[g", "é[f"),
+    "hyphen beside a class": ({"pattern": r"^[\w-.]+[+-\d]$"}, "a-.-", "a,"),
     "cents": ({"multipleOf": 0.01}, 19.99, 19.991),
     "a tuple": ({"type": "array", "items": INTEGER}, (1, 2), (1, "2")),
     "a number as key": ({"required": ["1"]}, {1: 0}, {2: 0}),
