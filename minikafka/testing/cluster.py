@@ -258,8 +258,8 @@ class Cluster:
 
         The registry runs until the cluster is closed. It serves plain HTTP without authentication,
         even if the cluster has `security`. Restoring a snapshot or resetting the cluster also
-        restores the registry's schemas. A schema id is never reused for a different schema, because
-        clients cache the ids.
+        restores the registry's subjects. Earlier schemas can still be fetched by their ids, because
+        serializers cache the ids.
 
         Returns:
             The URL of the registry.
