@@ -128,6 +128,39 @@ async def test_readded_listener_requires_client_certificates_after_a_restart(
         assert (is_served(alice), is_served(None)) == (False, False), "the listener fell back"
 
 
+async def test_node_restarts_without_the_stores_that_were_replaced(tmp_path: Path) -> None:
+    broker, port = RunningBroker(tmp_path, software=Software.MINIKAFKA), free_port()
+    identities = {tmp_path / f"{n}.pem": Identity("CN=node", ROOT) for n in range(4)}
+    for file, identity in identities.items():
+        identity.write_pem(file)
+    static, older, current, future = identities
+    broker.configure(
+        listener_settings(broker, Listener("SSL", port, "SSL")) | {LOCATION: str(static)}
+    )
+
+    def shown() -> bytes | None:
+        with Peer(broker.host, port) as peer:
+            peer.socket = client_context(ROOT).wrap_socket(peer.socket, server_hostname="localhost")
+            return peer.socket.getpeercert(True)
+
+    async def renew(file: Path) -> None:
+        async with Admin(broker.bootstrap) as admin:
+            await admin.alter_configs(ResourceType.BROKER, 0, {LOCATION: str(file)})
+        await eventually(shown, identities[file].der.__eq__)
+
+    with broker:
+        await renew(older)
+        await renew(current)
+        broker.stop()
+        static.unlink()
+        older.unlink()
+        broker.start()
+        assert shown() == identities[current].der
+        await renew(future)
+    log = broker.output_file.read_text()
+    assert ("unusable static setting" in log, " ERROR " in log) == (True, False)
+
+
 def test_broker_warns_once_if_reachable_without_authentication(tmp_path: Path) -> None:
     broker = RunningBroker(tmp_path, software=Software.MINIKAFKA)
     controller = f"CONTROLLER://127.0.0.1:{broker.controller_port}"

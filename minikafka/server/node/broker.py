@@ -39,7 +39,7 @@ from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metrics.status import NodeStatus, Phase
 from minikafka.server.network.listeners import Address, ListenError, Listeners
-from minikafka.server.node.dynamic_config import DynamicBrokerConfig
+from minikafka.server.node.dynamic_config import DynamicBrokerConfig, stored_settings
 from minikafka.server.node.log_directories import LogDirectories
 from minikafka.server.node.server import DRAIN_TIMEOUT_S, BrokerServer, StartError, unless_failed
 from minikafka.server.node.stall_guard import StallGuard
@@ -129,6 +129,7 @@ class Broker:
         self._check_volumes = check_volumes
         self._watchdog = watchdog
         self.status = NodeStatus()
+        self._stored_settings: BrokerSettings | None = None
         self._metrics: MetricsEndpoint | None = None
         self.controller: ClusterController | None = None
         self._controller_server: ControllerServer | None = None
@@ -188,7 +189,7 @@ class Broker:
         try:
             # Check the security settings before anything is written to disk.
             require_known_authorizer(self._settings)
-            self._security = NodeSecurity(self._settings, self._wall_clock, self._scope)
+            self._security = self._load_security()
             self._security.is_starting = True
             self._serve_metrics()
             await self._start()
@@ -260,6 +261,8 @@ class Broker:
             channel_builder=self._security.to_controllers,
         )
         self._dynamic_config = DynamicBrokerConfig(settings, quorum.image)
+        if self._stored_settings is not None:
+            self._dynamic_config.assume(self._stored_settings, until=quorum.has_joined.is_set)
         quorum.on_publish(self._dynamic_config.publish)
         self._dynamic_config.follow(self._security.reconfigure)
         await self._security.start(quorum.image)
@@ -348,6 +351,16 @@ class Broker:
                 logger.error("the metadata log was not closed cleanly: %s", error)
 
     # -- startup steps ----------------------------------------------------------------------------
+
+    def _load_security(self) -> NodeSecurity:
+        try:
+            return NodeSecurity(self._settings, self._wall_clock, self._scope)
+        except SecurityConfigError as error:
+            # A store that was replaced at run time may since have expired or been deleted.
+            stored = self._stored_settings = stored_settings(self._settings, self._disk)
+            security = NodeSecurity(stored, self._wall_clock, self._scope)
+            logger.warning("dynamic configs override an unusable static setting: %s", error)
+            return security
 
     def _serve_metrics(self) -> None:
         if self._settings.minikafka_metrics_port >= 0:

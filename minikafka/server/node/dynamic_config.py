@@ -6,16 +6,26 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.server.metadata.image import BROKER_RESOURCE
+from minikafka.server.raft_runtime.inspection import stored_broker_configs
+from minikafka.server.raft_runtime.storage import METADATA_LOG
 from minikafka.server.settings.dynamic import settings_in_effect
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from minikafka.runtime.disk import Disk
     from minikafka.server.metadata.delta import MetadataDelta
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.settings")
+
+
+def stored_settings(own: BrokerSettings, disk: Disk) -> BrokerSettings:
+    """Return a node's settings with the dynamic configs that it knew when it last stopped."""
+    directory = f"{own.metadata_log_dir or own.log_dirs[0]}/{METADATA_LOG}"
+    configs = stored_broker_configs(disk, directory)
+    return settings_in_effect(own, configs.get("", {}), configs.get(str(own.node_id), {})).settings
 
 
 class DynamicBrokerConfig:
@@ -30,6 +40,12 @@ class DynamicBrokerConfig:
         # This caches (dynamic configs, resulting settings), so that the configs are not parsed
         # again for each callback at startup.
         self._last: tuple[object, BrokerSettings] | None = None
+        self._assumed: BrokerSettings | None = None
+        self._has_caught_up: Callable[[], bool] = lambda: True
+
+    def assume(self, settings: BrokerSettings, *, until: Callable[[], bool]) -> None:
+        """Use `settings` until the node has caught up, instead of replaying older configs."""
+        self._assumed, self._has_caught_up = settings, until
 
     def follow(self, reconfigure: Callable[[BrokerSettings], None]) -> None:
         """Call `reconfigure` with the node's effective settings now, and again whenever its dynamic
@@ -43,12 +59,17 @@ class DynamicBrokerConfig:
         affects the dynamic configs of this broker or the cluster-wide defaults.
         """
         names = ("", str(self._own.node_id))
-        if any((BROKER_RESOURCE, name) in delta.changed_configs for name in names):
+        has_changed = any((BROKER_RESOURCE, name) in delta.changed_configs for name in names)
+        if self._assumed is not None and self._has_caught_up():
+            self._assumed, has_changed = None, True
+        if has_changed:
             settings = self._current()
             for reconfigure in self._followers:
                 reconfigure(settings)
 
     def _current(self) -> BrokerSettings:
+        if self._assumed is not None:
+            return self._assumed
         image = self._image
         configs = dict(image.cluster_configs), dict(image.broker_configs(self._own.node_id))
         if self._last is not None and self._last[0] == configs:

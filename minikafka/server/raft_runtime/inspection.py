@@ -9,6 +9,9 @@ from __future__ import annotations
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.errors import ProtocolError
+from minikafka.protocol.metadata_records import decode_record
+from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
 from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
@@ -20,11 +23,14 @@ from minikafka.server.log.segment_files import INDEX_SUFFIX
 from minikafka.server.log.segments import index_of_segment
 from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.metadata.features import KRAFT_VERSION
+from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.raft_core.control_records import decode_control_record
 from minikafka.server.raft_runtime.batches import newest_snapshot
 from minikafka.server.settings.topic import METADATA_BATCH_BYTES
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from minikafka.protocol.types import Buffer
     from minikafka.runtime.disk import Disk
     from minikafka.server.log.segment import Segment
@@ -39,18 +45,52 @@ def inspect_stored(disk: Disk, directory: str) -> CompatibilityCheck:
     The check covers the newest snapshot and the batches after it. It stops at a corrupt batch,
     because recovery truncates the log there.
     """
-    check, offset = CompatibilityCheck({}), 0
+    check = CompatibilityCheck({})
+    _inspect_directory(check, disk, directory)
+    return check
+
+
+def stored_broker_configs(disk: Disk, directory: str) -> dict[str, dict[str, str]]:
+    """Return the dynamic broker configs in the metadata log in `directory`, by resource name.
+
+    The newest of them may not be committed.
+    """
+    reader = _BrokerConfigReader()
+    _inspect_directory(reader, disk, directory)
+    return reader.configs
+
+
+class _BrokerConfigReader(CompatibilityCheck):
+    def __init__(self) -> None:
+        super().__init__({})
+        self.configs: dict[str, dict[str, str]] = {}
+
+    def add(self, values: Iterable[Buffer]) -> None:
+        for value in values:
+            try:
+                record, _ = decode_record(value)
+            except ProtocolError:
+                continue  # `inspect_stored` reports it before the log is opened.
+            if isinstance(record, ConfigRecord) and record.resource_type == BROKER_RESOURCE:
+                configs = self.configs.setdefault(record.resource_name, {})
+                if record.value is None:
+                    configs.pop(record.name, None)
+                else:
+                    configs[record.name] = record.value
+
+
+def _inspect_directory(check: CompatibilityCheck, disk: Disk, directory: str) -> None:
     if not disk.exists(directory):
-        return check
+        return
+    offset = 0
     if (found := newest_snapshot(disk, directory)) is not None:
         offset, _, snapshot = found
-        check = inspect_snapshot(offset, snapshot)
+        _add_snapshot(check, offset, snapshot)
     segments = attach_segments(disk, directory, {each.name: each for each in disk.scan(directory)})
     with suppress(CorruptRecordError):
         for segment in segments[max(0, index_of_segment(segments, offset)) :]:
             with closing(segment):
                 _inspect_segment(check, segment, offset)
-    return check
 
 
 def inspect_snapshot(end_offset: int, snapshot: Snapshot) -> CompatibilityCheck:
@@ -59,10 +99,15 @@ def inspect_snapshot(end_offset: int, snapshot: Snapshot) -> CompatibilityCheck:
     The records of a snapshot that ends at offset 0 are skipped. They are bootstrap records, which
     are not part of the metadata until a leader has written them to the log.
     """
-    check = CompatibilityCheck({KRAFT_VERSION: snapshot.kraft_version})
+    check = CompatibilityCheck({})
+    _add_snapshot(check, end_offset, snapshot)
+    return check
+
+
+def _add_snapshot(check: CompatibilityCheck, end_offset: int, snapshot: Snapshot) -> None:
+    check.levels[KRAFT_VERSION] = snapshot.kraft_version
     if end_offset > 0:
         check.add(snapshot.values)
-    return check
 
 
 def _inspect_segment(check: CompatibilityCheck, segment: Segment, offset: int) -> None:
