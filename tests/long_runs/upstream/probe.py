@@ -75,12 +75,14 @@ class Probe:
     def unclean_elections(self) -> int:
         return self._series._unclean_elections if self._series else 0
 
-    def dynamic_configs(self) -> dict[str, str]:
+    def dynamic_configs(self) -> dict[str, dict[str, str]]:
         """Return the dynamic broker configs that are in effect."""
-        dynamic = self._node._dynamic_config
-        image, node_id = dynamic._image, self._node._settings.node_id
-        stored = {**image.cluster_configs, **image.broker_configs(node_id)}
-        return dict(stored.items() & dynamic._current().originals.items())
+        dynamic, node_id = self._node._dynamic_config, self._node._settings.node_id
+        in_effect = dynamic._current().originals.items()
+        return {
+            "cluster": dict(in_effect & dynamic._image.cluster_configs.items()),
+            "broker": dict(in_effect & dynamic._image.broker_configs(node_id).items()),
+        }
 
     def quota(self, key: str, user: str, client_id: str) -> float | None:
         assert self._node.quorum, "the node must be running"

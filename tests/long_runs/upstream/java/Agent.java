@@ -105,8 +105,8 @@ public final class Agent implements ClassFileTransformer {
                 method.setBody("return upstream.Node.uncleanElections();");
             case "ReplicationQuotasTest.measuredRate" ->
                 method.setBody("return upstream.QuotaAnswers.replicationRate($1, $2);");
-            case "RequestQuotaTest.kafka$server$RequestQuotaTest$$throttleTimeMetricValue" ->
-                method.setBody("return upstream.QuotaAnswers.throttleTimeMs(leaderNode(), $1);");
+            case "RequestQuotaTest.kafka$server$RequestQuotaTest$$throttleTimeMetricValueForQuotaType" ->
+                method.setBody("return upstream.QuotaAnswers.throttleTimeMs(leaderNode(), $1, $2);");
             case "RequestQuotaTest$Client.toString" -> method.setBody("return clientId();");
             case "QuotaTestClients.throttleMetric" -> method.setBody(
                 "return upstream.Harness.throttleTime("

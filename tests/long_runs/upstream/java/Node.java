@@ -36,7 +36,7 @@ public final class Node {
     private volatile NodeProcess process;
     private volatile boolean isBrokerStarted;
     private volatile boolean isDiscarded;
-    private volatile Properties dynamicConfigs = new Properties();
+    private volatile JsonNode dynamicConfigs;
     private boolean isWithoutBroker;
 
     private Node(SharedServer shared) {
@@ -84,9 +84,11 @@ public final class Node {
     public static void updateConfig(SharedServer shared) {
         Node node = shared == null ? null : ALL.get(shared);
         if (node == null || !node.isBrokerStarted || node.isDiscarded) return;
-        Properties current = properties(node.ask("dynamic_configs"));
+        JsonNode current = node.ask("dynamic_configs");
         if (current.equals(node.dynamicConfigs)) return;
-        node.config.dynamicConfig().updateBrokerConfig(node.config.nodeId(), current, false);
+        var dynamic = node.config.dynamicConfig();
+        dynamic.updateDefaultConfig(properties(current.path("cluster")), false);
+        dynamic.updateBrokerConfig(node.config.nodeId(), properties(current.path("broker")), false);
         node.dynamicConfigs = current;
     }
 

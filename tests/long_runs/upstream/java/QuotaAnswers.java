@@ -16,7 +16,8 @@ public record QuotaAnswers(Node node) implements StandIn.Answers {
     }
 
     /** Returns the last throttle time of a client, or NaN if the broker has never throttled it. */
-    public static double throttleTimeMs(Object broker, String clientId) {
+    public static double throttleTimeMs(Object broker, String clientId, QuotaType type) {
+        if (type != QuotaType.REQUEST) throw Lane.lacks("a throttle metric for each type of quota");
         return Node.of(broker).ask("throttle_time_ms", clientId).asDouble(Double.NaN);
     }
 

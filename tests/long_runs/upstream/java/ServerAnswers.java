@@ -59,6 +59,7 @@ record ServerAnswers(Node node) implements StandIn.Answers {
             case "brokerState" -> node.isBrokerRunning() ? BrokerState.RUNNING : BrokerState.NOT_RUNNING;
             case "boundPort" -> node.port(call.arg(0));
             case "authorizerPlugin" -> authorizerPlugin();
+            case "loader" -> node.ask("state").isMissingNode() ? null : StandIn.of(call.resultType(), this);
             case "credentialProvider" -> credentialProvider();
             default -> StandIn.of(call.resultType(), this);
         };
