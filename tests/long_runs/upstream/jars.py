@@ -43,13 +43,15 @@ _ARTIFACTS = (
 _UNLOADABLE = re.compile("ClientOAuthIntegrationTest|ConnectPluginPathTest")
 """These classes need a mock OAuth server and Kafka Connect's test plugins."""
 _JVM_FLAGS = (
-    "-XX:TieredStopAtLevel=1",
-    "-XX:ReservedCodeCacheSize=200m",
+    "-XX:+UnlockDiagnosticVMOptions",
+    "-XX:-DisplayVMOutput",
+    # The optimizing compiler pays off only for the cryptography of TLS and SCRAM.
+    f"-XX:CompilerDirectivesFile={SOURCES}/compiler.json",
+    "-XX:ReservedCodeCacheSize=400m",
     "-XX:+UseSerialGC",
     "-Xmn512m",
     "-Xmx3g",
     # Verification would load the libraries of a Kerberos server, which are not downloaded.
-    "-XX:+UnlockDiagnosticVMOptions",
     "-XX:-BytecodeVerificationRemote",
     "--add-opens=java.base/java.lang=ALL-UNNAMED",
 )
