@@ -56,7 +56,11 @@ class AdminCalls:
             try:
                 return read(answer)
             except BrokerError as error:
-                needs_controller |= error.code is ErrorCode.NOT_CONTROLLER
+                needs_controller |= error.code is ErrorCode.NOT_CONTROLLER or (
+                    # This is how a standby controller rejects the requests about the quorum.
+                    error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
+                    and self._cluster.config.to_controllers
+                )
                 raise
 
         return await self._cluster.retry(attempt, deadline)
