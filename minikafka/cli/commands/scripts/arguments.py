@@ -16,4 +16,10 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "directory", metavar="DIR", help="the output directory, which is created if necessary"
     )
+    found.add_argument(
+        "--no-config",
+        action="store_true",
+        help="write no sample settings. Otherwise, if DIR is named bin, the missing ones are "
+        "written to the directory config beside it, as in Kafka's distribution.",
+    )
     return found

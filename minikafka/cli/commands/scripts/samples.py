@@ -1,0 +1,40 @@
+"""The sample settings that tutorials expect in the directory `config` of Kafka's distribution."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+
+def _samples() -> dict[str, str]:
+    """Return the text of each file, by its path in the directory."""
+    server = Path(__file__).with_name("server.properties").read_text("utf-8")
+    client = "bootstrap.servers=127.0.0.1:9092\n"
+    return {
+        "server.properties": server,
+        # Tutorials for Kafka 3 format with the first of these without `--standalone`, which needs
+        # static voters, and with the second with that option, which forbids them.
+        "kraft/server.properties": server.replace("quorum.bootstrap.servers=", "quorum.voters=1@"),
+        "kraft/reconfig-server.properties": server,
+        "producer.properties": client,
+        "consumer.properties": f"{client}group.id=test-consumer-group\n",
+    }
+
+
+def write_samples(directory: Path) -> None:
+    """Write the files that do not exist. A failure is only reported, because the scripts work
+    without these files, and the user may not own the parent of the scripts' directory.
+    """
+    written = []
+    try:
+        for name, text in _samples().items():
+            path = directory / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            with suppress(FileExistsError), path.open("x", encoding="utf-8") as file:
+                file.write(text)
+                written.append(name)
+    except OSError as error:
+        print(f"minikafka: the sample settings could not be written: {error}", file=sys.stderr)
+    if written:
+        print(f"Wrote {', '.join(written)} to {directory}.", file=sys.stderr)
