@@ -61,7 +61,7 @@ SYNTAX: Final = Syntax(
         "property": "formatter-property",
     },
 )
-_PROPERTIES: Final[Table] = {
+PROPERTIES: Final[Table] = {
     **CONSUMER,
     "group.protocol": ("group_protocol", str.lower),
     "group.remote.assignor": ("server_assignor", str),
@@ -108,7 +108,7 @@ class _Consumption:
         self._consumer: Consumer[bytes, bytes] = Consumer(
             options.require("bootstrap-server"),
             *topics,
-            pattern=_pattern(options.get("include")),
+            pattern=included_topics(options),
             auto_commit_ms=None,
             on_revoked=self._commit,
             on_lost=self._forget,
@@ -250,7 +250,7 @@ def _arguments(options: Options) -> Arguments:
         raise UsageError("Options group and partition cannot be specified together.")
     if "isolation-level" in options:
         properties["isolation.level"] = options.require("isolation-level")
-    found = {"client_id": "console-consumer"} | client_arguments(file, _PROPERTIES, properties)
+    found = {"client_id": "console-consumer"} | client_arguments(file, PROPERTIES, properties)
     reset = found.pop("reset", "earliest" if "from-beginning" in options else "latest")
     if "from-beginning" in options and reset != "earliest":
         raise UsageError(
@@ -276,7 +276,8 @@ def _limit(number: int) -> float:
     return math.inf if number < 0 else number
 
 
-def _pattern(text: str | None) -> re.Pattern[str] | None:
+def included_topics(options: Options) -> re.Pattern[str] | None:
+    text = options.get("include")
     try:
         return None if text is None else re.compile(text)
     except (re.error, RecursionError, OverflowError):

@@ -5,23 +5,27 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import AsyncIterator, Sequence
-from functools import partial
 from typing import Final
 
-from minikafka.cli.connecting.client_configs import PRODUCER, Arguments
+from minikafka.cli.connecting.client_configs import Arguments
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.terminal.standard_input import split_input
 from minikafka.scripts.connecting import (
-    client_arguments,
     file_properties,
     start_within,
     with_time_limit,
 )
-from minikafka.scripts.java import exception_text, log_error
+from minikafka.scripts.java import exception_text
 from minikafka.scripts.line_reader import Line, LineReader
 from minikafka.scripts.options import CONNECTION, Options, Syntax
-from minikafka_client import BufferFull, ClientError, Producer
+from minikafka.scripts.producer_properties import (
+    MAX_BLOCK_MS,
+    PROPERTIES,
+    log_failure,
+    producer_arguments,
+)
+from minikafka_client import ClientError, Producer
 
 _PROPERTY_OF_OPTION: Final = {
     "request-required-acks": "acks",
@@ -59,7 +63,6 @@ SYNTAX: Final = Syntax(
         "max-partition-memory-bytes": "batch-size",
     },
 )
-_MAX_BLOCK_MS: Final = 60_000
 _FLUSH_AFTER_SIGNAL_MS: Final = 5_000
 
 
@@ -68,6 +71,9 @@ def run(words: Sequence[str]) -> int:
     reader_class = options.get("line-reader")
     if reader_class is not None and not reader_class.endswith("LineMessageReader"):
         raise UsageError(f"--line-reader {reader_class} is not supported, because it needs Java")
+    for key in sorted(options.properties("reader-property").keys() & PROPERTIES.keys()):
+        # Kafka's tool ignores these too, but silently.
+        print(f"minikafka: {key} is ignored; set it with --command-property", file=sys.stderr)
     return run_async(_run(options))
 
 
@@ -93,10 +99,10 @@ class _Production:
             file_properties(options.get("reader-config")) | options.properties("reader-property")
         )
         arguments = _arguments(options)
-        self._max_block_ms = arguments.pop("max_block_ms", _MAX_BLOCK_MS)
+        self._max_block_ms = arguments.pop("max_block_ms", MAX_BLOCK_MS)
         self._producer: Producer[bytes, bytes] = Producer(
             options.require("bootstrap-server"),
-            on_failure=None if self._is_sync else self._log_failure,
+            on_failure=None if self._is_sync else log_failure,
             **with_time_limit(arguments, self._max_block_ms),
         )
         self._is_ready = False
@@ -128,19 +134,12 @@ class _Production:
             if self._is_sync:
                 await producer.send(self._topic, line.value, key=line.key, headers=line.headers)
                 return
-            post = partial(producer.post, self._topic, key=line.key, headers=line.headers)
-            try:
-                post(line.value)
-            except BufferFull:
-                await producer.ready()
-                post(line.value)
+            await producer.ready()
+            producer.post(self._topic, line.value, key=line.key, headers=line.headers)
         except ClientError as error:
             if self._is_sync:
                 raise ToolError(exception_text(error)) from error
-            self._log_failure(self._topic, -1, 1, error)
-
-    def _log_failure(self, topic: str, partition: int, count: int, error: ClientError) -> None:
-        log_error(error, f"Error when sending message to topic {topic} ({count} not sent): ")
+            log_failure(self._topic, -1, 1, error)
 
 
 def _arguments(options: Options) -> Arguments:
@@ -150,9 +149,7 @@ def _arguments(options: Options) -> Arguments:
     }
     if "compression-codec" in options:
         properties["compression.type"] = options.get("compression-codec") or "gzip"
-    found = client_arguments(options.get("command-config"), PRODUCER, properties)
-    if found.get("compression") == "none":
-        del found["compression"]
+    found = producer_arguments(options.get("command-config"), properties)
     return {"client_id": "console-producer"} | found
 
 

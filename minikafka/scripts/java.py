@@ -4,10 +4,13 @@ exception classes and the iteration order of a `HashMap`.
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Collection
+from datetime import datetime
 from typing import Final
 
+from minikafka.cli.exits import UsageError
 from minikafka.runtime.printable import printable
 from minikafka.wording import with_setting_names
 from minikafka_client.errors import BrokerError, SaslError, TlsError
@@ -56,6 +59,21 @@ def log_error(error: Exception, context: str = "") -> None:
 def is_true(text: str | None) -> bool:
     """Read a boolean property. Any text other than `true` is false."""
     return text is not None and text.strip().lower() == "true"
+
+
+def date_text(pattern: str, time: datetime) -> str:
+    """Format a time like `SimpleDateFormat`. Raises UsageError for fields other than numbers."""
+    numbers = dict(zip("yMdHmsS", (*time.timetuple()[:6], time.microsecond // 1000), strict=True))
+
+    def field(found: re.Match[str]) -> str:
+        text = found[0]
+        if text.startswith("'"):
+            return text[1:-1] or "'"
+        if text[0] not in numbers or text.startswith("MMM"):
+            raise UsageError(f"the date field {text} is not supported; use {', '.join(numbers)}")
+        return str(time.year % 100 if text == "yy" else numbers[text[0]]).zfill(len(text))
+
+    return re.sub(r"'[^']*'|([A-Za-z])\1*", field, pattern)
 
 
 def in_hash_order(keys: Collection[str], buckets: int = 16) -> list[str]:

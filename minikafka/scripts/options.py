@@ -135,6 +135,12 @@ class Options:
             raise UsageError(f"Command must include exactly one action: {listed}")
         return chosen[0]
 
+    def warn_ignored(self, *names: str) -> None:
+        """Print a warning for each of these options that is on the command line."""
+        for name in names:
+            if name in self:
+                print(f"minikafka: the option --{name} is ignored", file=sys.stderr)
+
     def forbid(self, name: str, *others: str) -> None:
         """Raise UsageError if the option `name` is given together with any of the options in
         `others`.

@@ -18,6 +18,7 @@ from minikafka.cli.commands.scripts.command import launchers
 from minikafka.cli.main import main as minikafka
 from minikafka.scripts.connecting import start_within
 from minikafka.scripts.main import main
+from minikafka.scripts.perf_statistics import SentRecords
 from minikafka.scripts.topic_descriptions import passed_filters
 from minikafka_client import PartitionInfo, Reassignment, Timeout
 
@@ -80,22 +81,42 @@ def test_windows_also_gets_batch_files() -> None:
     assert "cub.bat" not in launchers(sys.executable, windows=False)
 
 
-def test_kafkas_quickstart(scripts: Path, tmp_path: Path) -> None:
+def test_sample_settings_never_replace_a_file(tmp_path: Path) -> None:
+    config = tmp_path / "config"
+    for words in ([f"{tmp_path}/tools"], [f"{tmp_path}/bin", "--no-config"]):
+        assert captured(lambda words=words: minikafka(["scripts", *words])).code == 0
+    config.mkdir()  # Neither command has created it.
+    (config / "server.properties").write_text("mine")
+    (config / "producer.properties").symlink_to(tmp_path / "absent")
+    assert captured(lambda: minikafka(["scripts", f"{tmp_path}/bin"])).code == 0
+    assert (config / "server.properties").read_text() == "mine"
+    assert not (tmp_path / "absent").exists()
+    # The package has a copy of the repository's file, because a wheel does not contain config/.
+    copy = (config / "kraft/reconfig-server.properties").read_text()
+    assert copy == (PROJECT / "config/server.properties").read_text()
+
+
+@pytest.mark.parametrize(
+    ("file", "option"),
+    [
+        ("config/server.properties", "--standalone"),
+        pytest.param("config/kraft/server.properties", "", marks=pytest.mark.slow),
+    ],
+)
+def test_kafkas_quickstart(tmp_path: Path, file: str, option: str) -> None:
     """The working directory has a module that must not replace the standard library's."""
     (tmp_path / "asyncio.py").write_text("raise SystemExit(9)")
-    (tmp_path / "bin").symlink_to(scripts)
+    assert captured(lambda: minikafka(["scripts", f"{tmp_path}/bin"])).code == 0
     port, controller = free_port(), free_port()
-    (tmp_path / "server.properties").write_text(
-        f"process.roles=broker,controller\nnode.id=1\nlog.dirs={tmp_path}/logs\n"
-        f"controller.quorum.bootstrap.servers=127.0.0.1:{controller}\n"
-        f"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n"
-        "controller.listener.names=CONTROLLER\noffsets.topic.replication.factor=1\n"
-        "offsets.topic.num.partitions=1\ngroup.initial.rebalance.delay.ms=0\n"
+    text = (tmp_path / file).read_text()
+    (tmp_path / file).write_text(
+        text.replace(":9092", f":{port}").replace(":9093", f":{controller}")
+        + "offsets.topic.num.partitions=1\ngroup.initial.rebalance.delay.ms=0\n"
     )
     steps = f"""
         KAFKA_CLUSTER_ID="$(bin/kafka-storage.sh random-uuid)"
-        bin/kafka-storage.sh format --standalone -t $KAFKA_CLUSTER_ID -c server.properties >&2
-        bin/kafka-server-start.sh server.properties >&2 &
+        bin/kafka-storage.sh format {option} -t $KAFKA_CLUSTER_ID -c {file} >&2
+        bin/kafka-server-start.sh {file} >&2 &
         trap "kill $!; wait" EXIT
         where="--topic quickstart-events --bootstrap-server 127.0.0.1:{port}"
         bin/kafka-topics.sh --create $where
@@ -267,3 +288,61 @@ def test_filters_of_describe(
     state = PartitionInfo(0, leader, 0, (1, 2, 3), isr, ())
     move = Reassignment([1, 2, 3], adding, []) if adding else None
     assert passed_filters(state, move, min_isr=2) == {f"{name}-partitions" for name in expected}
+
+
+def end_offsets(where: str) -> list[int]:
+    return [int(line.split(":")[2]) for line in script(f"kafka-get-offsets {where}").out.split()]
+
+
+def test_partitioners_of_the_console_producer(address: str, tmp_path: Path) -> None:
+    where = f"--bootstrap-server {address} --topic spread"
+    script(f"kafka-topics {where} --create --partitions 3")
+    setting = "partitioner.class=org.apache.kafka.clients.producer.RoundRobinPartitioner"
+    (tmp_path / "file").write_text(setting)
+    producer = f"kafka-console-producer {where} --property parse.key=true"
+    spellings = (
+        f"--producer-property {setting}",
+        f"--command-property {setting} --sync",
+        f"--producer.config {tmp_path}/file --batch-size 0",
+    )
+    for runs, option in enumerate(spellings, 1):
+        assert script(f"{producer} {option}", b"k\tv\n" * 9).err == ""
+        assert end_offsets(where) == [3 * runs] * 3
+    lines = b"".join(b"%d\tv\n" % key for key in range(9))
+    script(f"{producer} --command-property partitioner.ignore.keys=true", lines)
+    script(f"{producer} --command-property partitioner.class=com.example.Mine", lines, code=1)
+    assert sorted(end_offsets(where)) == [9, 9, 18]
+    assert "set it with --command-property" in script(f"{producer} --property {setting}").err
+
+
+def test_perf_tests_count_what_was_written_and_read(address: str) -> None:
+    where = f"--bootstrap-server {address} --topic measured"
+    producer = f"kafka-producer-perf-test {where} --throughput -1 --record-size 1024 --num-records"
+    tuning = "--producer-props acks=1 buffer.memory=100000"
+    *_, total, steady = script(f"{producer} 600 --warmup-records 50 {tuning}").out.splitlines()
+    assert total.startswith("600 records sent")
+    assert steady.startswith("550 steady state records sent")
+    refused = script(f"{producer} 2 --command-property max.request.size=600")
+    assert refused.out.startswith("0 records sent")
+    assert "RecordTooLargeException" in refused.err
+    assert end_offsets(where) == [600]
+
+    done = script(
+        f"kafka-consumer-perf-test {where} --messages 512 --hide-header --threads 1 --group perf "
+        "--command-property group.id=application"
+    )
+    assert done.out.split(", ")[2:5:2] == ["0.5000", "512"]
+    assert "--threads is ignored" in done.err
+    groups = f"kafka-consumer-groups --bootstrap-server {address}"
+    assert " 512 " in script(f"{groups} --describe --group perf").out
+    assert "application" not in script(f"{groups} --list").out
+
+
+def test_latency_percentiles() -> None:
+    sent = SentRecords(began_s=1)
+    for latency_ms in reversed(range(1000)):
+        sent.add(1 << 20, latency_ms)
+    assert sent.summary(now_s=3) == (
+        "1000 records sent, 500.000000 records/sec (500.00 MB/sec), 499.50 ms avg latency, "
+        "999.00 ms max latency, 500 ms 50th, 950 ms 95th, 990 ms 99th, 999 ms 99.9th."
+    )

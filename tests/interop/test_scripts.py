@@ -4,6 +4,7 @@ Every command runs with both, and must give the same exit status and the same st
 `@` stands for a word that differs between the two, so that each changes its own topics and groups.
 """
 
+import json
 import re
 import shlex
 from collections.abc import Iterator
@@ -13,6 +14,7 @@ import pytest
 from confluent_kafka import Consumer, TopicPartition
 from harness import apache
 from harness.broker import Listener, RunningBroker, free_port, listener_settings
+from harness.cluster import RunningCluster
 from harness.commands import Done, captured
 from harness.java_programs import ToolHost
 from harness.waiting import wait_until
@@ -25,6 +27,7 @@ NOT_COMPARED = (
     r"^(Warning: |Option )--\S+ (is|has been) deprecated.*\n",
     r"^The consumer rebalance protocol \(KIP-848\) is production-ready.*\n",
     r"(?s)(?<=\n)java\.util\.concurrent\.ExecutionException.*\tat .*",  # a stack trace
+    r"(?s)(?<=\n)org\.apache\.kafka\.\S+\.AdminCommandFailedException.*\tat .*",
     r"(?<=^Bootstrap metadata: ).*",  # Java's rendering of its records
 )
 
@@ -109,13 +112,17 @@ def both(tmp_path_factory: pytest.TempPathFactory, secured_port: int) -> Iterato
         "configs",
         "get-offsets",
         "acls",
+        "consumer-perf-test",
+        "dump-log",
+        "leader-election",
+        "reassign-partitions",
     ],
 )
 def test_options_of_every_script(both: Both, script: str) -> None:
     both(f"{script} --version")
     both(f"{script} --help")
     both(script)
-    both(f"{script} $B --no-such", err="no-such is not a recognized option")
+    both(f"{script} --no-such", err="no-such is not a recognized option")
 
 
 def test_topics(both: Both) -> None:
@@ -440,3 +447,169 @@ def test_client_properties(both: Both, secured_port: int, tmp_path: Path) -> Non
         both(f"console-consumer {where} --topic denied")
         both(f"acls {where} --list", mask="(?<=Exception: ).*")
     both(f"topics $B --list --command-config {tmp_path}/absent")
+
+
+def test_round_robin_partitioner(both: Both) -> None:
+    both("topics $B --create --topic @-turns --partitions 3")
+    setting = "partitioner.class=org.apache.kafka.clients.producer.RoundRobinPartitioner"
+    both(f"console-producer $B --topic @-turns --sync --command-property {setting}", "x\n" * 9)
+    both("get-offsets $B --topic @-turns")
+
+
+def test_perf_tests(both: Both, tmp_path: Path) -> None:
+    (tmp_path / "payloads").write_text("same;same;")
+    both("topics $B --create --topic @-perf")
+    both.each(
+        "producer-perf-test --topic @-perf --throughput 500 --reporting-interval 99999",
+        f"""
+        --num-records 5 --payload-monotonic --key-distribution range --record-key-range 2
+        --num-records 5 --payload-file {tmp_path}/payloads --payload-delimiter ';'
+        --num-records 20 --record-size 999 --producer-props acks=1 linger.ms=1
+        --num-records 20 --record-size 999 --warmup-records 5
+        --num-records 10 --record-size 9 --transaction-duration-ms 50000
+        --num-records 1 --record-size 9 --command-property acks
+        --num-records 1 --record-size 9 --command-property compression.type=text
+        --num-records 1 --record-size 9 --key-distribution random
+        --num-records 1 --record-size 9 --warmup-records 1
+        --num-records 0 --record-size 9
+        --num-records 1
+        """,
+        # This hides the measured figures, but not the number of their decimal places.
+        mask=r"(?<=[ (])\d+(?=\.\d| ms)|\d(?=\d* (ms|records/|MB))",
+    )
+    both(
+        "console-consumer $B --topic @-perf --from-beginning --max-messages 10 "
+        "--formatter-property print.key=true"
+    )
+    both.each(
+        "consumer-perf-test",
+        """
+        --topic @-perf --num-records 60 --group @-perf
+        --include @-per. --messages 60 --hide-header --fetch-size 9999 --date-format "yy'T'HH"
+        --topic @-perf --num-records 60 --show-detailed-stats --reporting-interval 99999
+        --topic @-perf --num-records 1 --from-latest --timeout 1000
+        --topic @-perf
+        --num-records 1
+        """,
+        # This hides the times and the rates, but not the number and the size of the records.
+        mask=r"\d\d(?=[-: T])|(?<=[:T])\d+|[\d.]+(?=, \d+(, [-\d.]+){5}$)|(, [-\d.]+){5}$",
+    )
+
+
+def test_dump_log(both: Both, tmp_path: Path) -> None:
+    settings = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
+    broker = RunningBroker(tmp_path)
+    broker.configure(settings | {"log.index.interval.bytes": "1"})
+    with broker:
+        on_it = Both(both.host, both.directory, broker.bootstrap)
+        records = "--num-records 3 --record-size 9 --throughput 50"
+        on_it(f"producer-perf-test $B --topic t {records} --transactional-id @", mask="(?s).+")
+        on_it("console-consumer $B --topic t --group @ --from-beginning --max-messages 1")
+        broker.stop()
+    data, first = broker.log_dir, f"{0:020}"
+    segment, damaged = f"{data}/t-0/{first}", tmp_path / f"{first}.log"
+    damaged.write_bytes(Path(f"{segment}.log").read_bytes()[:-5])
+    for line in f"""
+        {segment}.log
+        {segment}.log --deep-iteration
+        {segment}.log --print-data-log --max-bytes 200
+        {segment}.log --print-data-log --skip-record-metadata
+        {segment}.log --value-decoder-class org.apache.kafka.tools.api.StringDecoder
+        {segment}.index,{segment}.timeindex
+        {segment}.index --verify-index-only
+        {segment}.index --index-sanity-check
+        {max(data.glob("t-0/*.snapshot"))}
+        {data}/__consumer_offsets-0/{first}.log --offsets-decoder
+        {data}/__transaction_state-0/{first}.log --transaction-log-decoder
+        {data}/__cluster_metadata-0/{first}.log --cluster-metadata-decoder
+        {data}/__cluster_metadata-0/{first}.log --cluster-metadata-decoder --skip-record-metadata
+        {data}/bootstrap.checkpoint --cluster-metadata-decoder
+        {data}/meta.properties
+        {damaged}
+    """.strip().splitlines():
+        both(f"dump-log --files {line}")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster]:
+    settings = {"replica.fetch.max.bytes": "1000", "auto.leader.rebalance.enable": "false"}
+    with RunningCluster(tmp_path_factory.mktemp("nodes"), settings=settings, dynamic=True) as found:
+        yield found
+
+
+def test_reassignments_and_elections(both: Both, cluster: RunningCluster, tmp_path: Path) -> None:
+    both = Both(both.host, both.directory, cluster[0].bootstrap)
+
+    def plan(**fields: object) -> str:
+        for side in ("jvm0", "mini"):
+            entries = [{"topic": side, "partition": 0, **fields}]
+            (tmp_path / side).write_text(json.dumps({"partitions": entries, "topics": entries}))
+        return f"reassign-partitions --reassignment-json-file {tmp_path}/@"
+
+    both("topics $B --create --topic @ --replica-assignment 1:2,1:2")
+    load = "--num-records 30 --record-size 70000 --key-distribution range --record-key-range 1"
+    both(f"producer-perf-test $B --topic @ --throughput -1 {load}", mask="(?s).+")
+    both.each(plan(replicas=[9]), "--execute\n--list\n--verify --throttle 1")
+    both.each(plan(replicas=[0]), "--verify\n--cancel")
+    both.each(
+        f"reassign-partitions --generate --topics-to-move-json-file {tmp_path}/@",
+        "--broker-list 1,2\n--broker-list 1,1\n--disable-rack-aware",
+        mask=r'[12],[12](?=\],"log_dirs":\["any")',  # Kafka's proposal is random.
+    )
+    both.each(plan(replicas=[1], partition=7), "--execute")
+    both.each(plan(replicas=[1], topic="absent"), "--execute\n--verify --preserve-throttles")
+    both.each(plan(replicas=[2, 1]), "--execute --disallow-replication-factor-change\n--verify")
+    both.each(
+        "leader-election",
+        f"""
+        --election-type preferred --path-to-json-file {tmp_path}/@
+        --election-type PREFERRED --topic @ --partition 1
+        --election-type unclean --topic @ --partition 0
+        --election-type preferred --all-topic-partitions
+        --election-type preferred --topic @ --partition 7
+        --election-type preferred --topic absent --partition 0
+        --election-type preferred --topic @
+        --election-type preferred
+        --election-type best --all-topic-partitions
+        """,
+    )
+    slow = plan(replicas=[2, 0])
+    both.each(slow, "--execute --additional --throttle 1\n--execute\n--verify")
+    both("configs $B --describe --topic @")
+    assert "adding: 0" in both("reassign-partitions $B --list").out
+    both(f"reassign-partitions --bootstrap-controller {cluster[0].controller_address} --list")
+    both.each(slow, "--cancel --preserve-throttles\n--verify")
+    both("configs $B --describe --topic @")
+    both("reassign-partitions $B --list")
+    stay = plan(replicas=[2, 1], log_dirs=[str(cluster[2].log_dir), "any"])
+    both.each(stay, "--execute --replica-alter-log-dirs-throttle 9999\n--verify\n--cancel")
+    both.each(plan(replicas=[2, 0], log_dirs=["/elsewhere", "/elsewhere"]), "--verify")
+
+
+def test_metadata_quorum(both: Both, cluster: RunningCluster) -> None:
+    moving = r"(?<=  )-?\d+$|(?<=\t)-?\d+( ms ago)? *(?=\t)"
+    both("metadata-quorum $B describe --status", mask=moving)  # This quorum is static.
+    both = Both(both.host, both.directory, cluster[0].bootstrap)
+    node = cluster.others(cluster.controller())[0]
+    remove = f"remove-controller -i {node.node_id} -d"
+    both.each(
+        "metadata-quorum",
+        f"""
+        describe --status
+        describe --replication
+        describe --replication --human-readable
+        describe --status --human-readable
+        describe
+        add-controller
+        --command-config {node.properties_file} add-controller --dry-run
+        --command-config {node.properties_file} add-controller
+        {remove} {node.directory_id} --dry-run --unregister
+        {remove} {cluster.cluster_id}
+        {remove} nonsense
+        """,
+        mask=moving,
+    )
+    controller = f"--bootstrap-controller {node.controller_address}"
+    both(f"metadata-quorum {controller} describe --status", mask=moving)
+    snapshot = min(node.log_dir.glob("__cluster_metadata-0/*.checkpoint"))
+    both(f"dump-log --cluster-metadata-decoder --files {snapshot}")

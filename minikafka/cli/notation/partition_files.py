@@ -32,6 +32,10 @@ _Entry = tuple[str, Any, Any, Any]
 location in the file, its topic, its partition and its value.
 """
 
+Replica = tuple[int, TopicPartition]
+"""A broker's id and one of its partitions."""
+
+ANY_DIRECTORY: Final = "any"
 _COLUMNS: Final = ["group", "topic", "partition", "offset"]
 _PLAN_TITLES: Final = (
     "Proposed partition reassignment configuration",
@@ -45,9 +49,45 @@ def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
 
     Raises ToolError or OSError if the file is invalid or unreadable.
     """
-    return _checked(
-        path, _read(path, lambda text: [*_json_entries(_plan(text), "replicas")]), _replicas
-    )
+    entries, directories = _read(path, _plan_entries)
+    if any(each != ANY_DIRECTORY for *_, paths in directories for each in _listed(paths)):
+        sys.stderr.write(
+            "minikafka: log_dirs is ignored, because each broker chooses the directory for a "
+            "replica\n"
+        )
+    return _checked(path, entries, _replicas)
+
+
+def read_reassignment(path: str) -> tuple[dict[TopicPartition, list[int]], dict[Replica, str]]:
+    """Read a plan like `read_replicas`, and also return the log directories that it names."""
+    entries, directories = _read(path, _plan_entries)
+    replicas, found = _checked(path, entries, _replicas), {}
+    for partition, paths in _checked(path, directories, lambda value: value).items():
+        if paths is None:
+            continue
+        if list(map(type, _listed(paths))) != [str] * len(replicas[partition]):
+            raise ToolError(f"{path}: log_dirs must have one path for each replica, not {paths}")
+        pairs = zip(replicas[partition], paths, strict=True)
+        found |= {(broker, partition): each for broker, each in pairs if each != ANY_DIRECTORY}
+    return replicas, found
+
+
+def read_partitions(path: str) -> list[TopicPartition]:
+    """Read the partitions in a JSON file for `kafka-leader-election`."""
+    return list(_checked(path, _read(path, lambda text: [*_json_entries(text)]), str))
+
+
+def read_topics(path: str) -> list[str]:
+    """Read the topics in a JSON file for `kafka-reassign-partitions --generate`."""
+    listed = _read(path, lambda text: _json_objects(text, "topics", ["topic"]))
+    if not all(isinstance(each.get("topic"), str) for each in listed):
+        raise ToolError(f"{path}: an entry has no topic")
+    return [each["topic"] for each in listed]
+
+
+def _plan_entries(text: str) -> tuple[list[_Entry], list[_Entry]]:
+    plan = _plan(text)
+    return list(_json_entries(plan, "replicas")), list(_json_entries(plan, "log_dirs"))
 
 
 def _plan(text: str) -> str:
@@ -137,24 +177,23 @@ def _checked(
     return found
 
 
-def _json_entries(text: str, name: str) -> Iterator[_Entry]:
+def _json_entries(text: str, name: str = "") -> Iterator[_Entry]:
+    listed = _json_objects(text, "partitions", filter(None, ("topic", "partition", name)))
+    for number, each in enumerate(listed, 1):
+        yield f"entry {number}", each.get("topic"), each.get("partition"), each.get(name)
+
+
+def _json_objects(text: str, key: str, fields: Iterable[str]) -> list[dict[str, Any]]:
     document = json.loads(text)
-    listed = document.get("partitions") if isinstance(document, dict) else None
+    listed = document.get(key) if isinstance(document, dict) else None
     if not isinstance(listed, list) or not all(isinstance(each, dict) for each in listed):
-        raise ValueError(
-            f'expected {{"partitions": [{{"topic": …, "partition": …, "{name}": …}}]}}'
-        )
+        example = ", ".join(f'"{field}": …' for field in fields)
+        raise ValueError(f'expected {{"{key}": [{{{example}}}]}}')
     if str(document.get("version", 1)) != "1":
         raise ValueError(
             f"the file has version {document['version']}, but only version 1 is supported"
         )
-    if any(path != "any" for each in listed for path in _listed(each.get("log_dirs"))):
-        sys.stderr.write(
-            "minikafka: log_dirs is ignored, because each broker chooses the directory for a "
-            "replica\n"
-        )
-    for number, each in enumerate(listed, 1):
-        yield f"entry {number}", each.get("topic"), each.get("partition"), each.get(name)
+    return listed
 
 
 def _listed(value: Any) -> list[Any]:

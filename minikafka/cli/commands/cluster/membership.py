@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from argparse import Namespace
 
@@ -14,17 +13,13 @@ from minikafka.cli.commands.partitions.moving import (
     start,
 )
 from minikafka.cli.exits import ToolError, UsageError
+from minikafka.cli.notation.node_files import controller_listeners, read_node_settings
 from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import joined, print_json, print_message
 from minikafka.operations import Survey, cluster_overview, voters
 from minikafka.operations.reassignments import read_replica_state
 from minikafka.operations.retirement import finish_retirement, plan_retirement
 from minikafka.protocol.json_form import uuid_text
-from minikafka.protocol.types import ZERO_UUID
-from minikafka.server.node.configuration import load_file
-from minikafka.server.raft_runtime.storage import own_voter
-from minikafka.server.settings.declare import SettingError
-from minikafka.text_file import TextFileError
 from minikafka.wording import counted
 
 _Listeners = dict[str, tuple[str, int]]
@@ -81,7 +76,8 @@ async def retire(survey: Survey, options: Namespace) -> None:
 async def add_voter(survey: Survey, options: Namespace) -> None:
     """Add a controller that already replicates the metadata log to the set of voters."""
     if options.node_config is not None:
-        node, listeners = _configured(options.node_config)
+        settings = read_node_settings(options.node_config)
+        node, listeners = settings.node_id, controller_listeners(settings)
         if options.node not in (None, node):
             raise UsageError(
                 f"{options.node_config} configures node {node}, not node {options.node}"
@@ -93,19 +89,6 @@ async def add_voter(survey: Survey, options: Namespace) -> None:
     directory_id = await voters.add_voter(survey, node, listeners)
     if options.json:
         print_json({"nodeId": node, "directoryId": uuid_text(directory_id)})
-
-
-def _configured(path: str) -> tuple[int, _Listeners]:
-    try:
-        settings = load_file(path, os.environ).settings()
-    except TextFileError as error:
-        raise ToolError(str(error)) from error
-    except SettingError as error:
-        raise ToolError(f"{path}: {error}") from error
-    endpoints = own_voter(settings, ZERO_UUID).endpoints
-    if not endpoints:
-        raise ToolError(f"{path}: the node has no controller listener")
-    return settings.node_id, {name: (host, port) for name, host, port in endpoints}
 
 
 def _listeners(words: list[str]) -> _Listeners:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
-_DECODERS: Final = {
+DECODERS: Final = {
     "offsets": "__consumer_offsets (committed offsets and group metadata)",
     "transaction-log": "__transaction_state",
     "cluster-metadata": "__cluster_metadata and its snapshots",
@@ -29,7 +29,7 @@ def parser() -> ArgumentParser:
         help="print each record in addition to the header of each batch",
     )
     decoders = found.add_mutually_exclusive_group()
-    for name, topic in _DECODERS.items():
+    for name, topic in DECODERS.items():
         decoders.add_argument(
             f"--{name}-decoder",
             dest="decoder",

@@ -10,7 +10,7 @@ from functools import partial
 
 from minikafka.cli.commands.dump_log import indexes
 from minikafka.cli.commands.dump_log.damage import Findings
-from minikafka.cli.commands.dump_log.decoders import decoder_named
+from minikafka.cli.commands.dump_log.decoders import Decoder, decoder_named
 from minikafka.cli.commands.dump_log.entries import Entry
 from minikafka.cli.commands.dump_log.files import LogFile
 from minikafka.cli.commands.dump_log.indexes import IndexDump
@@ -22,20 +22,26 @@ from minikafka.server.log.damage.cut_files import CUT_SUFFIX
 _Dump = Callable[[LogFile], Iterator[Entry]]
 
 
-def run(options: Namespace) -> int:
+def run(options: Namespace, decoder: Decoder | None = None) -> int:
     """Print the contents of each log, index or snapshot file that was given to
     `minikafka dump-log`. Return exit status 1 if any file is damaged.
+
+    If `decoder` is given, it replaces the one that the options select.
     """
     paths = [*options.paths, *(options.files or "").split(",")]
     paths = [path.strip() for path in paths if path.strip()]
     if not paths:
         raise UsageError("specify at least one FILE; see `minikafka dump-log --help`")
     findings = Findings()
-    dumps = _dumps(options, findings)
+    if decoder is None and options.decoder:
+        decoder = decoder_named(options.decoder)
+    dumps = _dumps(options, findings, decoder)
     for path in paths:
         file = LogFile(path)
         if not options.json:
             sys.stdout.write(f"Dumping {path}\n")
+            if file.name == "bootstrap.checkpoint":
+                sys.stdout.write("KRaft bootstrap snapshot\n")
         dump = dumps.get(file.suffix) or dumps.get(file.name)
         if dump is None:
             sys.stderr.write(f"Ignoring unknown file {path}\n")
@@ -51,7 +57,7 @@ def run(options: Namespace) -> int:
     return FAILED if findings.damaged else OK
 
 
-def _dumps(options: Namespace, findings: Findings) -> dict[str, _Dump]:
+def _dumps(options: Namespace, findings: Findings, decoder: Decoder | None) -> dict[str, _Dump]:
     """Return a mapping from each supported file suffix or file name to the function that yields the
     output lines for such a file.
     """
@@ -60,7 +66,7 @@ def _dumps(options: Namespace, findings: Findings) -> dict[str, _Dump]:
         with_records=options.deep_iteration,
         with_contents=options.print_data_log,
         with_metadata=not options.skip_record_metadata,
-        decoder=decoder_named(options.decoder) if options.decoder else None,
+        decoder=decoder,
         max_bytes=options.max_bytes,
     )
     index = IndexDump(

@@ -116,7 +116,7 @@ class RecordEntry(NamedTuple):
             words.append(f"key: {self.key}")
         if self.payload is not None:
             words.append(f"payload: {self.payload}")
-        return " ".join(words)
+        return " ".join(words) if len(words) > 1 else ""
 
     @property
     def data(self) -> Json:

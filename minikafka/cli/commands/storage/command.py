@@ -6,7 +6,6 @@ minikafka cluster does not need this command, because the node formats empty dir
 
 from __future__ import annotations
 
-import os
 import sys
 from argparse import Namespace
 from collections.abc import Iterable
@@ -20,6 +19,7 @@ from minikafka.cli.commands.storage.initial_features import check_kraft_version,
 from minikafka.cli.commands.storage.releases import release_name
 from minikafka.cli.commands.storage.repair import repair
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
+from minikafka.cli.notation.node_files import read_node_settings
 from minikafka.cli.terminal.output import print_json
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.protocol.records.metadata.user_scram_credential_record import (
@@ -34,7 +34,6 @@ from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.metadata.record_types import MetadataRecord
-from minikafka.server.node.configuration import load_file
 from minikafka.server.raft_core.voters import Voter, VoterSet
 from minikafka.server.raft_runtime.storage import (
     DYNAMIC_KRAFT_VERSION,
@@ -44,9 +43,7 @@ from minikafka.server.raft_runtime.storage import (
     own_voter,
 )
 from minikafka.server.settings.broker import BrokerSettings
-from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.listeners import parse_host_and_port
-from minikafka.text_file import TextFileError
 
 _VOTERS_KNOWN: Final = (
     "You cannot specify controller.quorum.voters and format the node with --initial-controllers or "
@@ -68,11 +65,11 @@ def run(options: Namespace) -> int:
     if options.action == "feature-dependencies":
         return _print_lines(feature_dependencies(options.features))
     if options.action == "info":
-        return _info(_settings(options.config), as_json=options.json)
+        return _info(read_node_settings(options.config), as_json=options.json)
     try:
         if options.action == "repair":
             return repair(_paths_to_repair(options), options)
-        return _format(_settings(options.config), options)
+        return _format(read_node_settings(options.config), options)
     except (StorageError, LogDirectoryError) as error:
         raise ToolError(str(error)) from error
 
@@ -80,22 +77,13 @@ def run(options: Namespace) -> int:
 def _paths_to_repair(options: Namespace) -> list[str]:
     if bool(options.paths) == bool(options.config):
         raise UsageError("specify either directories or the node's server.properties (-c)")
-    return list(options.paths or _settings(options.config).log_dirs)
+    return list(options.paths or read_node_settings(options.config).log_dirs)
 
 
 def _print_lines(lines: Iterable[str]) -> int:
     for line in lines:
         sys.stdout.write(f"{line}\n")
     return OK
-
-
-def _settings(path: str) -> BrokerSettings:
-    try:
-        return load_file(path, os.environ).settings()
-    except TextFileError as error:
-        raise ToolError(str(error)) from error
-    except SettingError as error:
-        raise ToolError(f"{path}: {error}") from error
 
 
 def _directories(settings: BrokerSettings) -> tuple[str, list[str]]:
