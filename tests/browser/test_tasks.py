@@ -223,3 +223,32 @@ def test_schema_versions_are_compared_and_a_new_one_is_checked(page, url):
     expect(dialog.get_by_role("alert")).to_have_count(0)
     click(dialog, "Check")
     expect(dialog).to_contain_text("The schema is compatible.")
+
+
+def test_partitions_without_a_commit_are_shown_and_can_be_reset(page, url, cluster):
+    cluster.create_topic("skipped", 2)
+    with connect(Producer, cluster.bootstrap) as producer:
+        in_other_thread(partial(producer.send_many, "skipped", [b"v"] * 3, partition=1))
+    with connect(Admin, cluster.bootstrap) as admin:
+        in_other_thread(partial(admin.alter_group_offsets, "partly", {("skipped", 0): 0}))
+    page.goto(f"{url}#/group?id=partly")
+    expect(column(page, 2)).to_have_text(["0", "up to 3"])
+    click(page, "Delete offsets")
+    click(page, "Delete the offsets")
+    expect(page.locator("main")).to_contain_text("no committed offsets and no assigned")
+    click(page, "Reset offsets")
+    page.get_by_label("Topic name").fill("skipped")
+    click(page, "Preview the reset")
+    click(page, "Reset")
+    expect(column(page, 2)).to_have_text(["0", "3"])
+
+
+def test_editing_a_dead_letter_proposes_its_origin(page, url, cluster):
+    cluster.create_topic("edited-dead", 1)
+    headers = {"dead-letter.topic": b"invoices", "dead-letter.partition": b"1"}
+    with connect(Producer, cluster.bootstrap) as producer:
+        in_other_thread(partial(producer.send, "edited-dead", b"v", headers=headers))
+    page.goto(f"{url}#/record?name=edited-dead&partition=0&offset=0")
+    click(page, "Edit and resend")
+    expect(page.get_by_label("Target topic")).to_have_value("invoices")
+    expect(page.locator("[name=toPartition]")).to_have_value("1")

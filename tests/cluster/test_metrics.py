@@ -176,6 +176,18 @@ def test_deleted_records_are_lost_instead_of_lag(cluster):
         assert found.values("minikafka_consumergroup_lost_records", consumergroup="late") == [6]
 
 
+def test_records_that_the_lag_omits_are_counted(cluster):
+    cluster.create_topic("omitted", 3)
+    for partition in range(3):
+        produce(cluster, "omitted", batch_of(10), partition)
+    commit(cluster, "partly", "omitted", [10])
+
+    @wait_for_metrics(cluster)
+    def check(found):
+        name = "minikafka_consumergroup_records_without_commit"
+        assert found.values(name, consumergroup="partly") == [20]
+
+
 def test_deleted_series_disappear_and_totals_do_not_decrease(cluster):
     cluster.create_topic("gone")
     produce(cluster, "gone", batch_of(1))

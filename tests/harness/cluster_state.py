@@ -23,9 +23,9 @@ class ClusterState:
         return {key: value for part in parts for key, value in part()}
 
     @contextmanager
-    def changing(self, keys: str) -> Iterator[None]:
+    def changing(self, keys: str, before: dict[str, object] | None = None) -> Iterator[None]:
         """Assert that the block changes exactly `keys`, which are separated by spaces."""
-        before = self.read()
+        before = before or self.read()
         yield
 
         def changed() -> set[str]:

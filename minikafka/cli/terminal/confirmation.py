@@ -5,12 +5,10 @@ terminal proceeds without asking.
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
 
 from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal.output import print_message
 from minikafka.cli.terminal.standard_input import split_input
-from minikafka.operations.topic_changes import PROTECTED_TOPICS
 from minikafka.runtime.printable import printable
 
 
@@ -27,14 +25,6 @@ async def confirm(what_happens: str, *, yes: bool) -> None:
     print_message(what_happens)
     if not yes and is_interactive() and not await ask_yes_no("Continue?"):
         raise ToolError("nothing was changed")
-
-
-async def confirm_protected(topics: Iterable[str], action: str, *, yes: bool) -> None:
-    """Warn about each protected topic, and ask as `confirm` does. `action` is the subject of the
-    warning, such as "Deleting".
-    """
-    for name in sorted(PROTECTED_TOPICS.keys() & topics):
-        await confirm(f"{action} {name} can lose data: {PROTECTED_TOPICS[name]}.", yes=yes)
 
 
 async def ask_yes_no(question: str) -> bool:

@@ -89,6 +89,11 @@ async def test_partly_rejected_reassignment_names_the_started_moves(tools):
             await start_moves(Survey(admin), moves)
 
 
+def test_confirmed_removal_deletes_the_counted_acls(tools):
+    with tools.changing("acl:x:ann acl:x:bob"):
+        assert "2 ACLs" in tools.commands.answering("y", "acls", "remove", "--topic", "x").err
+
+
 def test_repeated_append_adds_every_value(tools):
     key = "leader.replication.throttled.replicas"
     with tools.changing("config:t"):

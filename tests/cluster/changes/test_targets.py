@@ -106,18 +106,26 @@ HARMLESS = (
 )
 
 
-def check_row(state, run, line, keys):
+@pytest.fixture(scope="module")
+def initial_state(filled):
+    cluster, snapshot, _ = filled
+    cluster.restore(snapshot)
+    with connect(Admin, cluster.bootstrap) as admin:
+        return ClusterState(admin, cluster.registry_url).read()
+
+
+def check_row(state, run, line, keys, before=None):
     real = re.sub(r" \?\S+", "", line).replace(" +", " ")
     if real != line:
-        with state.changing(""):
+        with state.changing("", before):
             run(re.sub(r" \+\S+", "", line).replace(" ?", " "))
-    with state.changing(keys):
+    with state.changing(keys, before):
         run(real)
 
 
 @pytest.mark.parametrize("line", ROWS)
-def test_only_the_target_changes(tools, line):
-    check_row(tools, tools.run, line, ROWS[line])
+def test_only_the_target_changes(initial_state, tools, line):
+    check_row(tools, tools.run, line, ROWS[line], initial_state)
 
 
 def test_every_action_has_a_row_or_is_known_to_be_harmless():

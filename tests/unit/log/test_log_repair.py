@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Callable
@@ -93,6 +94,19 @@ def test_repair_loses_only_the_damaged_offsets(folder: Path, capfd: Capture, wha
     follower = open_log(folder.parent / "follower")
     assert follower.append_replicated(served, NOW_MS, may_have_gaps=False) == 24
     follower.close()
+
+
+def test_repair_changes_only_the_named_partition(folder: Path, capfd: Capture) -> None:
+    def contents(directory: Path) -> dict[str, bytes]:
+        return {each.name: each.read_bytes() for each in directory.iterdir()}
+
+    overwrite(folder / FIRST, 2 * SIZE - 3, b"!")
+    neighbor = shutil.copytree(folder, folder.with_name(f"other-{folder.name}"))
+    damaged = contents(folder)
+    repair(capfd, folder.parent, "--dry-run", status=1)
+    assert contents(folder) == contents(neighbor) == damaged
+    repair(capfd, folder)
+    assert contents(folder) != contents(neighbor) == damaged
 
 
 def test_repair_recreates_a_damaged_abort_marker(tmp_path: Path, capfd: Capture) -> None:

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any, Final
 
 from minikafka.cli.commands.configs.arguments import KINDS
+from minikafka.cli.commands.topics.protection import confirm_protected
 from minikafka.cli.connecting.administration import (
     SurveyAction,
     key_values,
@@ -17,7 +18,6 @@ from minikafka.cli.connecting.client_configs import ADMIN, Arguments, configured
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.connecting.selection import require_topics
 from minikafka.cli.exits import OK, ToolError, UsageError
-from minikafka.cli.terminal.confirmation import confirm_protected
 from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.operations import Survey, list_brokers
 from minikafka.operations.topic_changes import may_end_compaction

@@ -7,6 +7,7 @@ from argparse import Namespace
 from functools import partial
 from typing import Any, Final
 
+from minikafka.cli.commands.topics.protection import confirm_protected
 from minikafka.cli.commands.topics.records import delete_records
 from minikafka.cli.connecting.administration import SurveyAction, key_values, run_survey
 from minikafka.cli.connecting.client_configs import ADMIN
@@ -19,7 +20,7 @@ from minikafka.cli.connecting.selection import (
 )
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.times import time_ms
-from minikafka.cli.terminal.confirmation import confirm, confirm_protected
+from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import joined, print_json, print_rows, print_table
 from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import (

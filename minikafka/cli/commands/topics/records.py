@@ -9,16 +9,12 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import Final
 
+from minikafka.cli.commands.topics.protection import confirm_protected
 from minikafka.cli.connecting.selection import select_partitions
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.partition_files import read_offsets
 from minikafka.cli.notation.times import time_ms
-from minikafka.cli.terminal.confirmation import (
-    ask_yes_no,
-    confirm,
-    confirm_protected,
-    is_interactive,
-)
+from minikafka.cli.terminal.confirmation import ask_yes_no, confirm, is_interactive
 from minikafka.cli.terminal.output import print_rows
 from minikafka.operations import Survey, topic_changes
 from minikafka.operations.topic_changes import ALL_RECORDS, plan_record_deletion
