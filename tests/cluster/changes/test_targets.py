@@ -7,6 +7,7 @@ import argparse
 import pkgutil
 import re
 from importlib import import_module
+from importlib.util import find_spec
 
 import pytest
 from harness.cluster import RunningCluster
@@ -100,7 +101,7 @@ HARMLESS = (
     r"\S+ (list|describe)|bench \w+|cluster (health|quorum|log-dirs|api-versions)"
     "|groups (lag|export-offsets)|schemas (show|check)|schema/check|topics (offsets|sizes)"
     "|storage (info|random-uuid|version-mapping|feature-dependencies)|transactions find-hanging"
-    "|console|consume|produce|doctor|dump-log|monitoring|registry|scripts|up|cub"
+    "|console|consume|produce|doctor|dump-log|monitoring|registry|scripts|start-container|up|cub"
     r"|kafka-(broker-api-versions|console-\w+|get-offsets|server-start|run-class|log-dirs|dump-log)"
     r"|kafka-\w+-perf-test"
 )
@@ -131,7 +132,8 @@ def test_only_the_target_changes(initial_state, tools, line):
 def test_every_action_has_a_row_or_is_known_to_be_harmless():
     actions = [*CHANGES, *SCRIPTS]
     for module in pkgutil.iter_modules(commands.__path__):
-        parser = import_module(f"{commands.__name__}.{module.name}.arguments").parser()
+        path = f"{commands.__name__}.{module.name}.arguments"
+        parser = import_module(path).parser() if find_spec(path) else argparse.ArgumentParser()
         name = module.name.replace("_", "-")
         choices = [a.choices for a in parser._actions if isinstance(a, argparse._SubParsersAction)]
         actions += [f"{name} {word}" for words in choices for word in words] or [name]
