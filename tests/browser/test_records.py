@@ -263,3 +263,13 @@ def test_phone_shows_keys_and_awkward_values_within_its_width(browser, url, clus
             if offset != 1:
                 toggle.click()
         assert json.loads(copied(page, "value")) == json.loads(huge)
+
+
+def test_warning_about_a_decoded_record_is_shown(page, cluster, with_registry):
+    url, schema = with_registry
+    cluster.create_topic("warned", 1)
+    send(cluster, "warned", framed(schema, b"\4\2\0\x10\1\x1a\7\x08\xff\xff\xff\xff\xff\x7f"))
+    for view in ("record?partition=0&offset=0&", "records?"):
+        page.goto(f"{url}#/{view}name=warned")
+        expect(page.locator(".note")).to_contain_text("shop.Order.Line.at is not decoded")
+        expect(page.locator(".content").last).to_contain_text("PAID")

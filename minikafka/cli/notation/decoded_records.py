@@ -96,6 +96,8 @@ def _document(field: Part, text: str, schema: object) -> Document:
             case (int() | str() | None) as named, (str() | None) as message, list(indexes):
                 schema_id = UUID(named) if isinstance(named, str) else named
                 return Document(text, schema_id, message, tuple(indexes), is_avro_json=False)
+            case _:
+                pass
     raise ValueError(f'{field}Schema must be null or have the form {{"id": 1, "message": "NAME"}}')
 
 

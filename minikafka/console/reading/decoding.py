@@ -102,7 +102,8 @@ class Decoder:
             if self._internal and not wanted:
                 return _coordinator_part(self._internal, record, part)
             if self._registry and wanted in ("", "registry"):
-                if decoded := _registry_part(self._registry, record, part):
+                has_ids = self._registry.has_ids[part]
+                if has_ids and (decoded := _registry_part(self._registry, record, part)):
                     self.warning = self.warning or decoded.note
                     return decoded
                 note = "The data has no schema id." if wanted else ""

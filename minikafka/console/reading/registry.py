@@ -37,15 +37,19 @@ class RegistryReader:
         self._unknown: Counter[Part] = Counter()
         self._is_down = False
         self._values_have_subject: bool | None = None
+        self.has_ids = dict.fromkeys(PARTS, False)
+        """Whether any key or value of the records that were prepared has a schema id."""
 
     async def prepare(self, records: Sequence[Record], part: Part) -> None:
         """Look up the schemas of the records' keys or values."""
         for record in records:
             try:
-                if not self._is_down and (framed := framed_part(record, part)):
-                    await self._look_up(framed[0], record, part)
+                if framed := framed_part(record, part):
+                    self.has_ids[part] = True
+                    if not self._is_down:
+                        await self._look_up(framed[0], record, part)
             except ValueError:
-                continue  # Decoding the record reports its malformed header.
+                self.has_ids[part] = True  # Decoding the record reports its malformed header.
             except ClientError as error:
                 self._unknown[part] += 1
                 self.lookups.problem, self._is_down = str(error), error.retriable
