@@ -20,8 +20,8 @@ class ConnectionOptions(SecurityOptions, total=False):
     Attributes:
         client_id: The name under which brokers log the client and apply quotas. Defaults to
             `minikafka-producer`, `minikafka-consumer` or `minikafka-admin`.
-        request_timeout_ms: How long the client waits for one response before it closes the
-            connection. Defaults to 30,000.
+        request_timeout_ms: How long the client waits for a response while no data is transferred,
+            before it closes the connection. Defaults to 30,000.
         connect_timeout_ms: The time limit for opening a connection, and for connecting in `start`.
             Defaults to 10,000.
         close_timeout_ms: The time limit for finishing pending work in `close`. Defaults to 5,000.

@@ -526,6 +526,8 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         """Commit offsets for the group. The result must be awaited.
 
         The offsets are chosen when this method is called, so any task may await the result later.
+        Commits are sent in the order of the calls, and wait for a rebalance in progress to end.
+        Without `offsets`, topics that have been deleted are skipped.
 
         Args:
             offsets: The offset of the next record to consume in each partition, which is the last

@@ -228,6 +228,9 @@ class W3CTracer:
     """A `Tracer` that passes trace context from consumed to produced records.
 
     It records no spans and needs no other package. Pass an instance as a client's `tracer` option.
+
+    Header names are not case-sensitive. The last `traceparent` header is used, and several
+    `tracestate` headers are joined. Of an invalid `tracestate`, the first 32 valid entries remain.
     """
 
     def __init__(self) -> None:

@@ -52,7 +52,8 @@ class Producer(AsyncContext, Generic[K, V]):
             `acks="all"` and a `max_in_flight` of at most 5. By default it is on whenever `acks` is
             `"all"`.
         linger_ms: How long a batch waits for more records before it is sent. Even with 0, the
-            records of one event loop iteration are batched.
+            records of one event loop iteration are batched. The wait is limited to half of
+            `delivery_timeout_ms`.
         batch_bytes: The size limit of a batch before compression. By default it is 64 KiB, and
             grows up to 512 KiB for a partition with a backlog.
         buffer_bytes: The limit on the size of all unacknowledged records, 32 MiB by default. `send`
@@ -324,6 +325,9 @@ class Producer(AsyncContext, Generic[K, V]):
 
     async def partitions(self, topic: str, timeout_ms: float | None = None) -> list[int]:
         """Fetch the partition numbers of a topic, waiting for the topic to exist.
+
+        For the next five seconds, `send` raises ConfigError for a partition outside this list. At
+        other times it refreshes the metadata first, because the partition may be new.
 
         Args:
             topic: The name of the topic. The broker may create it; see `allow_auto_create_topics`.

@@ -46,8 +46,10 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
             and a new group skips the records written before its first read.
         acknowledgement: With `"implicit"`, an `async for` loop accepts a record when it moves on to
             the next. With `"explicit"`, call `accept`, `release` or `reject` for every record.
-        max_records: The maximum number of records to acquire with one fetch.
-        max_hold_ms: How long the lock of an unacknowledged record keeps being renewed.
+        max_records: The maximum number of records to acquire with one fetch. Records beyond 64 MiB
+            stay compressed until you read them, so `next_batch` may return fewer.
+        max_hold_ms: How long the lock of an unacknowledged record keeps being renewed. The limit
+            starts again when your code receives the record. 0 disables renewal.
         acquire_mode: `"record_limit"` makes `max_records` a strict limit. `"batch_optimized"` lets
             the broker exceed it to deliver whole batches (KIP-1206).
         key_deserializer: A function or `Deserializer` that converts keys. By default keys are

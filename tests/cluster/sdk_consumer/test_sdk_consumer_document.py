@@ -22,6 +22,7 @@ def test_every_option_is_listed() -> None:
     options = [each.name for each in parameters if each.kind is each.KEYWORD_ONLY]
     assert "group" in options
     assert [name for name in options if f"`{name}`" not in table] == []
+    assert [name for name in options if f" {name}: " not in str(Consumer.__doc__)] == []
 
 
 @scenario()
