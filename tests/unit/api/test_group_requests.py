@@ -107,9 +107,9 @@ async def test_unknown_key_type_and_malformed_share_key_are_rejected(ready: Any)
     assert found.error_code == ErrorCode.INVALID_REQUEST
 
 
-async def test_coordinator_is_unavailable_without_the_offsets_topic(cluster: Any) -> None:
+async def test_no_broker_is_the_coordinator_without_the_offsets_topic(cluster: Any) -> None:
     response = await cluster.ask(HeartbeatRequest(group_id="g", member_id="m"), 4)
-    assert response.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    assert response.error_code == ErrorCode.NOT_COORDINATOR
 
 
 async def test_request_to_the_wrong_broker_gets_not_coordinator(cluster: Any) -> None:

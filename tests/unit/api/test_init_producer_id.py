@@ -105,7 +105,7 @@ async def test_a_failed_allocation_is_tried_again(cluster: Any) -> None:
         ),
         (
             {"transactional_id": "t", "transaction_timeout_ms": 900_000},
-            ErrorCode.COORDINATOR_NOT_AVAILABLE,
+            ErrorCode.NOT_COORDINATOR,
         ),
     ],
 )

@@ -75,7 +75,7 @@ def txn_offset_commit(
 ) -> TxnOffsetCommitResponse | None:
     """Add offsets to a transaction. Unknown and unauthorized partitions fail individually.
 
-    Raises INVALID_GROUP_ID, COORDINATOR_NOT_AVAILABLE or NOT_COORDINATOR.
+    Raises INVALID_GROUP_ID or NOT_COORDINATOR.
     """
     if not request.group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
@@ -87,7 +87,7 @@ def txn_offset_commit(
     services = context.services
     index = services.groups.partition_for(request.group_id)
     if index is None:
-        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        raise KafkaError(ErrorCode.NOT_COORDINATOR)
     try:
         partition = services.replicas.leader(CONSUMER_OFFSETS_TOPIC, index)
     except KafkaError as error:  # This broker may not have become the leader yet.

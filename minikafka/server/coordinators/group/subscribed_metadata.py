@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from minikafka.server.coordinators.group.assignors.model import SubscribedTopic
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping
     from uuid import UUID
 
     from minikafka.server.metadata.image import MetadataImage
@@ -98,8 +98,8 @@ class TopicsView:
             for index in sorted(topic.partitions)
         ]
 
-    def metadata_hash(self, names: Collection[str], counts: Sequence[int] = ()) -> int:
-        """Return a signed 64-bit hash of the named topics' metadata and of the numbers in `counts`.
+    def metadata_hash(self, names: Collection[str]) -> int:
+        """Return a signed 64-bit hash of the named topics' metadata.
 
         The result is 0 if none of the topics exists. Kafka uses a different hash, so a group that
         is migrated from Kafka starts one extra epoch.
@@ -110,7 +110,6 @@ class TopicsView:
             return _NO_TOPICS
         for name in existing:
             digest.update(self._digest(name))
-        digest.update(",".join(map(str, counts)).encode())
         return int.from_bytes(digest.digest(), "big", signed=True)
 
     def _digest(self, name: str) -> bytes:

@@ -124,9 +124,8 @@ class CoordinatorRuntime(Generic[ShardT]):
         """Run `operation` on the coordinator that owns `key`, such as a group id, and append the
         resulting records.
 
-        The pending request `waiter` fails with COORDINATOR_NOT_AVAILABLE if the internal topic does
-        not exist, NOT_COORDINATOR if this broker does not lead the key's partition, and
-        COORDINATOR_LOAD_IN_PROGRESS while that partition is loading.
+        The pending request `waiter` fails with NOT_COORDINATOR if this broker does not lead the
+        key's partition, and with COORDINATOR_LOAD_IN_PROGRESS while that partition is loading.
         """
         context = self._context(key, waiter)
         if context is not None:
@@ -152,10 +151,7 @@ class CoordinatorRuntime(Generic[ShardT]):
 
     def _context(self, key: str, waiter: Waiter) -> CoordinatorContext[ShardT] | None:
         index = self.partition_for(key)
-        if index is None:
-            waiter.fail(KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
-            return None
-        context = self._contexts.get(index)
+        context = None if index is None else self._contexts.get(index)
         if context is None:
             waiter.fail(KafkaError(ErrorCode.NOT_COORDINATOR))
         return context

@@ -6,6 +6,7 @@ import pytest
 from unit.coordinators.group.bench import Bench, ConsumerMember, settle
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.consumer_group_heartbeat import TopicPartitions
 
 
 @pytest.fixture
@@ -124,7 +125,7 @@ def test_previous_epoch_is_accepted_after_a_lost_response(bench: Any) -> None:
     a.beat(subscribed_topic_names=["t", "absent"])
     assert a.epoch == 3
     response = a.beat(member_epoch=2, topic_partitions=owned)
-    assert (response.member_epoch, response.assignment) == (3, None)
+    assert (response.member_epoch, response.assignment is not None) == (3, True)
     assert a.beat(member_epoch=2, topic_partitions=None) is ErrorCode.FENCED_MEMBER_EPOCH
     assert a.beat(member_epoch=1, topic_partitions=owned) is ErrorCode.FENCED_MEMBER_EPOCH
     assert a.beat(member_epoch=4) is ErrorCode.FENCED_MEMBER_EPOCH
@@ -366,3 +367,59 @@ def test_group_configs_override_broker_settings(bench: Any) -> None:
     # A config outside the broker's current limits is clamped to them.
     bench.configure("g", consumer_heartbeat_interval_ms=99_000)
     assert a.beat().heartbeat_interval_ms == 15_000
+
+
+def test_delayed_duplicate_heartbeat_does_not_release_partitions(bench: Any) -> None:
+    a, b, c = (ConsumerMember(bench, name) for name in "abc")
+    settle(a, b)
+    owned = [TopicPartitions(topic_id=key, partitions=each) for key, each in a.owned.items()]
+    duplicate = {"member_epoch": a.epoch, "topic_partitions": owned}
+    b.beat(member_epoch=-1)
+    a.beat(**duplicate)
+    assert a.partitions == [0, 1, 2, 3]
+    c.beat()
+    unread = ConsumerMember(bench, "a")  # This response goes to a connection that `a` has closed.
+    unread.beat(**duplicate)
+    c.beat()
+    assert c.partitions == []
+    assert (unread.epoch, unread.partitions) == (a.epoch, a.partitions)
+    settle(a, c)
+    assert (a.partitions, c.partitions) == ([0, 1], [2, 3])
+
+
+def test_partitions_are_described_under_their_owner_until_revoked(bench: Any) -> None:
+    a, b = ConsumerMember(bench, "a"), ConsumerMember(bench, "b")
+    a.beat()
+    b.beat()
+    for held in ([0, 1, 2, 3], [0, 1]):
+        a.beat()
+        assert bench.describe().members[0].assignment.topic_partitions[0].partitions == held
+
+
+def test_assignor_changes_when_most_static_members_have_restarted_with_it(bench: Any) -> None:
+    members = [ConsumerMember(bench, n, instance_id=n, server_assignor="uniform") for n in "cba"]
+    settle(*members)
+    epoch = members[0].epoch
+    for position, name in enumerate("cba"):
+        members[position].beat(member_epoch=-2)
+        members[position] = ConsumerMember(
+            bench, name * 2, instance_id=name, server_assignor="range"
+        )
+        settle(*members)
+        assert members[0].epoch == epoch + (position > 0)
+    assert [each.partitions for each in members] == [[3], [2], [0, 1]]
+
+
+def test_pattern_without_topics_starts_an_epoch_only_to_free_partitions(bench: Any) -> None:
+    idle = ConsumerMember(bench, "idle", subscribed_topic_regex="x.*")
+    idle.beat()
+    bench.wait(100)
+    assert idle.beat().member_epoch == 1
+    a, b = (ConsumerMember(bench, name, subscribed_topic_regex="t.*") for name in "ab")
+    a.beat()
+    bench.wait(100)
+    settle(a, b)
+    a.beat(subscribed_topic_regex="y.*")
+    bench.wait(100)
+    settle(a, b)
+    assert (a.partitions, b.partitions) == ([], [0, 1, 2, 3])

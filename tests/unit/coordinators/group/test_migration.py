@@ -4,9 +4,12 @@ from typing import Any
 
 import pytest
 from unit.coordinators.group.bench import Bench, ConsumerMember, settle
-from unit.coordinators.group.classic_member import ClassicMember, leave
+from unit.coordinators.group.classic_member import CLIENT, ClassicMember, leave
 
+from minikafka.protocol.codec import encode
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.consumer_protocol_assignment import ConsumerProtocolAssignment
+from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 
 REBALANCE, ILLEGAL = ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION
 UNKNOWN, NOT_FOUND = ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND
@@ -188,7 +191,7 @@ def test_migration_policy_controls_upgrade_and_downgrade(policy: str) -> None:
     new, old = ConsumerMember(bench, "n"), ClassicMember(bench)
     new.beat()
     if policy == "disabled":
-        assert old.join() == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+        assert old.join().error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
         return
     assert not old.join().error_code
     follow(bench, [new], [old])
@@ -226,7 +229,7 @@ def test_classic_requests_with_a_consumer_member_id_are_rejected(bench: Any) -> 
     old.member_id, old.generation = "n", new.epoch
     assert (old.beat(), old.sync()) == (UNKNOWN, UNKNOWN)
     inconsistent = ErrorCode.INCONSISTENT_GROUP_PROTOCOL
-    assert ClassicMember(bench, protocol_type="connect").join() is inconsistent
+    assert ClassicMember(bench, protocol_type="connect").join().error_code == inconsistent
 
 
 def test_administrators_can_remove_members(bench: Any) -> None:
@@ -258,3 +261,32 @@ def test_group_can_be_reloaded_during_a_migration(bench: Any, compacted: bool) -
     assert kind(bench)[0] == "classic"
     assert old.join() is not None
     assert old.joined.leader == old.member_id
+
+
+@pytest.mark.parametrize(
+    "assignment", [b"\0\1" + encode(ConsumerProtocolAssignment(user_data=b"tasks"), 1), b"garbage"]
+)
+def test_group_with_its_own_assignor_is_not_upgraded(bench: Any, assignment: bytes) -> None:
+    old = stable_classic(bench)
+    bench.shard.state.groups["g"].members[old.member_id].assignment = assignment
+    assert ConsumerMember(bench, "n").beat() == NOT_FOUND
+    assert (old.beat(), kind(bench)) == (ErrorCode.NONE, ("classic", "Stable"))
+
+
+def test_subscription_is_read_only_once_the_member_has_an_id(bench: Any) -> None:
+    ConsumerMember(bench, "n").beat()
+
+    def join(member_id: str) -> Any:
+        request = JoinGroupRequest(
+            group_id="g",
+            member_id=member_id,
+            session_timeout_ms=10_000,
+            protocol_type="consumer",
+            protocols=[JoinGroupRequestProtocol(name="range", metadata=b"")],
+        )
+        return bench.ask(lambda *rest: bench.shard.join(request, CLIENT, *rest))
+
+    first = join("")
+    assert first.error_code == ErrorCode.MEMBER_ID_REQUIRED
+    second = join(first.member_id)
+    assert (second.error_code, second.member_id) == (ErrorCode.INCONSISTENT_GROUP_PROTOCOL, "")

@@ -203,3 +203,14 @@ def test_empty_share_group_keeps_its_type(bench: Bench) -> None:
     assert listed == [("share", "share", "Empty")]
     ConsumerMember(bench, "c", group="h").beat()
     assert Worker(bench, "a").beat(group_id="h") == ErrorCode.GROUP_ID_NOT_FOUND
+
+
+def test_initialized_partitions_join_an_assignment_that_is_still_due(bench: Bench) -> None:
+    bench.configure("g", share_assignment_interval_ms=1000)
+    a = Worker(bench, "a", "u")
+    a.beat()
+    bench.add_topic("u", 2)
+    working(bench, a)
+    bench.wait(1000)
+    a.beat()
+    assert (a.epoch, a.partitions) == (3, [0, 1])

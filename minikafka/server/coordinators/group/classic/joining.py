@@ -88,7 +88,10 @@ def join(
     if modern is not None and (modern.members or not modern.kind.commits_offsets):
         if not isinstance(modern, ConsumerGroup):
             raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-        classic_members.join(state, modern, request, client, waiter, decision, now)
+        try:
+            classic_members.join(state, modern, request, client, waiter, decision, now)
+        except KafkaError as error:  # As in Kafka, this refusal does not repeat the member id.
+            decision.answer(waiter, _refused(error.code))
         return
     known = state.groups.get(request.group_id)
     if known is None and request.member_id:

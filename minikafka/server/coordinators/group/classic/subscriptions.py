@@ -64,16 +64,24 @@ def read_assignment(assignment: bytes) -> dict[str, list[int]]:
 
     An empty or malformed assignment has no partitions, because a consumer could not use it either.
     """
+    decoded = decode_assignment(assignment)
+    if decoded is None:
+        return {}
+    return {each.topic: each.partitions for each in decoded.assigned_partitions}
+
+
+def decode_assignment(assignment: bytes) -> ConsumerProtocolAssignment | None:
+    """Decode a consumer's assignment from SyncGroup. Return None if it is empty or malformed."""
     try:
         known = _version(assignment)
         if known < 0:
-            return {}
+            return None
         decoded, _ = limited_decoder(ConsumerProtocolAssignment, known, _MAX_ELEMENTS)(
             assignment, 2
         )
     except (error, ProtocolError):
-        return {}
-    return {each.topic: each.partitions for each in decoded.assigned_partitions}
+        return None
+    return decoded
 
 
 def write_assignment(partitions: Mapping[str, Iterable[int]], metadata: bytes) -> bytes:

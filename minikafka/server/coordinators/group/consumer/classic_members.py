@@ -69,7 +69,7 @@ def join(
             "the group migration is disabled.",
         )
     require_capacity(state, group, request.member_id, request.group_instance_id)
-    subscription = _subscription(group, request)
+    _require_common_protocol(group, request)
     if not request.member_id and request.group_instance_id is None:
         request.member_id = state.new_uuid()
         if client.version >= _MEMBER_ID_REQUIRED_SINCE:
@@ -80,6 +80,9 @@ def join(
             )
             decision.answer(waiter, response)
             return
+    subscription = read_subscription(request.protocols[0].metadata)
+    if subscription is None:
+        raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     member_id = request.member_id or state.new_uuid()
     metadata = _metadata(request, client, subscription)
     instance_id = request.group_instance_id
@@ -114,24 +117,18 @@ def join(
     decision.answer(waiter, response)
 
 
-def _subscription(group: ConsumerGroup, request: JoinGroupRequest) -> ConsumerProtocolSubscription:
-    """Decode the subscription in a JoinGroup request to a KIP-848 consumer group.
-
-    Raises INCONSISTENT_GROUP_PROTOCOL if the subscription is invalid or the client shares no
-    protocol with the group's classic members.
+def _require_common_protocol(group: ConsumerGroup, request: JoinGroupRequest) -> None:
+    """Raise INCONSISTENT_GROUP_PROTOCOL unless the client is a consumer that shares a protocol
+    with the group's classic members.
     """
-    subscription = None
-    if request.protocol_type == CONSUMER_PROTOCOL_TYPE and request.protocols:
-        subscription = read_subscription(request.protocols[0].metadata)
     # Classic members must share a protocol in case the group is converted back to a classic group.
     common = {each.name for each in request.protocols}
     for member in group.members.values():
         classic = member.metadata.classic_member_metadata
         if classic is not None and member.member_id != request.member_id:
             common.intersection_update(each.name for each in classic.supported_protocols)
-    if subscription is None or not common:
+    if request.protocol_type != CONSUMER_PROTOCOL_TYPE or not common:
         raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-    return subscription
 
 
 def _metadata(

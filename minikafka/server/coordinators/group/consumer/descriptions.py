@@ -50,7 +50,7 @@ def _member(state: GroupsState, group: ConsumerGroup, member: ConsumerMember) ->
         client_host=metadata.client_host,
         subscribed_topic_names=metadata.subscribed_topic_names,
         subscribed_topic_regex=metadata.subscribed_topic_regex,
-        assignment=_assignment(state, member.assignment.partitions),
+        assignment=_assignment(state, member.assignment.held_by_source()),
         target_assignment=_assignment(state, group.targets.get(member.member_id, {})),
         member_type=CLASSIC_MEMBER if member.is_classic else CONSUMER_MEMBER,
     )

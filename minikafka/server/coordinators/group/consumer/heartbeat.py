@@ -68,8 +68,11 @@ def heartbeat(
         owned = {each.topic_id: each.partitions for each in request.topic_partitions}
     before = _known_member(draft, request, owned)
     metadata = _metadata(request, client, before)
+    # A heartbeat with the previous epoch follows a lost response or is a delayed duplicate. The
+    # member may then own more than it reports, so it only receives its assignment again.
+    is_behind = before is not None and 0 < request.member_epoch < before.assignment.epoch
     member = membership.update_member(
-        state, draft, request.member_id, metadata, owned, client.caller, now
+        state, draft, request.member_id, metadata, owned, client.caller, now, advance=not is_behind
     )
     state.extend_modern_session(draft.group, member, now.monotonic_ms)
     response = ConsumerGroupHeartbeatResponse(
@@ -81,6 +84,7 @@ def heartbeat(
     )
     if (
         before is None
+        or is_behind
         or _is_full_request(request)
         or not member.assignment.has_same_partitions(before.assignment)
     ):

@@ -31,21 +31,32 @@ def update_member(
     owned: Owned,
     caller: Caller,
     now: CurrentTime,
+    *,
+    advance: bool = True,
 ) -> ConsumerMember:
-    """Update a member's metadata and move the member towards its target assignment.
+    """Update a member's metadata and, if `advance` is true, move it towards its target assignment.
 
     This starts a new group epoch and computes a new target assignment if necessary. Return the
     updated member.
     """
+    offered = state.settings.group_consumer_assignors
+    before = draft.group.members.get(member_id)
+    # Votes are counted only if one changes, because counting visits every member.
+    votes = metadata.server_assignor != (
+        None if before is None else before.metadata.server_assignor
+    )
+    former = assignment.preferred_assignor(draft.group, offered) if votes else None
     resubscribes = _set_metadata(draft, member_id, metadata)
+    has_new_assignor = votes and assignment.preferred_assignor(draft.group, offered) != former
     search_if_due(state, draft.group, metadata.subscribed_topic_regex, caller, now)
-    if resubscribes or membership.have_topics_changed(state, draft.group):
+    if resubscribes or has_new_assignor or membership.have_topics_changed(state, draft.group):
         membership.begin_epoch(state, draft)
     if target_assignment.is_due(state, draft.group, now):
-        offered = state.settings.group_consumer_assignors
         assignor = assignment.preferred_assignor(draft.group, offered)
         assignment.assign(draft, state.topics, assignor, now)
     member = draft.group.members[member_id]
+    if not advance:
+        return member
     reached = membership.next_assignment_of_subscriber(
         state, draft.group, member, owned, resubscribes=resubscribes
     )
@@ -56,8 +67,7 @@ def update_member(
 def _set_metadata(
     draft: GroupDraft[ConsumerGroup], member_id: str, metadata: ConsumerGroupMemberMetadataValue
 ) -> bool:
-    """Store a consumer group member's metadata, and return whether its subscribed topics have
-    changed.
+    """Store a consumer group member's metadata, and return whether its subscription has changed.
 
     If the member has a new regular expression that has not been matched against the topics yet,
     only the topics that it subscribes to by name are compared.
@@ -69,6 +79,9 @@ def _set_metadata(
     if pattern and pattern not in group.patterns:
         names = [] if before is None else before.metadata.subscribed_topic_names
         return metadata.subscribed_topic_names != names
+    former = None if before is None else before.metadata.subscribed_topic_regex
+    if (pattern or None) != (former or None):
+        return True
     topics = frozenset() if before is None else group.subscribed_topics(before)
     return group.subscribed_topics(group.members[member_id]) != topics
 

@@ -27,6 +27,7 @@ from minikafka.server.coordinators.group.classic.group import (
 )
 from minikafka.server.coordinators.group.classic.member import Member
 from minikafka.server.coordinators.group.classic.subscriptions import (
+    decode_assignment,
     read_assignment,
     read_subscription,
     write_assignment,
@@ -76,20 +77,36 @@ def upgrade(
 
 
 def _require_upgradable(state: GroupsState, group: ClassicGroup) -> None:
-    reason = None
+    reason: str | None
     if state.settings.group_consumer_migration_policy.upper() not in _UPGRADE:
-        reason = "the online upgrade is disabled"
+        reason = "online upgrade is disabled"
     elif group.protocol_type != CONSUMER_PROTOCOL_TYPE or not all(
         read_subscription(member.protocols[0][1]) for member in group.members.values()
     ):
         reason = "the group does not use the consumer embedded protocol"
     elif len(group.members) > state.settings.group_consumer_max_size:
         reason = "the group size exceeds the consumer group maximum size"
+    else:
+        reason = _assignment_obstacle(group)
     if reason is not None:
         raise KafkaError(
             ErrorCode.GROUP_ID_NOT_FOUND,
             f"Cannot upgrade classic group {group.group_id} to consumer group because {reason}.",
         )
+
+
+def _assignment_obstacle(group: ClassicGroup) -> str | None:
+    """Return why the coordinator cannot take over a classic group's assignments, or None."""
+    for assignment in filter(None, (member.assignment for member in group.members.values())):
+        decoded = decode_assignment(assignment)
+        if decoded is None:
+            return "the embedded consumer protocol is malformed"
+        if decoded.user_data:  # The members would no longer receive this data.
+            return (
+                "an unsupported custom assignor is in use. Please refer to the documentation or "
+                "switch to a default assignor before re-attempting the upgrade"
+            )
+    return None
 
 
 def _fail_pending_requests(group: ClassicGroup, decision: Decision) -> None:

@@ -76,18 +76,31 @@ def continue_search(
         return
     draft = GroupDraft(group, decision)
     used = group.used_patterns()
+    has_other_topics = False
     for pattern, topics in search.found.items():
         known = group.patterns.get(pattern)
         if pattern in used and (known is None or known.topics != topics):
+            has_other_topics |= known is not None or bool(topics)
             resolved = ConsumerGroupRegularExpressionValue(
                 topics=topics, version=search.names_version, timestamp=search.wall_ms
             )
             draft.set(ConsumerGroupRegularExpressionKey, resolved, regular_expression=pattern)
     forget_unused(draft)
     if draft.group is not group:
-        begin_epoch(state, draft)
+        if has_other_topics or _has_unsubscribed_target(state, draft.group):
+            begin_epoch(state, draft)
         # Force another search, in case the log rejects these records.
         search.names_version = _UNKNOWN_VERSION
+
+
+def _has_unsubscribed_target(state: GroupsState, group: ConsumerGroup) -> bool:
+    """Return whether a member's target assignment still has a topic of its former pattern."""
+    return any(
+        not group.subscribed_topics(member).issuperset(
+            map(state.topics.name, group.targets.get(member_id, ()))
+        )
+        for member_id, member in group.members.items()
+    )
 
 
 def forget_unused(draft: GroupDraft[ConsumerGroup]) -> None:

@@ -129,7 +129,11 @@ def _update_member(
     # If a leaving member started the epoch, its hash may already include a topic change whose
     # partitions were never initialized.
     is_unchecked = draft.group.checked_version != state.topics.version
-    begins_epoch = resubscribes or membership.have_topics_changed(state, draft.group)
+    begins_epoch = (
+        resubscribes
+        or (is_unchecked and draft.group.has_unassigned_partitions(state.topics))
+        or membership.have_topics_changed(state, draft.group)
+    )
     if begins_epoch:
         membership.begin_epoch(state, draft)
     if target_assignment.is_due(state, draft.group, now):
