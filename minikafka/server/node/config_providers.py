@@ -133,7 +133,8 @@ def _allowed(key: str, values: Mapping[str, str]) -> Callable[[str], bool]:
 
     If the setting is absent, all paths are allowed.
     """
-    paths = parse_list(values.get(key, ""))
+    text = values.get(key, "").strip()
+    paths = parse_list(text.rstrip(", ") or text)  # Commas alone must not allow every path.
     for path in paths:
         if not isabs(path) or not os.access(path, os.F_OK):  # noqa: PTH117  # pathlib is slow.
             raise SettingError(key, path, "must be an absolute path that exists")

@@ -48,6 +48,7 @@ class Setting(Generic[T]):
     __slots__ = (
         "acted_upon",
         "allow_empty",
+        "allow_empty_elements",
         "at_least",
         "at_most",
         "attribute",
@@ -82,6 +83,7 @@ class Setting(Generic[T]):
     acted_upon: bool
     relied_upon: bool
     allow_empty: bool
+    allow_empty_elements: bool
 
     def __set_name__(self, owner: type, name: str) -> None:
         assert name == self.attribute, f"{name} should be called {self.attribute}"
@@ -137,7 +139,7 @@ class Setting(Generic[T]):
             allowed = java_list(self.one_of) if self.one_of else "any non-empty value"
             whole = f"Configuration '{self.key}' must not be empty. Valid values include: {allowed}"
             raise SettingError(self.key, text, allowed, whole)
-        if "" in words:
+        if "" in words and not self.allow_empty_elements:
             whole = f"Configuration '{self.key}' values must not be empty."
             raise SettingError(self.key, text, "values that are not empty", whole)
 
@@ -193,6 +195,7 @@ def setting(
     acted_upon: bool = True,
     relied_upon: bool = False,
     allow_empty: bool = True,
+    allow_empty_elements: bool = False,
 ) -> Setting[T]:
     """Declare a configuration key.
 
@@ -215,6 +218,7 @@ def setting(
         relied_upon: Whether a node warns at startup if this ineffective key has a non-default
             value.
         allow_empty: False if a list must have at least one element.
+        allow_empty_elements: Whether a list may have superfluous commas.
     """
     declaration: Setting[T] = Setting()
     declaration.key = key
@@ -234,6 +238,7 @@ def setting(
     declaration.acted_upon = acted_upon
     declaration.relied_upon = relied_upon
     declaration.allow_empty = allow_empty
+    declaration.allow_empty_elements = allow_empty_elements
     return declaration
 
 

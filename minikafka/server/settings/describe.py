@@ -110,6 +110,8 @@ def describe_topic(
     sources = _BrokerSources(broker, broker_dynamic, cluster_dynamic)
     entries = []
     for key, declared in _wanted(TopicSettings.declarations, keys):
+        if declared.internal and key not in overrides:
+            continue
         inherited = sources.chain(declared.synonyms[0]) if declared.synonyms else ()
         own = overrides.get(key)
         if own is not None:

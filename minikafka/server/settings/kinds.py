@@ -121,6 +121,15 @@ def parse_list(text: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(part.strip() for part in word.split(","))) if word else ()
 
 
+def parse_map(text: str) -> list[tuple[str, str]]:
+    """Split a comma-separated list of `key:value` into trimmed pairs, and skip empty elements.
+
+    A key may contain colons. An element without a colon has an empty key.
+    """
+    parts = (word.rpartition(":") for word in text.split(",") if word.strip())
+    return [(key.strip(), value.strip()) for key, _, value in parts]
+
+
 def java_list(values: tuple[str, ...]) -> str:
     """Format a list as Java prints it in error messages, for example `[a, b]`."""
     return "[" + ", ".join(values) + "]"

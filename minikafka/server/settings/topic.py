@@ -59,6 +59,8 @@ class TopicSettings(TopicKeys):
                     break
                 except SettingError:
                     keeps_all |= key in _CLEANUP_KEYS
+        if (held["internal_segment_bytes"] or 0) > 0:
+            held["segment_bytes"] = held["internal_segment_bytes"]
         if keeps_all:
             held["cleanup_policy"] = frozenset()
         settings = cls()

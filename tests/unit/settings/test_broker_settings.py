@@ -6,6 +6,7 @@ from minikafka.server.settings.broker import BrokerSettings, Listener, Voter, un
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.accepted import accepted_settings
 from minikafka.server.settings.properties import parse_properties
+from minikafka.server.settings.topic import TopicSettings
 
 #: the keys that Kafka's own config/server.properties sets
 KAFKA_SAMPLE = """
@@ -381,3 +382,20 @@ def test_voter_on_a_network_is_told_which_listener_to_add(more: dict[str, str]) 
     values = {"node.id": "2", "controller.quorum.voters": "1@a:7001,2@b:7002,3@c:7003"}
     with pytest.raises(SettingError, match="add CONTROLLER://b:7002"):
         BrokerSettings.parse(values | more)
+
+
+@pytest.mark.parametrize("end", [",", " , ,"])
+def test_maps_and_throttled_replicas_may_end_with_commas(end: str) -> None:
+    settings = BrokerSettings.parse(
+        {
+            "listeners": "INSIDE://:9092",
+            "inter.broker.listener.name": "INSIDE",
+            "listener.security.protocol.map": f"INSIDE : PLAINTEXT{end}",
+            "max.connections.per.ip.overrides": f"127.0.0.1 : 5, ::1:7{end}",
+        }
+    )
+    assert settings.listeners[0].security_protocol == "PLAINTEXT"
+    assert settings.max_connections_per_ip_overrides == {"127.0.0.1": 5, "::1": 7}
+    for role in ("leader", "follower"):
+        declared = TopicSettings.declarations[f"{role}.replication.throttled.replicas"]
+        assert "0:1" in declared.parse(f"0:1{end}")

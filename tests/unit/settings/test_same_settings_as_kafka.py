@@ -143,11 +143,7 @@ def reason(kind: str, configs: dict[str, str]) -> str | None:
 @pytest.mark.parametrize("kind", ["topic", "group", "client-metrics"])
 def test_topic_group_and_client_metrics_configs_match_kafka(kind: str) -> None:
     ours = {key: (s.kind.name, s.default_text) for key, s in declared(kind).items()}
-    theirs = {
-        key: (of["type"].lower(), of["default"])
-        for key, of in KEYS_BY_KIND[kind].items()
-        if kind == "group" or not of["internal"]
-    }
+    theirs = {key: (of["type"].lower(), of["default"]) for key, of in KEYS_BY_KIND[kind].items()}
     assert ours == theirs
     differences = [
         f"{key}={value}: Kafka says {refusal}, we {reason(kind, {key: value})}"

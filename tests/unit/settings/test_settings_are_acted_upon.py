@@ -100,7 +100,7 @@ def acted_upon(declarations: type[Declared]) -> set[str]:
 def test_topic_keys_are_marked_as_used_if_the_code_reads_them() -> None:
     read = keys_read_outside()
     keys = {key for key, s in TopicSettings.declarations.items() if s.attribute in read}
-    assert acted_upon(TopicSettings) == keys
+    assert acted_upon(TopicSettings) == keys | {"internal.segment.bytes"}  # It sets segment_bytes.
 
 
 def test_broker_keys_are_marked_as_used_if_the_code_reads_them() -> None:

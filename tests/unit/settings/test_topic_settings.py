@@ -5,6 +5,7 @@ import pytest
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.describe import describe_topic
 from minikafka.server.settings.topic import TopicSettings, validate_topic_configs
 
 BROKER = BrokerSettings.parse({})
@@ -125,3 +126,11 @@ def test_unknown_key_is_reported_before_an_invalid_value() -> None:
 )
 def test_values_that_kafka_accepts_are_accepted(key: str, value: str) -> None:
     validate_topic_configs({key: value}, BROKER)
+
+
+def test_internal_segment_size_takes_effect_and_is_described_only_if_set() -> None:
+    broker, small = BrokerSettings.parse({}), {"internal.segment.bytes": "200"}
+    assert TopicSettings.resolve(small, broker).segment_bytes == 200
+    usual, changed = ({e.name: e.value for e in describe_topic(own, broker)} for own in ({}, small))
+    assert "internal.segment.bytes" not in usual
+    assert changed == usual | small

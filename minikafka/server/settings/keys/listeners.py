@@ -20,6 +20,7 @@ from minikafka.server.settings.kinds import (
     STRING,
     Kind,
     parse_list,
+    parse_map,
 )
 
 SECURITY_PROTOCOLS: Final = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
@@ -91,25 +92,24 @@ def parse_protocol_map(text: str) -> dict[str, str]:
     to protocol.
     """
     protocols = {}
-    for word in parse_list(text):
-        name, colon, protocol = word.rpartition(":")
-        if not colon or protocol.strip().upper() not in SECURITY_PROTOCOLS:
+    for name, protocol in parse_map(text):
+        if not name or protocol.upper() not in SECURITY_PROTOCOLS:
             raise SettingError(
                 "listener.security.protocol.map",
                 text,
                 "must be NAME:PROTOCOL pairs, where PROTOCOL is one of "
                 f"{', '.join(SECURITY_PROTOCOLS)}",
             )
-        protocols[name.strip().upper()] = protocol.strip().upper()
+        protocols[name.upper()] = protocol.upper()
     return protocols
 
 
 def parse_overrides(text: str) -> Mapping[str, int]:
     """Parse a comma-separated list of `host:count` into a dict from host to connection limit."""
     overrides = {}
-    for word in parse_list(text):
-        host, _, count = word.rpartition(":")
-        if not host or not count.isdecimal():
+    for host, count in parse_map(text):
+        if not host or not count.removeprefix("+").isdecimal():
+            word = f"{host}:{count}" if host else count
             raise ValueError(f"Each entry should be in the form `host:count`, not {word}")
         overrides[host] = int(count)
     return overrides

@@ -7,7 +7,7 @@ from `log.retention.hours`.
 
 from typing import Final
 
-from minikafka.server.settings.declare import Declared, setting
+from minikafka.server.settings.declare import Declared, optional, setting
 from minikafka.server.settings.keys.log import (
     CLEANUP_POLICIES,
     COMPRESSION_TYPES,
@@ -42,7 +42,7 @@ def throttled_replicas_reason(replicas: tuple[str, ...]) -> str | None:
     """
     if replicas in ((), ("*",)):
         return None
-    pairs = [replica.partition(":") for replica in replicas]
+    pairs = [replica.partition(":") for replica in replicas if replica]
     if all(partition.isdecimal() and broker.isdecimal() for partition, _, broker in pairs):
         return None
     return "must be the literal '*' or a list of [partitionId]:[brokerId] pairs"
@@ -140,6 +140,7 @@ class TopicKeys(Declared):
         "follower.replication.throttled.replicas",
         (),
         kind=LIST,
+        allow_empty_elements=True,
         check=throttled_replicas_reason,
         doc="The replicas that are throttled when they fetch as followers. The value is a list "
         'of partition:broker pairs, or "*" for all replicas.',
@@ -157,6 +158,7 @@ class TopicKeys(Declared):
         "leader.replication.throttled.replicas",
         (),
         kind=LIST,
+        allow_empty_elements=True,
         check=throttled_replicas_reason,
         doc="The replicas that are throttled when they send data as leaders. The value is a "
         'list of partition:broker pairs, or "*" for all replicas.',
@@ -339,6 +341,13 @@ class TopicKeys(Declared):
         at_least=1048576,
         synonyms=("log.segment.bytes",),
         doc="The broker starts a new segment when the active segment reaches this size.",
+    )
+    internal_segment_bytes = optional(
+        "internal.segment.bytes",
+        kind=INT,
+        internal=True,
+        doc="A positive value replaces segment.bytes, and may be less than 1 MiB. This lets tests "
+        "observe retention and compaction with few records.",
     )
     segment_index_bytes = setting(
         "segment.index.bytes",
