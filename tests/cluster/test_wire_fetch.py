@@ -382,3 +382,18 @@ def test_unknown_topic_waits_if_a_known_topic_is_also_fetched(topic: Topic, vers
     assert_waits_its_full_time(topic.peer, request, version)
     alone = fetch_request(unknown, max_wait_ms=60_000)
     topic.peer.call(alone, version)
+
+
+def test_partitions_keep_their_order_across_topics(peer: Peer) -> None:
+    one, two = Topic.create(peer, "order-one", 20), Topic.create(peer, "order-two")
+    request = fetch_request(
+        one.fetch_topic({1: 0}),
+        two.fetch_topic({0: 0}),
+        one.fetch_topic(dict.fromkeys(range(2, 20), 0)),
+    )
+    for _ in range(3):
+        topics = peer.call(request, 12).responses
+        found = [
+            (topic.topic, each.partition_index) for topic in topics for each in topic.partitions
+        ]
+        assert found == [(one.name, 1), (two.name, 0), *((one.name, n) for n in range(2, 20))]

@@ -11,9 +11,9 @@ drop it between any two requests.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterator
 from functools import partial
-from itertools import filterfalse
+from itertools import chain, filterfalse
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
@@ -69,9 +69,9 @@ class ImplicitSession(FetchedPartitions):
     `topics` maps each topic's name or id, as bytes, to its partitions, in request order.
     """
 
-    __slots__ = ("_by_id", "_request", "last_used_ms", "terms", "topics", "weight")
+    __slots__ = ("_by_id", "last_used_ms", "request", "terms", "topics", "weight")
 
-    _request: PackedTopics
+    request: PackedTopics
 
     def __init__(self, params: FetchParams) -> None:
         super().__init__()
@@ -88,7 +88,7 @@ class ImplicitSession(FetchedPartitions):
         the previous request. If this method raises `RepeatedPartitionError`, the caller must close
         the session.
         """
-        self._request = request
+        self.request = request
         before = self.topics
         topics: dict[bytes, SessionTopic] = {}
         for name, entries in request.entries_by_topic().items():
@@ -156,14 +156,16 @@ class ImplicitSession(FetchedPartitions):
 
     def in_request_order(self, names: Container[bytes]) -> list[PartitionFetch]:
         """Return the partitions of the topics in `names`, in the order of the request."""
-        fetches: list[PartitionFetch] = []
+        return [*chain.from_iterable(fetches for _, fetches in self.runs(names))]
+
+    def runs(self, names: Container[bytes]) -> Iterator[tuple[bytes, list[PartitionFetch]]]:
+        """Yield the name and partitions of each of the request's entries for a topic in `names`."""
         taken: dict[bytes, int] = {}
-        for name, entries in self._request.runs:
+        for name, entries in self.request.runs:
             if name in names:
                 first = taken.get(name, 0)
-                end = taken[name] = first + self._request.codec.count_of(entries)
-                fetches += self.topics[name].fetches[first:end]
-        return fetches
+                end = taken[name] = first + self.request.codec.count_of(entries)
+                yield name, self.topics[name].fetches[first:end]
 
     def to_read(self, is_incremental: bool) -> list[PartitionFetch]:
         """Return the dirty partitions in the order of the request, because the client chooses that

@@ -63,6 +63,10 @@ class ListenerView:
         """
         return partition.leader if partition.leader in self.addresses else NO_LEADER
 
+    def reachable(self, broker_ids: list[int]) -> list[int]:
+        """Return those of the brokers that are unfenced and have the client's listener."""
+        return [broker_id for broker_id in broker_ids if broker_id in self._online]
+
     def offline_replicas(self, partition: PartitionImage) -> list[int]:
         """Return the broker ids of a partition's offline replicas. A replica is offline if its
         broker is fenced or lacks the client's listener, or if its log directory has failed.

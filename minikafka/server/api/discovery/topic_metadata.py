@@ -179,8 +179,7 @@ def _partition(
     replicas, isr = partition.replicas, partition.isr
     if context.version == 0:
         # Version 0 lists only reachable replicas and reports an error if any were omitted.
-        replicas = [broker_id for broker_id in replicas if broker_id in view.addresses]
-        isr = [broker_id for broker_id in isr if broker_id in view.addresses]
+        replicas, isr = view.reachable(replicas), view.reachable(isr)
     leader = view.leader(partition)
     return MetadataResponsePartition(
         error_code=int(_partition_error(context, partition, leader, replicas, isr, view)),

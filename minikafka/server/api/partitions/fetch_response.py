@@ -5,7 +5,7 @@ A response refers to byte ranges of segment files, and no batch is decoded.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from operator import attrgetter
 from typing import Any
@@ -72,22 +72,26 @@ def fetch_response(
 def by_topic(
     answers: Iterable[tuple[PartitionFetch, Any]], new_array: Callable[[], Any]
 ) -> list[FetchableTopicResponse]:
-    """Group the per-partition results of a Fetch response by topic. Topics are listed in the order
-    in which they first occur in `answers`.
+    """Group consecutive per-partition results of a Fetch response by topic.
+
+    As in Kafka, the order of the partitions is kept, so a topic can be listed more than once.
 
     `new_array` creates each topic's list of partitions. Each result is a `PartitionData`. If
     `new_array` is `EncodedArray`, a result may also be already encoded as bytes.
     """
-    topics: dict[object, FetchableTopicResponse] = {}
+    topics: list[FetchableTopicResponse] = []
+    last_key: object = None
     for fetch, data in answers:
         key = fetch.topic_id.int or fetch.topic
-        topic = topics.get(key)
-        if topic is None:
-            topic = topics[key] = FetchableTopicResponse(
-                topic=fetch.topic, topic_id=fetch.topic_id, partitions=new_array()
+        if key != last_key:
+            last_key = key
+            topics.append(
+                FetchableTopicResponse(
+                    topic=fetch.topic, topic_id=fetch.topic_id, partitions=new_array()
+                )
             )
-        topic.partitions.append(data)
-    return list(topics.values())
+        topics[-1].partitions.append(data)
+    return topics
 
 
 def _with_quiet_partitions(
@@ -120,9 +124,29 @@ def _with_quiet_partitions(
     if unresolved:
         fetches = sorted(session.in_request_order(session.topics), key=unresolved.__contains__)
         return by_topic(zip(fetches, _responses(fetches, answers), strict=True), EncodedArray)
+    if len(session.request.runs) > len(topics):
+        return EncodedArray(_split_topics(session, answers))
     for topic, response in busy.items():
         response.partitions = _responses(topic.fetches, answers)
     return EncodedArray([topic.response or busy.get(topic) or _encode(topic) for topic in topics])
+
+
+def _split_topics(
+    session: ImplicitSession, answers: dict[PartitionFetch, PartitionData]
+) -> Iterator[FetchableTopicResponse | bytes]:
+    """Yield the topic entries for a request that lists a topic more than once, in its order."""
+    for name, fetches in session.runs(session.topics):
+        topic = session.topics[name]
+        if not answers.keys().isdisjoint(fetches):
+            first, partitions = fetches[0], _responses(fetches, answers)
+            yield FetchableTopicResponse(
+                topic=first.topic, topic_id=first.topic_id, partitions=partitions
+            )
+        elif len(fetches) == len(topic.fetches):
+            yield topic.response or _encode(topic)
+        else:
+            before, after = session.request.codec.around_partitions(name, len(fetches))
+            yield b"".join((before, *map(_quiet_response, fetches), after))
 
 
 def _responses(
