@@ -6,13 +6,16 @@ That needs neither root nor a mock, and also works for Apache Kafka.
 
 import os
 import signal
+import subprocess
+import sys
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.broker import RunningBroker
+from harness.broker import RunningBroker, new_id
 from harness.peer import Peer, Topic, batch_of, records_of
 from harness.waiting import TIMEOUT_S, wait_until
 
@@ -304,3 +307,41 @@ def test_a_directory_that_cannot_be_read_is_offline_from_the_start(
         for index in lost:
             answer = fetch_when_served(topic, 0, partition=index)
             assert [record.value for record in records_of(answer.records)] == [b"before"]
+
+
+def test_relative_directories_are_named_by_their_absolute_paths(tmp_path: Path) -> None:
+    with (
+        RunningBroker(tmp_path, {"log.dirs": "one,two/"}, packages=tmp_path) as node,
+        Peer(node.host, node.port) as peer,
+    ):
+        topic = Topic.create(peer, "moved", 2)
+        paths = [each.log_dir for each in peer.call(DescribeLogDirsRequest(topics=None), 4).results]
+        assert sorted(paths) == [str(tmp_path.resolve() / name) for name in ("one", "two")]
+        wanted = [AlterReplicaLogDirTopic(name=topic.name, partitions=[0, 1])]
+        peer.call(
+            AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=max(paths), topics=wanted)]), 2
+        )
+        wait_until(lambda: partitions_in(node, "two", topic) == [0, 1], tolerate=ValueError)
+        wanted[0].name = "later"  # A directory can be chosen before the topic exists.
+        peer.call(
+            AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=max(paths), topics=wanted)]), 2
+        )
+        assert partitions_in(node, "two", Topic.create(peer, "later", 2)) == [0, 1]
+
+
+def test_failed_directory_stops_a_broker_at_an_old_metadata_version(tmp_path: Path) -> None:
+    settings = {
+        "log.dirs": f"{tmp_path / 'one'},{tmp_path / 'two'}",
+        "replica.high.watermark.checkpoint.interval.ms": "200",
+    }
+    node = RunningBroker(tmp_path, settings)
+    options = [f"--cluster-id={new_id()}", "-c", node.properties_file, "--release-version=3.3"]
+    subprocess.run([sys.executable, "-m", "minikafka", "storage", "format", *options], check=True)
+    with node, Peer(node.host, node.port) as peer:
+        topic = Topic.create(peer, "spread", 2)
+        (index,) = partitions_in(node, "two", topic)
+        fail(node, "two")
+        with suppress(OSError):  # The broker may have noticed the failure already.
+            topic.produce(batch_of(b"x"), partition=index)
+        assert node.process.wait(TIMEOUT_S) == 1
+        assert "two: the directory has failed" in node.output_tail()

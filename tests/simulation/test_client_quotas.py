@@ -1,6 +1,7 @@
 """Brokers enforce client quotas. These tests run in virtual time."""
 
 import asyncio
+import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from itertools import count
@@ -25,7 +26,8 @@ from minikafka.protocol.messages.fetch import (
 )
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from minikafka.runtime.clock import WallClock
-from minikafka_client import Admin, NewTopic, Producer
+from minikafka.sim.loop import SimLoop
+from minikafka_client import Admin, BrokerError, NewTopic, Producer
 
 SLOW = "slow"
 THREE_SAMPLES = {"quota.window.num": "3"}
@@ -173,3 +175,18 @@ async def mutations(world: World) -> None:
         await admin.delete_topic("overdraws")
         await admin.delete_topic("old")
         assert now() - began == pytest.approx(5 + 10 + 16, abs=3)
+
+
+@scenario(simulated="1")
+async def test_quota_of_an_unknown_host_can_only_be_removed(world: World) -> None:
+    async def fail(*args: Any, **options: Any) -> None:
+        raise socket.gaierror
+
+    host, rate = {"ip": "gone"}, "connection_creation_rate"
+    await world.admin.alter_client_quotas(host, {rate: 5})
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(SimLoop, "getaddrinfo", fail)
+        with pytest.raises(BrokerError, match="not a valid IP or resolvable host"):
+            await world.admin.alter_client_quotas(host, {rate: 6})
+        await world.admin.alter_client_quotas(host, {rate: None})
+    assert not await world.admin.describe_client_quotas(host)

@@ -25,6 +25,7 @@ from minikafka.server.metadata.image import (
     GROUP_RESOURCE,
     TOPIC_RESOURCE,
 )
+from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
 from minikafka.server.metadata.topic_names import illegal_name_reason
 from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, permission_for_configs
 from minikafka.server.settings.alter import (
@@ -159,6 +160,12 @@ def _alter(
                 "The configuration value cannot be added because it exceeds the maximum value "
                 f"size of {_VALUE_MAX_BYTES} bytes.",
             )
+    if changed.get("cordoned.log.dirs") is not None and state.metadata_version < FEATURE_4_3_IV0:
+        raise KafkaError(
+            ErrorCode.INVALID_CONFIG,
+            "The cordoned.log.dirs configuration value cannot be set because it requires "
+            "metadata.version >= 4.3-IV0",
+        )
     check_min_insync_replicas(state, key, changed)
     records: list[MetadataRecord] = [
         ConfigRecord(resource_type=key[0], resource_name=key[1], name=name, value=value)
@@ -212,7 +219,9 @@ def _check_broker(state: ControllerState, name: str) -> None:
         return
     if not (name.isascii() and name.isdecimal()):
         raise _invalid_request("Unable to parse broker name as a base 10 number.")
-    if int(name) not in state.image.brokers and int(name) not in state.image.controllers:
+    # Controllers do not register below metadata.version 3.7.
+    voters = (voter_id for voter_id, _, _ in state.settings.controller_quorum_voters)
+    if int(name) not in {*state.image.brokers, *state.image.controllers, *voters}:
         raise KafkaError(
             ErrorCode.BROKER_ID_NOT_REGISTERED, f"No broker with id {int(name)} found."
         )

@@ -28,6 +28,8 @@ class ControllerRequestContext(NamedTuple):
     caller: Caller = THIS_NODE
     mutation_quota: MutationQuota | None = None
     wall_ms: int = 0
+    unknown_hosts: frozenset[str] = frozenset()
+    """The host names in the request that could not be resolved."""
 
     def charge(self, partition_count: int) -> None:
         """Charge the creation or deletion of partitions to the client's mutation quota (KIP-599).

@@ -166,7 +166,7 @@ def check_assignment(
     state: ControllerState, replicas: Sequence[int], replication_factor: int | None
 ) -> None:
     """Raise `INVALID_REPLICA_ASSIGNMENT` unless a client's replica list for a partition is
-    non-empty and consists of distinct, registered brokers.
+    non-empty and consists of distinct, registered brokers that are not fully cordoned.
 
     If `replication_factor` is not None, the list must also have that length.
     """
@@ -178,6 +178,11 @@ def check_assignment(
             raise invalid_assignment(
                 f"The manual partition assignment includes broker {replica}, but no such broker "
                 "is registered."
+            )
+        if state.image.brokers[replica].is_cordoned:
+            raise invalid_assignment(
+                f"The manual partition assignment includes broker {replica}, but all its log "
+                "directories are cordoned."
             )
         if position and replica == ordered[position - 1]:
             raise invalid_assignment(

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from minikafka.server.controller_core.nodes.sessions import BrokerSessions
 from minikafka.server.controller_core.replicas.partition_change import PartitionRules
-from minikafka.server.metadata.features import ELIGIBLE_LEADER_REPLICAS, METADATA_VERSION
+from minikafka.server.metadata.features import ELIGIBLE_LEADER_REPLICAS
 from minikafka.server.metadata.image import MetadataImage
-from minikafka.server.metadata.record_versions import has_directories
+from minikafka.server.metadata.record_versions import FEATURE_3_6_IV0, has_directories
 from minikafka.server.metadata.topic_names import collision_key, may_collide
 from minikafka.server.settings.topic import TopicSettings
 
@@ -70,7 +70,7 @@ class ControllerState:
 
     @property
     def metadata_version(self) -> int:
-        return self.image.features.get(METADATA_VERSION, 0)
+        return self.image.metadata_version
 
     @property
     def elr_enabled(self) -> bool:
@@ -150,6 +150,7 @@ class ControllerState:
         replication_factor = len(next(iter(topic.partitions.values())).replicas)
         return PartitionRules(
             elr=self.elr_enabled,
+            shrink_starts_epoch=self.metadata_version < FEATURE_3_6_IV0,
             min_isr=min(
                 defaults.min_insync_replicas if min_isr is None else int(min_isr),
                 replication_factor,

@@ -14,6 +14,7 @@ import asyncio
 import logging
 from typing import TYPE_CHECKING, Any
 
+from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.slices import after_catching_up
 from minikafka.runtime.tasks import fail_with
@@ -220,6 +221,11 @@ class QuorumController:
             await self._quorum.committed(self._quorum.log_end_offset - 1)
         if request.api_key in COMMANDS:
             require_permissions(request, caller)
+        unknown_hosts: frozenset[str] = frozenset()
+        if request.api_key == ApiKey.ALTER_CLIENT_QUOTAS and self._is_active:
+            from minikafka.server.controller_runtime.quota_hosts import find_unknown_hosts
+
+            unknown_hosts = await find_unknown_hosts(request)
         if not (self._is_active and self._quorum.is_leader):
             raise KafkaError(ErrorCode.NOT_CONTROLLER, self._active_controller())
         limit_ms = timeout_ms(request)
@@ -230,7 +236,9 @@ class QuorumController:
             return await self._quorum.serve(request, version)
         quota = self._mutation_quota(request, version, client_id, caller)
         wall_ms = self._quorum.wall_clock.now_ms()
-        context = ControllerRequestContext(version, self._now_ms(), caller, quota, wall_ms)
+        context = ControllerRequestContext(
+            version, self._now_ms(), caller, quota, wall_ms, unknown_hosts
+        )
         decision = self._controller.decide(request, context)
         try:
             offset = self._append(decision, cause_of(request, client_id, caller))

@@ -13,6 +13,7 @@ from minikafka.protocol.messages.controller_registration import (
     Listener,
 )
 from minikafka.server.metadata.features import SUPPORTED
+from minikafka.server.metadata.record_versions import FEATURE_3_7_IV0
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -28,14 +29,8 @@ SECURITY_PROTOCOLS = {"PLAINTEXT": 0, "SSL": 1, "SASL_PLAINTEXT": 2, "SASL_SSL":
 
 _VERSION = 0
 _RETRY_S = 1.0
-_TRY_AGAIN = (
-    ErrorCode.REQUEST_TIMED_OUT,
-    ErrorCode.KAFKA_STORAGE_ERROR,
-    ErrorCode.UNSUPPORTED_VERSION,
-)
-"""The errors after which a controller retries its registration. They can go away, for example when
-disk space is freed or the metadata.version is upgraded.
-"""
+_TRY_AGAIN = (ErrorCode.REQUEST_TIMED_OUT, ErrorCode.KAFKA_STORAGE_ERROR)
+"""The errors after which a controller retries its registration."""
 
 
 async def stay_registered(
@@ -57,7 +52,9 @@ async def stay_registered(
     while True:
         await register_controller(controller, node_id, incarnation_id, endpoints)
         await asyncio.sleep(_RETRY_S)  # This node may not have replicated its registration yet.
-        while node_id in quorum.image.controllers:
+        while (
+            node_id in quorum.image.controllers or quorum.image.metadata_version < FEATURE_3_7_IV0
+        ):
             has_changed.clear()
             await has_changed.wait()
 
@@ -70,8 +67,9 @@ async def register_controller(
 ) -> None:
     """Register this controller's listeners and features with the active controller.
 
-    Temporary errors are retried until the registration succeeds or the node shuts down. Any other
-    error raises `KafkaError`.
+    Temporary errors are retried until the registration succeeds or the node shuts down. Nothing
+    happens if the metadata.version is too old for registrations. Any other error raises
+    `KafkaError`.
     """
     request = ControllerRegistrationRequest(
         controller_id=node_id,
@@ -94,6 +92,8 @@ async def register_controller(
         except KafkaError as error:
             if error.code is ErrorCode.NOT_CONTROLLER:
                 return  # The channel returns this error once it is closed.
+            if error.code is ErrorCode.UNSUPPORTED_VERSION:
+                return
             if error.code not in _TRY_AGAIN:
                 raise
             _LOG.info("failed to register this controller, retrying: %s", error)

@@ -72,6 +72,11 @@ class BrokerImage:
         return BrokerImage(**{name: getattr(self, name) for name in self.__slots__})
 
     @property
+    def is_cordoned(self) -> bool:
+        """Whether all of the broker's log directories are closed to new replicas (KIP-1066)."""
+        return bool(self.log_dirs) and set(self.log_dirs).issubset(self.cordoned_log_dirs or ())
+
+    @property
     def is_active(self) -> bool:
         """Whether the broker is neither fenced nor in controlled shutdown, and so may lead
         partitions and join an ISR.

@@ -5,12 +5,17 @@ from __future__ import annotations
 from collections.abc import Collection
 from uuid import UUID
 
-UNASSIGNED = UUID(int=0)
-"""The directory id of a replica whose broker has not yet reported which directory holds it."""
-LOST = UUID(int=1)
+MIGRATING = UUID(int=0)
+"""The directory id of a replica that was created before the metadata recorded log directories, or
+whose directory an unclean election has cleared.
+"""
+UNASSIGNED = UUID(int=1)
+"""The directory id of a replica whose broker has not yet reported which directory holds it.
+
+Only Kafka's controller writes this id. Earlier versions of minikafka wrote it in place of `LOST`.
+"""
+LOST = UUID(int=2)
 """The directory id of a replica whose log is in none of its broker's directories."""
-MIGRATING = UUID(int=2)
-"""The directory id of a replica that was created before the metadata recorded log directories."""
 
 RESERVED_COUNT = 100
 

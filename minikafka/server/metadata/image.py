@@ -16,6 +16,7 @@ from minikafka.server.metadata.acl_image import AclImage
 from minikafka.server.metadata.broker_image import BrokerImage as BrokerImage
 from minikafka.server.metadata.broker_image import ControllerImage as ControllerImage
 from minikafka.server.metadata.broker_image import Endpoint as Endpoint
+from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.metadata.topic_image import NO_LEADER as NO_LEADER
 from minikafka.server.metadata.topic_image import PartitionImage as PartitionImage
 from minikafka.server.metadata.topic_image import TopicImage as TopicImage
@@ -124,6 +125,11 @@ class MetadataImage:
     def broker_configs(self, broker_id: int) -> Mapping[str, str]:
         """Return the dynamic configs of one broker, without the cluster-wide defaults."""
         return self.configs.get((BROKER_RESOURCE, str(broker_id)), {})
+
+    @property
+    def metadata_version(self) -> int:
+        """The finalized metadata.version, or 0 until the cluster has been bootstrapped."""
+        return self.features.get(METADATA_VERSION, 0)
 
     @property
     def cluster_configs(self) -> Mapping[str, str]:

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 # These are the metadata.version levels at which the record formats changed.
 FEATURE_3_4_IV0: Final = 8
+FEATURE_3_6_IV0: Final = 12
+"""The first metadata.version at which a partition keeps its leader epoch when the ISR shrinks."""
 FEATURE_3_6_IV1: Final = 13
 """The first metadata.version that supports metadata transactions (KIP-868)."""
 FEATURE_3_7_IV0: Final = 15

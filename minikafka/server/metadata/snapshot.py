@@ -94,7 +94,7 @@ def _controllers(image: MetadataImage) -> Iterator[MetadataRecord]:
 
 
 def _topics(image: MetadataImage) -> Iterator[MetadataRecord]:
-    directories = has_directories(image.features.get(METADATA_VERSION, 0))
+    directories = has_directories(image.metadata_version)
     for topic in image.topics.values():
         yield TopicRecord(name=topic.name, topic_id=topic.topic_id)
         for index, partition in topic.partitions.items():

@@ -21,11 +21,13 @@ from minikafka.protocol.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequestTopicData,
 )
 from minikafka.server.metadata.directory_ids import LOST
+from minikafka.server.metadata.record_versions import has_directories
 
 if TYPE_CHECKING:
     from uuid import UUID
 
     from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
+    from minikafka.server.metadata.delta import MetadataDelta
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.node.lifecycle import BrokerLifecycleManager
     from minikafka.server.replication.partition import Partition
@@ -62,18 +64,22 @@ class AssignmentsManager:
         self._controller = controller
         self._misplaced: dict[tuple[str, int], None] = {}
         self._found = asyncio.Event()
-        for partition in replicas:
-            self._started(partition)
+        self._is_supported = has_directories(image.metadata_version)
+        self._check_all()
         replicas.on_started.append(self._started)
-        for key in replicas.log_manager.absent:
-            self._check(*key)
         replicas.on_misplaced = self._check
+
+    def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
+        """Report all replicas after an upgrade to a metadata.version that records directories."""
+        if not self._is_supported and has_directories(image.metadata_version):
+            self._is_supported = True
+            self._check_all()
 
     async def run(self) -> None:
         """Send AssignReplicasToDirs requests to the controller whenever the cluster metadata
         records the wrong log directory for a local replica. Run until cancelled.
 
-        The broker must already be registered with its directories.
+        The broker must already be registered.
         """
         while True:
             await self._found.wait()
@@ -93,6 +99,12 @@ class AssignmentsManager:
                     )
                 await asyncio.sleep(_PAUSE_S)
 
+    def _check_all(self) -> None:
+        for partition in self._replicas:
+            self._started(partition)
+        for key in self._replicas.log_manager.absent:
+            self._check(*key)
+
     def _started(self, partition: Partition) -> None:
         self._check(partition.topic, partition.index)
 
@@ -107,9 +119,9 @@ class AssignmentsManager:
         nothing to report to the controller.
         """
         found = self._image.partition(topic, index)
-        recorded = None if found is None else found.directory_of(self._node_id)
-        if found is None or recorded is None:
+        if found is None or self._node_id not in found.replicas or not self._is_supported:
             return None
+        recorded = found.directory_of(self._node_id)
         logs = self._replicas.log_manager
         directory = logs.directory_of(topic, index)
         future = self._replicas.alter_log_dirs.future(topic, index)

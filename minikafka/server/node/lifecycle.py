@@ -2,7 +2,8 @@
 
 Each process registers with a new incarnation id and receives a broker epoch. The broker starts
 fenced, and a heartbeat unfences it once it has applied the metadata up to its own registration. If
-the controller no longer knows the broker, the broker registers again.
+the controller no longer knows the broker, the broker registers again. It also does so when an
+upgrade of the metadata.version lets the controller record its log directories (KIP-858).
 
 To shut down, the broker repeats a shutdown heartbeat until the controller has moved its leaderships
 away and allows it to stop (KIP-631). The controller first waits until all other brokers have
@@ -33,6 +34,7 @@ from minikafka.protocol.messages.broker_registration import (
 )
 from minikafka.server.controller_runtime.registration import SECURITY_PROTOCOLS
 from minikafka.server.metadata.features import SUPPORTED
+from minikafka.server.metadata.record_versions import has_directories
 
 if TYPE_CHECKING:
     from minikafka.runtime.tasks import Scope
@@ -207,10 +209,12 @@ class BrokerLifecycleManager:
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
         """Handle a committed metadata change.
 
-        Send a heartbeat immediately if this broker was fenced or unregistered, or if another broker
-        is in controlled shutdown.
+        Send a heartbeat immediately if this broker was fenced or unregistered, if another broker
+        is in controlled shutdown, or if a new feature level may let the controller record more.
         """
         self._applied.set()
+        if delta.features_changed:
+            self.send_heartbeat_now()
         for broker_id in delta.changed_brokers:
             broker = image.brokers.get(broker_id)
             if broker_id == self._settings.node_id:
@@ -231,6 +235,8 @@ class BrokerLifecycleManager:
             self._heartbeat_now.clear()
             try:
                 answer = await self._heartbeat()
+                if self._must_register_directories():
+                    await self._register()
                 if answer.is_fenced and not self._wants_fence:
                     # The broker was fenced after a network failure, or has just registered again.
                     # Keep sending heartbeats until it has caught up.
@@ -240,6 +246,11 @@ class BrokerLifecycleManager:
                 logger.warning("heartbeat to the controller failed: %s", error)
                 if self._must_register_again(error):
                     await self._register_again()
+
+    def _must_register_directories(self) -> bool:
+        known = self._image.brokers.get(self._settings.node_id)
+        has_none = known is not None and not known.log_dirs
+        return has_none and has_directories(self._image.metadata_version)
 
     def _must_register_again(self, error: KafkaError) -> bool:
         """Return whether the controller and this broker's own metadata agree that the broker's

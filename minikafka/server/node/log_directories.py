@@ -1,7 +1,8 @@
 """Opens, maintains and closes this node's log directories and the replicas in them.
 
 Each directory is locked from `open` until shutdown. When a directory fails, its replicas go
-offline. The node keeps running unless that was the last directory or the one with the metadata log.
+offline. The node keeps running unless that was the last directory or the one with the metadata log,
+or the metadata.version is too old for the controller to know which replicas were in it.
 
 An empty directory next to formatted directories is either new or the mount point of a missing disk.
 If the metadata places replicas of this broker in a missing directory, the empty directory stays
@@ -19,6 +20,7 @@ from minikafka.runtime.slices import Wait, in_slices
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.metadata.directory_ids import is_real_directory
+from minikafka.server.metadata.record_versions import has_directories
 from minikafka.server.raft_runtime.storage import (
     Storage,
     StorageError,
@@ -86,6 +88,7 @@ class LogDirectories:
         self._replicas: ReplicaManager | None = None
         self._maintenance: Maintenance | None = None
         self._cleaner: LogCleaner | None = None
+        self._image: MetadataImage | None = None
         self._is_ending = False
 
     @property
@@ -153,6 +156,12 @@ class LogDirectories:
         """Open and recover the existing logs in time slices, so that the node keeps taking part in
         the metadata quorum.
         """
+        self._image = image
+        if len(self._settings.log_dirs) > 1 and self._needs_every_directory():
+            _LOG.warning(
+                "several log directories need metadata.version 3.7-IV2 or higher; until it is "
+                "upgraded, the failure of one directory stops this broker"
+            )
         self._open_new(image)
         self._loading = ReplicaManager(
             settings=self._settings,
@@ -174,7 +183,7 @@ class LogDirectories:
         """Start the replicas that are assigned to this broker, start the task that flushes their
         logs to disk, and return the replica manager.
 
-        Raises `StorageError` if the directory of the metadata log has failed.
+        Raises `StorageError` if a directory that the node cannot run without has failed.
         """
         replicas, self._loading = self._loading, None
         assert replicas is not None, "the logs must be recovered before the replicas start"
@@ -183,6 +192,8 @@ class LogDirectories:
         if self._metadata_directory in set(self._settings.log_dirs).difference(online):
             text = f"{self._metadata_directory}: the metadata log's directory has failed"
             raise StorageError(text)
+        if self._needs_every_directory() and not replicas.log_manager.absent.is_complete:
+            raise StorageError("below metadata.version 3.7-IV2, all log directories must be online")
         LogFlusher(
             settings=self._settings,
             replicas=replicas,
@@ -278,6 +289,9 @@ class LogDirectories:
         cordoned = [d.meta.directory_id for d in logs.online_directories if logs.is_cordoned(d)]
         return [found for found in cordoned if found is not None]
 
+    def _needs_every_directory(self) -> bool:
+        return self._image is not None and not has_directories(self._image.metadata_version)
+
     def _directory_offline(self, directory: LogDirectory, error: OSError) -> None:
         if self._replicas is None or self._is_ending:
             return  # During startup, `load` checks which directories are still online.
@@ -288,5 +302,7 @@ class LogDirectories:
         elif directory.path == self._metadata_directory:
             text = f"{directory.path}: the metadata log's directory has failed: {error}"
             self._on_fatal(StorageError(text))
+        elif self._needs_every_directory():
+            self._on_fatal(StorageError(f"{directory.path}: the directory has failed: {error}"))
         else:
             self._on_offline()

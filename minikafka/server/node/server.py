@@ -210,6 +210,7 @@ class BrokerServer:
             lifecycle=self._lifecycle,
             controller=self._controller,
         )
+        self._quorum.on_publish(assignments.publish)
         self._scope.spawn(assignments.run(), "assign replicas to directories")
 
     async def stop(self, *, is_controlled: bool) -> None:

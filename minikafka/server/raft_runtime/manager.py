@@ -309,7 +309,7 @@ class RaftManager:
         if driver is None or not self.is_leader:
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
         assert self._controller is not None, "the quorum leader must be a controller"
-        level = self._controller.image.features.get(METADATA_VERSION, 0)
+        level = self._controller.image.metadata_version
         wall_ms = self.wall_clock.now_ms()
         values = [encode_record(r, record_version(r, level)) for r in records]
         batch = build_batch([(wall_ms, None, value, ()) for value in values])

@@ -21,7 +21,6 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.metadata_records import encode_record
 from minikafka.runtime.tasks import yield_to_loop
-from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.metadata.record_versions import record_version
 from minikafka.server.metadata.snapshot import snapshot_records
 from minikafka.server.raft_core.snapshots import Snapshot, parse_snapshot_name, snapshot_name
@@ -136,7 +135,7 @@ class MetadataSnapshots:
         end_offset, epoch, contained_ms = image.offset + 1, image.epoch, image.wall_ms
         # Use the voters as of this offset, because a later change may never be committed.
         kraft_version, voters = self._node.voters_before(end_offset)
-        level = image.features.get(METADATA_VERSION, 0)
+        level = image.metadata_version
         records = list(snapshot_records(image))
         values: list[bytes] = []
         for start in range(0, len(records), _RECORDS_PER_SLICE):

@@ -17,9 +17,6 @@ from minikafka.protocol.messages.describe_log_dirs import (
     DescribableLogDirTopic,
     DescribeLogDirsRequest,
 )
-from minikafka.protocol.records.metadata.broker_registration_change_record import (
-    BrokerRegistrationChangeRecord,
-)
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
 from minikafka.server.log.checkpoints import MetaProperties
@@ -103,18 +100,6 @@ async def test_only_requested_partitions_are_described(two_directories: Any) -> 
     assert [p[:2] for p in partitions(answer.results[0])] == [("orders", 1)]
     answer = await two_directories.ask(named(), 5)
     assert partitions(answer.results[0]) == []
-
-
-async def test_cordoned_directory_is_reported(two_directories: Any) -> None:
-    request = DescribeLogDirsRequest(topics=None)
-    assert not (await two_directories.ask(request, 5)).results[0].is_cordoned
-    epoch = two_directories.image.brokers[1].epoch
-    two_directories.replay(
-        BrokerRegistrationChangeRecord(
-            broker_id=1, broker_epoch=epoch, cordoned_log_dirs=[DIRECTORY_ID]
-        )
-    )
-    assert (await two_directories.ask(request, 5)).results[0].is_cordoned
 
 
 @pytest.mark.parametrize("version", [1, 2])

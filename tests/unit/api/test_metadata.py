@@ -173,12 +173,15 @@ async def test_fenced_brokers_are_not_listed_and_their_replicas_are_offline(clus
         (3, "c", "r3"),
     ]
     assert answer.topics[0].partitions[0].offline_replicas == [2]
+    (oldest,) = (await cluster.ask(metadata_request("a"), 0)).topics[0].partitions
+    assert oldest.error_code == ErrorCode.REPLICA_NOT_AVAILABLE
+    assert 2 not in oldest.replica_nodes
     seen = {(await cluster.ask(metadata_request("a"), 9)).controller_id for _ in range(50)}
     assert seen == {1, 3}, "any broker that is alive forwards to the controller"
 
 
 async def test_replicas_in_a_failed_directory_are_offline(cluster: Any) -> None:
-    good, bad, lost = uuid.UUID(int=50), uuid.UUID(int=51), uuid.UUID(int=1)
+    good, bad, lost = uuid.UUID(int=50), uuid.UUID(int=51), uuid.UUID(int=2)
     for broker_id in (2, 3, 4, 5):
         cluster.add_broker(broker_id, f"PLAINTEXT://h{broker_id}:9092", log_dirs=[good])
     cluster.add_topic("a", replicas=(2, 3, 4, 5), directories=[good, bad, lost, ZERO_UUID])

@@ -184,3 +184,8 @@ def test_ip_quotas_accept_addresses_and_host_names(bench: Any, address: str) -> 
     assert alter(bench, entry({"ip": address}, ("connection_creation_rate", 2.0))) == [
         (ErrorCode.NONE, None)
     ]
+
+
+def test_largest_long_is_a_valid_rate(bench: Any) -> None:
+    alter(bench, entry({"user": "u"}, ("consumer_byte_rate", float(2**63 - 1))))
+    assert [*bench.image.client_quotas.values()] == [{"consumer_byte_rate": 2.0**63}]

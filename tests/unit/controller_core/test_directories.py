@@ -16,7 +16,7 @@ from minikafka.protocol.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequestTopicData,
 )
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
-from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED
+from minikafka.server.metadata.directory_ids import LOST, MIGRATING
 
 FIRST, SECOND, FAILED = UUID(int=2001), UUID(int=2002), UUID(int=2003)
 UNKNOWN = UUID(int=99)
@@ -115,7 +115,7 @@ def test_only_an_explicit_unclean_election_abandons_lost_data(bench: Any) -> Non
     assert bench.partition("lone").leader == -1, "the setting alone must not abandon data"
     assert elect(bench, UNCLEAN, ("lone", 0)) == [("lone", 0, ErrorCode.NONE)]
     partition = bench.partition("lone")
-    assert (partition.leader, partition.isr, partition.directories) == (2, [2], [UNASSIGNED])
+    assert (partition.leader, partition.isr, partition.directories) == (2, [2], [MIGRATING])
 
 
 def test_unknown_partitions_and_replicas_are_rejected(bench: Any) -> None:

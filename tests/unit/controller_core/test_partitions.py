@@ -246,3 +246,11 @@ def test_many_small_topics_do_not_all_begin_on_one_broker() -> None:
     random = Random(4)
     first = Counter(place_replicas(nodes, 1, 1, random)[0][0] for _ in range(300))
     assert min(first[n] for n in range(3)) > 60
+
+
+@pytest.mark.parametrize(("racks", "count"), [(1, 5), (1, 6), (3, 6), (3, 9), (4, 8)])
+def test_whole_rounds_of_partitions_load_all_brokers_equally(racks: int, count: int) -> None:
+    nodes = brokers(*(broker(n, f"rack-{n % racks}") for n in range(count)))
+    for rounds in range(1, 7):
+        placed = place_replicas(nodes, rounds * count, 3, Random(rounds))
+        assert set(Counter(n for replicas in placed for n in replicas).values()) == {3 * rounds}

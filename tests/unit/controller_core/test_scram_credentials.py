@@ -125,8 +125,11 @@ def test_user_can_be_changed_only_once_per_request(bench: Any) -> None:
         )
     }
     assert alter(bench, setting("al"), setting("al", SHA_512)) == twice
-    assert alter(bench, deleting("al"), setting("al")) == twice
+    # An error in the first change takes precedence.
+    assert alter(bench, deleting("al"), setting("al"))["al"][0] == ErrorCode.RESOURCE_NOT_FOUND
     assert bench.image.scram_credentials == {}
+    alter(bench, setting("al"))
+    assert alter(bench, deleting("al"), setting("al")) == twice
 
 
 def test_old_metadata_version_rejects_scram_credentials(bench: Any) -> None:

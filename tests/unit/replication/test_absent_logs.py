@@ -13,7 +13,7 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.records.batch import read_header
 from minikafka.server.log.errors import LogDirectoryError
-from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED
+from minikafka.server.metadata.directory_ids import LOST, MIGRATING, UNASSIGNED
 from minikafka.server.metadata.replay import replay_record
 
 
@@ -107,7 +107,7 @@ async def test_replica_restarts_empty_after_the_loss_is_accepted(
     broker = second_missing
     await broker.restart(clean=True)
     assert "lone-0. Is a disk not mounted" in caplog.text
-    broker.change("lone", directories=[UNASSIGNED])
+    broker.change("lone", directories=[MIGRATING])
     assert end_of(broker, "lone") == 0
     assert "lone-0 restarts with an empty log" in caplog.text
 
@@ -119,7 +119,7 @@ async def test_loss_of_a_directory_that_fails_at_runtime_can_be_accepted(two_dis
     two_disks.replicas.directory_failed(second, OSError(5, "Input/output error"))
     two_disks.change("lone", isr=[1])
     assert end_of(two_disks, "lone") is None
-    two_disks.change("lone", directories=[UNASSIGNED])
+    two_disks.change("lone", directories=[MIGRATING])
     assert end_of(two_disks, "lone") == 0
     assert ("lone", 0) in first.logs
     await second.close(clean=False)
@@ -146,7 +146,7 @@ async def test_a_log_that_vanished_from_its_directory_is_lost(broker: Any, what:
     assert not is_lost(broker, "gone")
     await broker.restart(clean=True)
     assert end_of(broker, "gone") is None
-    broker.change("gone", directories=[UNASSIGNED], isr=[1], leader=1)
+    broker.change("gone", directories=[MIGRATING], isr=[1], leader=1)
     assert end_of(broker, "gone") == 0
 
 
@@ -176,3 +176,14 @@ async def test_duplicate_logs_are_rejected_if_the_metadata_assigns_neither(
     shutil.rmtree(other / "orders-0")
     await two_disks.restart(clean=False)
     assert end_of(two_disks, "orders") == 3
+
+
+def test_reserved_directory_ids_are_those_of_kafka() -> None:
+    assert [each.int for each in (MIGRATING, UNASSIGNED, LOST)] == [0, 1, 2]
+
+
+async def test_log_that_an_earlier_release_marked_as_lost_stays_lost(second_missing: Any) -> None:
+    meanwhile(second_missing, "lone", directories=[uuid.UUID(int=1)])
+    await second_missing.restart(clean=True)
+    assert end_of(second_missing, "lone") is None
+    assert is_lost(second_missing, "lone")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterBroker,
     DescribeClusterRequest,
@@ -12,6 +13,7 @@ from minikafka.server.api.admin.endpoint_type import EndpointType, require_endpo
 from minikafka.server.api.authorized_operations import cluster_operations
 from minikafka.server.dispatch.context import ControllerContext
 from minikafka.server.dispatch.handlers import handles
+from minikafka.server.metadata.record_versions import FEATURE_3_7_IV0
 from minikafka.server.security.authorizer.permissions import Permission
 
 
@@ -23,10 +25,16 @@ def describe_cluster(
     client connected.
 
     Raises MISMATCHED_ENDPOINT_TYPE if the request is for brokers (INVALID_REQUEST in v0) and
-    UNSUPPORTED_ENDPOINT_TYPE if the endpoint type is unknown.
+    UNSUPPORTED_ENDPOINT_TYPE if the endpoint type is unknown. Raises UNSUPPORTED_VERSION if the
+    metadata.version is too old for controllers to register.
     """
     require_endpoint_type(request.endpoint_type, EndpointType.CONTROLLER, context.version)
     services = context.services
+    if 0 < services.image.metadata_version < FEATURE_3_7_IV0:
+        raise KafkaError(
+            ErrorCode.UNSUPPORTED_VERSION,
+            "Direct-to-controller communication is not supported with the current MetadataVersion.",
+        )
     return DescribeClusterResponse(
         endpoint_type=EndpointType.CONTROLLER,
         cluster_id=services.cluster_id,

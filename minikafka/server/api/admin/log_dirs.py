@@ -8,6 +8,7 @@ as a future replica in the target directory.
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -28,6 +29,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.log.directory import LogDirectory
+from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
 from minikafka.server.security.authorizer.permissions import Permission
 
 _WITH_TOP_LEVEL_ERROR = 3
@@ -109,14 +111,14 @@ def _describe(
         total_bytes, usable_bytes = directory.space()
     except OSError:
         return None
-    broker = context.services.image.brokers.get(context.services.node_id)
-    cordoned = (broker.cordoned_log_dirs or []) if broker is not None else []
+    services = context.services
+    may_cordon = services.image.metadata_version >= FEATURE_4_3_IV0
     return DescribeLogDirsResult(
-        log_dir=directory.path,
+        log_dir=_absolute(directory.path),
         topics=list(topics.values()),
         total_bytes=total_bytes,
         usable_bytes=usable_bytes,
-        is_cordoned=directory.meta.directory_id in cordoned,
+        is_cordoned=may_cordon and services.replicas.log_manager.is_cordoned(directory),
     )
 
 
@@ -135,7 +137,12 @@ def _offset_lag(context: RequestContext, topic: str, index: int) -> int:
 
 
 def _failed(path: str, error: KafkaError) -> DescribeLogDirsResult:
-    return DescribeLogDirsResult(error_code=int(error.code), log_dir=path)
+    return DescribeLogDirsResult(error_code=int(error.code), log_dir=_absolute(path))
+
+
+def _absolute(path: str) -> str:
+    """Return the name by which clients know an entry of `log.dirs`. Links are not resolved."""
+    return str(Path(path).absolute())
 
 
 def refuse_moves(
@@ -158,9 +165,12 @@ def alter_replica_log_dirs(
     replicas = context.services.replicas
     logs = replicas.log_manager
     online = {directory.path: directory for directory in logs.online_directories}
+    paths = context.services.settings.log_dirs
+    configured = {name: path for path in paths for name in (path, _absolute(path))}
 
-    def move(path: str, topic: str, index: int) -> int:
-        if path not in context.services.settings.log_dirs:
+    def move(name: str, topic: str, index: int) -> int:
+        path = configured.get(name)
+        if path is None:
             return ErrorCode.LOG_DIR_NOT_FOUND
         if path not in online:
             return ErrorCode.KAFKA_STORAGE_ERROR
@@ -172,7 +182,7 @@ def alter_replica_log_dirs(
         try:
             partition = replicas.partition(topic, index)
         except KafkaError as error:
-            if error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
+            if error.code is not ErrorCode.KAFKA_STORAGE_ERROR:
                 logs.want(topic, index, directory)
             return int(error.code)
         if (topic, index) not in directory.logs and not logs.absent.is_complete:

@@ -7,10 +7,11 @@ therefore validate a change on the affected node and then send the change to the
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Any
 
-from minikafka.protocol.apis import ApiKey
-from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.apis import ApiKey, response_class
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.types import Message
 from minikafka.server.api.admin.dynamic_broker_config import validate_broker_config_change
 from minikafka.server.api.controller.commands import ask_controller, refuse_command
@@ -18,7 +19,10 @@ from minikafka.server.dispatch.context import ControllerContext, ForwardedContex
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, Permission
-from minikafka.server.settings.alter import Operation
+from minikafka.server.settings.alter import Alteration, Operation
+from minikafka.server.settings.kinds import parse_list
+
+_CORDONED = "cordoned.log.dirs"
 
 
 @handles(
@@ -30,41 +34,67 @@ from minikafka.server.settings.alter import Operation
 async def alter_configs(context: ControllerContext, request: Any) -> Message:
     """Handle a request that alters configs, by passing its changes to the controller.
 
-    A change to this node's own settings is validated here first. If it is invalid, it gets an
-    error, and only the other changes are passed on.
+    Changes to broker configs that no broker has validated are checked here first. An invalid change
+    gets an error, and only the other changes are passed on.
     """
-    own = (BROKER_RESOURCE, str(context.services.node_id))
-    positions = [
-        position
-        for position, resource in enumerate(request.resources)
-        if (resource.resource_type, resource.resource_name) == own
-    ]
-    # A broker has validated a forwarded change, and the controller rejects a repeated resource.
-    if len(positions) != 1 or isinstance(context, ForwardedContext):
+    errors = {} if isinstance(context, ForwardedContext) else _errors(context, request.resources)
+    if not errors:
         return await ask_controller(context, request)
-    (position,) = positions
-    resource = request.resources[position]
-    try:
-        _validate(context, resource)
-    except KafkaError as error:
-        response: Any = refuse_command(context, type(request)(resources=[resource]), error)
-    else:
-        return await ask_controller(context, request)
-    if others := [each for each in request.resources if each is not resource]:
-        rest = type(request)(resources=others, validate_only=request.validate_only)
-        (refused,), response = response.responses, await ask_controller(context, rest)
-        response.responses.insert(position, refused)
+    others = [each for position, each in enumerate(request.resources) if position not in errors]
+    rest = type(request)(resources=others, validate_only=request.validate_only)
+    response: Any = (
+        await ask_controller(context, rest) if others else response_class(request.api_key)()
+    )
+    for position, error in errors.items():
+        alone = type(request)(resources=[request.resources[position]])
+        refusal: Any = refuse_command(context, alone, error)
+        response.responses.insert(position, refusal.responses[0])
     return response  # type: ignore[no-any-return]  # The class depends on the API key.
 
 
+def _errors(context: ControllerContext, resources: list[Any]) -> dict[int, KafkaError]:
+    """Return the error of each invalid broker resource by its position in the request."""
+    counts = Counter((each.resource_type, each.resource_name) for each in resources)
+    errors = {}
+    for position, each in enumerate(resources):
+        # The controller rejects a repeated resource.
+        if (
+            each.resource_type == BROKER_RESOURCE
+            and counts[BROKER_RESOURCE, each.resource_name] == 1
+        ):
+            try:
+                _validate(context, each)
+            except KafkaError as error:
+                errors[position] = error
+    return errors
+
+
 def _validate(context: ControllerContext, resource: Any) -> None:
-    # Authorize first, because the validation opens files and reveals details of this node.
-    context.caller.require(Permission.ALTER_CLUSTER_CONFIGS)
+    name = resource.resource_name
     is_incremental = context.api_key is ApiKey.INCREMENTAL_ALTER_CONFIGS
     changes = [
         (each.name, each.config_operation if is_incremental else Operation.SET, each.value)
         for each in resource.configs
     ]
-    validate_broker_config_change(
-        context, resource.resource_name, changes, is_incremental=is_incremental
+    cordons = _cordons_directory(context, name, changes)
+    if not cordons and name != str(context.services.node_id):
+        return
+    # Authorize first, because the validation opens files and reveals details of this node.
+    context.caller.require(Permission.ALTER_CLUSTER_CONFIGS)
+    if cordons:
+        raise KafkaError(
+            ErrorCode.INVALID_CONFIG,
+            f"A controller can only remove entries from {_CORDONED}. To cordon a directory, send "
+            "the request to its broker, which can check the path.",
+        )
+    validate_broker_config_change(context, name, changes, is_incremental=is_incremental)
+
+
+def _cordons_directory(context: ControllerContext, name: str, changes: list[Alteration]) -> bool:
+    """Return whether the changes add an entry to a broker's `cordoned.log.dirs`."""
+    present = context.services.image.config(BROKER_RESOURCE, name).get(_CORDONED, "")
+    return any(
+        not set(parse_list(value or "")).issubset(parse_list(present))
+        for key, operation, value in changes
+        if key == _CORDONED and operation in (Operation.SET, Operation.APPEND)
     )

@@ -74,12 +74,26 @@ def alter_client_quotas(
             if entity in repeated:
                 raise _invalid(f"Ignoring duplicate entity {_as_java_text(entity)}")
             changes = _changes(state, entity, operations)
+            if (host := dict(entity).get(IP)) in context.unknown_hosts:
+                raise _invalid_host(host)
         except KafkaError as error:
             answer.error_code, answer.error_message = error.code, error.message
         else:
             records += [] if request.validate_only else changes
         entries.append(answer)
     return Decision(records, AlterClientQuotasResponse(entries=entries))
+
+
+def hosts_to_resolve(request: AlterClientQuotasRequest) -> list[str]:
+    """Return the hosts that get a quota. Removing a quota works even if its host is gone."""
+    names = {
+        each.entity_name
+        for entry in request.entries
+        if not all(operation.remove for operation in entry.ops)
+        for each in entry.entity
+        if each.entity_type == IP and each.entity_name
+    }
+    return sorted(filter(_HOST_CHARACTERS.issuperset, names))
 
 
 def _changes(
@@ -133,15 +147,12 @@ def _keys_of(entity: QuotaEntity) -> dict[str, tuple[int, str] | None]:
         )
     address = names[IP]
     if address is not None and not _is_address(address):
-        raise _invalid(f"{address} is not a valid IP or resolvable host.")
+        raise _invalid_host(address)
     return _IP_KEYS
 
 
 def _is_address(text: str) -> bool:
-    """Return whether `text` is an IP address or looks like a host name.
-
-    Unlike Kafka, the controller does not resolve the name in DNS.
-    """
+    """Return whether `text` is an IP address or looks like a host name."""
     if _HOST_CHARACTERS.issuperset(text):
         return True
     try:
@@ -163,7 +174,7 @@ def _check_value(keys: dict[str, tuple[int, str] | None], operation: OpData) -> 
     if whole is None:
         return
     largest, kind = whole
-    if value > largest:
+    if value > float(largest):  # Clients send the limit as a double, which rounds it up.
         raise _invalid(f"Proposed value for {key} is too large for {kind}.")
     if abs(value - round(value)) > _FRACTION:
         raise _invalid(f"{key} cannot be a fractional value.")
@@ -176,3 +187,7 @@ def _as_java_text(entity: QuotaEntity) -> str:
 
 def _invalid(text: str) -> KafkaError:
     return KafkaError(ErrorCode.INVALID_REQUEST, text)
+
+
+def _invalid_host(host: str | None) -> KafkaError:
+    return _invalid(f"{host} is not a valid IP or resolvable host.")

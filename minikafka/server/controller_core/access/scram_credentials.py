@@ -47,7 +47,7 @@ def alter_user_scram_credentials(
     """
     if state.metadata_version < FEATURE_3_5_IV2:
         raise KafkaError(
-            ErrorCode.UNSUPPORTED_VERSION, "The current metadata version does not support SCRAM"
+            ErrorCode.UNSUPPORTED_VERSION, "The current metadata.version does not support SCRAM"
         )
     changes: dict[str, list[ScramCredentialDeletion | ScramCredentialUpsertion]] = {}
     for deletion in request.deletions:
@@ -59,12 +59,13 @@ def alter_user_scram_credentials(
     for user, requested in changes.items():
         result = AlterUserScramCredentialsResult(user=user, error_message=None)
         try:
+            record = _record(state, requested[0])
             if len(requested) > 1:
                 raise KafkaError(
                     ErrorCode.DUPLICATE_RESOURCE,
                     "A user credential cannot be altered twice in the same request",
                 )
-            records.append(_record(state, requested[0]))
+            records.append(record)
         except KafkaError as error:
             result.error_code, result.error_message = error.code, error.message
         results.append(result)

@@ -100,7 +100,10 @@ def register_broker(
         records += handle_broker_offline(state, request.broker_id, unclean=unclean)
     amended = None if is_new else existing
     epoch = state.image.offset + 1 if amended is None else amended.epoch
-    records.append(_registration(request, epoch, amended))
+    registration = _registration(request, epoch, amended)
+    if state.directories_known:
+        registration.log_dirs = sorted(request.log_dirs)
+    records.append(registration)
     return Decision(records, BrokerRegistrationResponse(broker_epoch=epoch))
 
 
@@ -158,7 +161,7 @@ def _registration(
     """Build the registration record for a broker.
 
     `amended` is an earlier registration of the same process, whose fenced and controlled shutdown
-    flags are kept.
+    flags and cordoned directories are kept.
     """
     return RegisterBrokerRecord(
         broker_id=request.broker_id,
@@ -184,7 +187,7 @@ def _registration(
         rack=request.rack,
         fenced=amended is None or amended.fenced,
         in_controlled_shutdown=amended is not None and amended.in_controlled_shutdown,
-        log_dirs=sorted(request.log_dirs, key=lambda directory: directory.int),
+        cordoned_log_dirs=None if amended is None else amended.cordoned_log_dirs,
     )
 
 

@@ -18,7 +18,6 @@ from minikafka.protocol.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsResponsePartitionData,
     AssignReplicasToDirsResponseTopicData,
 )
-from minikafka.protocol.types import ZERO_UUID
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.nodes.brokers import check_broker_epoch
 from minikafka.server.controller_core.replicas.leadership import may_lead
@@ -26,7 +25,7 @@ from minikafka.server.controller_core.replicas.partition_change import (
     PartitionTarget,
     change_partition,
 )
-from minikafka.server.metadata.directory_ids import LOST, is_online_directory
+from minikafka.server.metadata.directory_ids import LOST, MIGRATING, is_online_directory
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -95,7 +94,7 @@ def _assigned(
     if broker_id not in partition.replicas:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
     target = PartitionTarget(partition)
-    target.directories = list(partition.directories) or [ZERO_UUID] * len(partition.replicas)
+    target.directories = list(partition.directories) or [MIGRATING] * len(partition.replicas)
     target.directories[partition.replicas.index(broker_id)] = directory
     online = is_online_directory(directory, broker.log_dirs)
     if not online:

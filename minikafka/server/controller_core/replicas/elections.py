@@ -28,7 +28,7 @@ from minikafka.server.controller_core.replicas.partition_change import (
     PartitionTarget,
     change_partition,
 )
-from minikafka.server.metadata.directory_ids import UNASSIGNED
+from minikafka.server.metadata.directory_ids import MIGRATING
 from minikafka.server.metadata.record_types import LEADER_UNCHANGED
 from minikafka.server.metadata.topic_image import NO_LEADER
 
@@ -135,7 +135,7 @@ class _Elections:
         if reset_replica is not None:
             target.isr = [reset_replica]
             target.directories = list(partition.directories)
-            target.directories[partition.replicas.index(reset_replica)] = UNASSIGNED
+            target.directories[partition.replicas.index(reset_replica)] = MIGRATING
         record = change_partition(
             topic.topic_id,
             index,

@@ -15,7 +15,8 @@ If the ELR feature is disabled, the ISR never becomes empty. Its last member sta
 that member cannot lead.
 
 A record that sets the leader starts a new leader epoch. This happens when the leader changes, and
-also when a replica is removed, so that its fetches are rejected. An ISR change keeps the epoch.
+also when a replica is removed, so that its fetches are rejected. An ISR change keeps the epoch,
+except at the oldest metadata.versions.
 """
 
 from __future__ import annotations
@@ -57,14 +58,19 @@ class PartitionRules:
         elr: Whether the eligible leader replicas feature is enabled.
         min_isr: The topic's effective min.insync.replicas, capped at its replication factor.
         unclean: Whether an out-of-sync replica may lead as a last resort.
+        shrink_starts_epoch: Whether a smaller ISR starts a new leader epoch, which Kafka's brokers
+            before 3.6 rely on (KAFKA-15021).
     """
 
-    __slots__ = ("elr", "min_isr", "unclean")
+    __slots__ = ("elr", "min_isr", "shrink_starts_epoch", "unclean")
 
-    def __init__(self, *, elr: bool, min_isr: int, unclean: bool) -> None:
+    def __init__(
+        self, *, elr: bool, min_isr: int, unclean: bool, shrink_starts_epoch: bool = False
+    ) -> None:
         self.elr = elr
         self.min_isr = min_isr
         self.unclean = unclean
+        self.shrink_starts_epoch = shrink_starts_epoch
 
     @property
     def election(self) -> Election:
@@ -207,6 +213,8 @@ def _difference(
         record.leader = target.leader
     if list(target.isr) != partition.isr and (target.isr or rules.elr):
         record.isr = list(target.isr)
+        if rules.shrink_starts_epoch and not set(partition.isr) <= set(target.isr):
+            record.leader = target.leader
     if target.recovery_state != partition.leader_recovery_state:
         record.leader_recovery_state = target.recovery_state
     if target.elr != partition.elr:

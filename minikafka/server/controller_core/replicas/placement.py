@@ -100,6 +100,7 @@ class _ReplicaPlacer:
             (c for c in self._candidates if c.rack == rack and c not in chosen),
             key=lambda c: (
                 not c.is_active,
+                c.replicas - c.leaders,  # A broker that has led less often is about to lead.
                 c.replicas,
                 self._pair_counts.get((leader.broker_id, c.broker_id), 0),
                 (c.turn - leader.turn) % count,
@@ -116,7 +117,7 @@ def place_replicas(
     Raises `INVALID_REPLICATION_FACTOR` if there are too few brokers or no broker is active.
     """
     assert replication_factor > 0
-    usable = [b for b in brokers.values() if not _is_cordoned(b) and not _is_stopping(b)]
+    usable = [b for b in brokers.values() if not b.is_cordoned and not _is_stopping(b)]
     if not any(broker.is_active for broker in usable):
         raise _impossible(
             replication_factor,
@@ -142,12 +143,6 @@ def _rotated(items: list[ItemT], random: Random) -> list[ItemT]:
     # Use only `random()`, which returns the same sequence in every Python version.
     start = int(random.random() * len(items))
     return items[start:] + items[:start]
-
-
-def _is_cordoned(broker: BrokerImage) -> bool:
-    """Return whether all of the broker's log directories are closed to new replicas (KIP-1066)."""
-    cordoned = broker.cordoned_log_dirs or ()
-    return bool(cordoned) and set(broker.log_dirs) <= set(cordoned)
 
 
 def _is_stopping(broker: BrokerImage) -> bool:

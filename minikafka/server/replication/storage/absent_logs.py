@@ -20,7 +20,7 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.types import TopicPartition
-from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED, is_real_directory
+from minikafka.server.metadata.directory_ids import LOST, MIGRATING, UNASSIGNED, is_real_directory
 from minikafka.wording import counted
 
 if TYPE_CHECKING:
@@ -83,8 +83,8 @@ class AbsentLogs:
                 must_exist = True
             elif assigned in online:
                 must_exist = online[assigned].checkpoints.had_records(*key)
-            elif is_real_directory(assigned) or assigned == LOST:
-                must_exist = True
+            elif is_real_directory(assigned) or assigned in (LOST, UNASSIGNED):
+                must_exist = True  # Earlier versions stored a lost log as UNASSIGNED.
             else:
                 must_exist = not self.is_complete
             if must_exist:
@@ -110,7 +110,7 @@ class AbsentLogs:
         replica is neither in the ISR nor an eligible leader replica.
         """
         assigned = partition.directory_of(self._node_id)
-        is_given_up = assigned == UNASSIGNED != self._missing[key]
+        is_given_up = assigned == MIGRATING and self._missing[key] not in (None, MIGRATING)
         if is_given_up:
             _LOG.error("%s-%d restarts with an empty log; its earlier records are lost", *key)
         elif not self._is_led_elsewhere(partition) or self._is_electable(partition):
@@ -131,6 +131,8 @@ class AbsentLogs:
         assigned = partition.directory_of(self._node_id)
         if assigned in self._online():
             return True
+        if assigned == UNASSIGNED:
+            return self.is_complete and self._is_electable(partition)
         return (
             is_real_directory(assigned)
             and self.is_complete

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from minikafka.server.settings.broker import BrokerSettings
     from minikafka.server.settings.topic import TopicSettings
 
+_MAX_WANTED = 40_000
+
 
 class LogManager:
     """Opens, creates and deletes the logs of one broker.
@@ -221,6 +223,8 @@ class LogManager:
         this broker.
         """
         self._wanted[topic, index] = directory
+        if len(self._wanted) > _MAX_WANTED:  # The partitions may never be created.
+            self._wanted = dict(list(self._wanted.items())[_MAX_WANTED // 2 :])
 
     def log_moved(self, topic: str, index: int, directory: LogDirectory, delay_ms: int) -> None:
         """Record that a log has moved to `directory`, and delete the old copy.
