@@ -194,7 +194,6 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/security/node.py", rules.imports, "SslFactory", _OPTIONAL),
     ("minikafka/server/security/tls/pkcs12.py", rules.imports, "cryptography", _OPTIONAL),
     ("minikafka/server/settings/broker.py", rules.imports, "difflib", _OPTIONAL),
-    ("minikafka/server/settings/derived.py", rules.imports, "is_loopback", _OPTIONAL),
     ("*/broker_services/node_services.py", rules.imports, "standard_authorizer", _NOT_AT_START),
     ("*/controller_core/commands.py", rules.imports, "DECIDERS", _NOT_AT_START),
     ("*/coordinators/transaction_service.py", rules.imports, "coordinator_shard", _NOT_AT_START),
