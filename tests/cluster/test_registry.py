@@ -16,6 +16,9 @@ from harness.console import ConsoleClient
 from harness.registry_process import RunningRegistry, registering
 from harness.registry_requests import HttpRegistry, record
 
+from minikafka.cli.commands.console import arguments
+from minikafka.cli.commands.console import command as console_command
+from minikafka.cli.connecting.arguments import REGISTRY_VARIABLE
 from minikafka.properties import format_properties
 from minikafka.registry.api.access import Access
 from minikafka.registry.api.bodies import BODY_MAX_BYTES
@@ -82,8 +85,9 @@ def test_pages_of_other_sites_are_refused(registry, headers):
 def test_loopback_accepts_the_names_that_containers_use_except_from_browsers(host):
     access = Access("127.0.0.1", None)
     access.check({"Host": host})
-    with pytest.raises(RegistryError):
-        access.check({"Host": host, "Origin": f"http://{host}"})
+    for of_browser in ({"Origin": f"http://{host}"}, {"User-Agent": "Mozilla/5.0 (X11)"}):
+        with pytest.raises(RegistryError):
+            access.check({"Host": host, **of_browser})
 
 
 def test_public_address_accepts_any_name_except_from_browsers():
@@ -91,6 +95,32 @@ def test_public_address_accepts_any_name_except_from_browsers():
     access.check({"Host": "registry:8081"})
     with pytest.raises(RegistryError):
         access.check({"Host": "example.com", "Origin": "http://example.com"})
+
+
+@pytest.mark.parametrize(
+    ("of_file", "words", "expected"),
+    [
+        ("http://a", [], ("http://a", True)),
+        ("http://a/,http://b", ["--schema-registry", "http://a"], ("http://a", True)),
+        ("http://a", ["--schema-registry", "http://b"], ("http://b", False)),
+        ("http://a", ["-X", "schema.registry.url=http://b"], ("http://b", False)),
+        (None, ["--schema-registry", "http://b"], ("http://b", True)),
+        (None, [], (None, True)),
+    ],
+)
+def test_console_keeps_a_files_credentials_from_other_registries(
+    monkeypatch, tmp_path, of_file, words, expected
+):
+    def report(*_, schema_registry, registry_client, **__):
+        raise LookupError(schema_registry, "basic_auth" in registry_client)
+
+    monkeypatch.setattr(console_command, "running_console", report)
+    monkeypatch.delenv(REGISTRY_VARIABLE, raising=False)
+    path, url = tmp_path / "client", f"schema.registry.url={of_file}" if of_file else ""
+    path.write_text(f"basic.auth.user.info=bob:secret\n{url}")
+    with pytest.raises(LookupError) as started:
+        console_command.run(arguments.parser().parse_args(["-F", str(path), *words]))
+    assert started.value.args == expected
 
 
 def subjects_in_console(*words):

@@ -34,23 +34,33 @@ _Parse = Callable[[str], Any]
 _Table = Mapping[str, tuple[str, _Parse]]
 
 
-def configured_arguments(options: Namespace, table: _Table) -> Arguments:
+def configured_arguments(
+    options: Namespace, table: _Table, *, registry: str | None = None
+) -> Arguments:
     """Return the keyword arguments for a client from the command-line options.
 
     The settings come from the properties file given with `-F`, and those given with `-X` override
-    them. The file's bootstrap servers are ignored if the user gave `-b`. Raises UsageError if the
-    file or a setting is invalid.
+    them. The file's bootstrap servers are ignored if the user gave `-b`. If the file names another
+    schema registry than the URL `registry`, its registry settings are ignored, so that its
+    credentials do not go there. Raises UsageError if the file or a setting is invalid.
     """
     path = options.command_config
     found, of_file = ({}, {}) if path is None else _from_file(path, table)
     if "bootstrap" in found and not isinstance(options.bootstrap_server, DefaultBootstrap):
         found.pop("bootstrap", None)
+    if registry and not _urls(registry) <= _urls(found.get("registry.url", registry)):
+        pop_registry_arguments(found)
+        sys.stderr.write(f"minikafka: {path}: the settings of another registry are ignored\n")
     given, of_words = _parse_words(options.configs, table)
     try:
         # A store and its password may come from different sources.
         return found | given | security_arguments(of_file, of_words)
     except UsageError as error:
         raise UsageError(f"{path}: {error}" if of_file and not of_words else str(error)) from None
+
+
+def _urls(text: str) -> set[str]:
+    return {each.strip().rstrip("/") for each in text.split(",")}
 
 
 def admin_arguments(arguments: Arguments) -> Arguments:

@@ -16,7 +16,9 @@ from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.runtime.web_origins import is_from_other_site, names_loopback
 
 _PRIVATE_HOST: Final = re.compile(r"([\w-]+|[\w.-]+\.internal|0\.0\.0\.0)(:\d+)?", re.IGNORECASE)
-"""The names under which containers reach a registry on loopback. No public website can have one."""
+"""The names under which containers reach a registry on loopback. No public website can have one,
+but a page from the local network can, so browsers may not use them.
+"""
 
 
 class Access:
@@ -47,14 +49,19 @@ class Access:
         # After DNS rebinding, another site's page appears to have the registry's origin. On a
         # public address any name is possible, but only browsers send Origin.
         elif not names_loopback(headers) and (
-            "Origin" in headers
-            or (self._is_local and not _PRIVATE_HOST.fullmatch(headers.get("Host", "")))
+            "Origin" in headers or (self._is_local and not _is_from_container(headers))
         ):
             text = (
                 "The registry has no authentication configured, so this request must use "
                 "localhost as the host name."
             )
             raise RegistryError(Code.FORBIDDEN, text)
+
+
+def _is_from_container(headers: Mapping[str, str]) -> bool:
+    # A page's GET request to its own origin has neither Origin nor, without TLS, Sec-Fetch-Site.
+    is_browser = headers.get("User-Agent", "").startswith("Mozilla/")
+    return not is_browser and _PRIVATE_HOST.fullmatch(headers.get("Host", "")) is not None
 
 
 def _basic_credentials(header: str) -> bytes:

@@ -19,16 +19,20 @@ from minikafka.cli.connecting.client_configs import (
 )
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.connecting.schema_registry import registry_connection
-from minikafka.cli.exits import OK
+from minikafka.cli.exits import OK, UsageError
 
 
 def run(options: Namespace) -> int:
     """Print the console's URL and serve requests until the process receives a signal."""
-    client = configured_arguments(options, {**ADMIN, **REGISTRY})
+    given = dict(word.partition("=")[::2] for word in options.configs)
+    chosen = options.schema_registry or given.get("schema.registry.url")
+    client = configured_arguments(options, {**ADMIN, **REGISTRY}, registry=chosen)
     bootstrap = client.pop("bootstrap", options.bootstrap_server)
     registry, registry_client = options.schema_registry, pop_registry_arguments(client)
-    if registry is not None or registry_client or os.environ.get(REGISTRY_VARIABLE):
+    if registry is not None or "url" in registry_client or os.environ.get(REGISTRY_VARIABLE):
         registry, registry_client = registry_connection(options, registry_client)
+    elif given.keys() & REGISTRY.keys():
+        raise UsageError("the schema registry's settings need its URL; pass --schema-registry")
 
     async def serve() -> int:
         with running_console(
