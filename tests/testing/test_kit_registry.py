@@ -83,6 +83,13 @@ def test_old_id_keeps_its_references_when_their_subject_is_reused(one):
     assert len(parts) == 2
     # A serializer that writes to a new topic does not register its dependencies again.
     assert registry.register("new", order) == min(parts)
+    one.reset()
+    registry.register("part", A)
+    registry.delete("/subjects/part")
+    registry.delete("/subjects/part?permanent=true")
+    assert registry.get("/subjects/part/versions/1") == Code.SUBJECT_NOT_FOUND
+    assert registry.register("new", order) == Code.INVALID_SCHEMA
+    assert '"b"' in registry.get(f"/schemas/ids/{max(parts)}?format=resolved")["schema"]
 
 
 def test_one_serializer_serves_several_tests_with_their_own_event_loops(one):

@@ -1,4 +1,4 @@
-"""Reads the bodies of requests. A field that is null counts as absent.
+"""Reads the bodies of requests. A field that is null counts as absent, except in a config.
 
 Unknown settings are refused. Unknown fields beside a schema are ignored, because tools that copy
 schemas send back whole responses.
@@ -94,27 +94,27 @@ def schema_request(body: Json, *, normalize: bool) -> SchemaRequest:
 
 
 def config_changes(body: Json) -> Json:
-    """Return the config fields that a request body sets.
+    """Return the config fields that a request body sets. None removes a field.
 
     The result uses the field names of the stored config, so `compatibility` becomes
     `compatibilityLevel`. Raises `INVALID_LEVEL` if the body sets no field, or a field or a value
     that is not supported.
     """
-    body = {**body, LEVEL: body.get("compatibility") or body.get(LEVEL)}
+    body = {**body, "subject": None}
+    # Only null removes the level. An empty string, such as an unset shell variable, does not.
+    if (level := body.pop("compatibility", "")) != "":
+        body[LEVEL] = body.get(LEVEL) if level is None else level
     changes: dict[str, Any] = {}
-    for name, kind in CONFIG_FIELDS.items():
+    for name in filter(body.__contains__, CONFIG_FIELDS):
         if name.endswith("Metadata"):
             changes[name] = _metadata(body, name)
         elif name.endswith("RuleSet"):
             changes[name] = _rule_set(body, name)
         else:
-            changes[name] = _field(body, name, kind, Code.INVALID_LEVEL)
-    changes = {name: value for name, value in changes.items() if value is not None}
-    changes |= {name: changes[name].upper() for name in (LEVEL, POLICY) if name in changes}
-    refuse(
-        unsupported(body | changes | {"compatibility": None, "subject": None}), Code.INVALID_LEVEL
-    )
-    if not changes or changes.get(LEVEL, LEVELS[0]) not in LEVELS:
+            changes[name] = _field(body, name, CONFIG_FIELDS[name], Code.INVALID_LEVEL)
+    changes |= {name: changes[name].upper() for name in (LEVEL, POLICY) if changes.get(name)}
+    refuse(unsupported(body | changes), Code.INVALID_LEVEL)
+    if not changes or changes.get(LEVEL) not in (None, *LEVELS):
         text = f"Invalid compatibility level. Valid values are {', '.join(LEVELS)}."
         raise RegistryError(Code.INVALID_LEVEL, text)
     return changes

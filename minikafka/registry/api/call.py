@@ -20,13 +20,12 @@ from minikafka.registry.core.subjects import DEFAULT_CONTEXT, qualified
 T = TypeVar("T")
 
 INTEGER: Final = re.compile(r"-?[0-9]{1,10}")
-_LIMITED_PARAMETERS: Final = {
-    "format": ("default", "resolved", "serialized"),
-    "aliases": ("false",),
-    **dict.fromkeys(("referenceFormat", "reference_format"), ("default", "qualified")),
-    **dict.fromkeys(("findTags", "ruleType", "resourceType", "associationType", "lifecycle"), ()),
+_UNSUPPORTED: Final = {
+    "format": "logical|ignore_extensions",
+    "aliases": "true",
+    **dict.fromkeys(("findTags", "ruleType", "resourceType", "associationType", "lifecycle"), ".+"),
 }
-"""Confluent's query parameters that are not fully implemented, with the values that are."""
+"""Patterns for the values of query parameters that have an effect only in Confluent's registry."""
 
 
 @dataclass
@@ -50,8 +49,8 @@ class Call:
     analyses: Analyses = field(default_factory=Analyses)
 
     def __post_init__(self) -> None:
-        for name, supported in _LIMITED_PARAMETERS.items():
-            if self.text(name).lower() not in supported:
+        for name, values in _UNSUPPORTED.items():
+            if re.fullmatch(values, self.text(name).lower()):
                 bodies.refuse({name: self.text(name)}, Code.BAD_REQUEST)
 
     @cached_property
@@ -101,11 +100,6 @@ class Call:
 
     def flag(self, *names: str) -> bool:
         """Return whether any of the named query parameters has the value `true`, ignoring case."""
-        for name in names:
-            if self.text(name).lower() in ("1", "yes", "on"):
-                raise RegistryError(
-                    Code.BAD_REQUEST, f"The parameter '{name}' must be true or false"
-                )
         return any(self.text(name).lower() == "true" for name in names)
 
     def page(self, items: Sequence[T]) -> list[T]:

@@ -6,9 +6,27 @@ The registry only stores the rules. The clients' serializers execute them.
 
 from typing import Any, Final
 
-from minikafka.registry.core.content import Json
+from minikafka.registry.core.content import Content, Json, canonical, expanded
+from minikafka.registry.core.records import Version
 
 RULE_LISTS: Final = ("migrationRules", "domainRules", "encodingRules")
+_VERSION: Final = "confluent:version"
+"""A metadata property that the registry sets to the number of each new version that has it."""
+
+
+def numbered(content: Content, number: int) -> Content:
+    """Return `content` as it is stored in the version `number`."""
+    metadata = merge_metadata(expanded(content.metadata), {"properties": {_VERSION: str(number)}})
+    has_number = _VERSION in content.properties
+    return content._replace(metadata=canonical(metadata)) if has_number else content
+
+
+def has_metadata(version: Version, wanted: str) -> bool:
+    """Return whether a version has the `wanted` metadata, in which its number is optional."""
+    stored, own = version.content.metadata, {"properties": {_VERSION: str(version.version)}}
+    return stored == wanted or (
+        merge_metadata(expanded(stored), own) == merge_metadata(own, expanded(wanted))
+    )
 
 
 def merge_metadata(*layers: Json | None) -> Json:

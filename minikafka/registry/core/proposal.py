@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from minikafka.registry.core.analysis import Analyses, Print, Reprint
 from minikafka.registry.core.content import AVRO, Content, Json, Reference, canonical, expanded
-from minikafka.registry.core.contracts import merge_metadata, merge_rule_sets
+from minikafka.registry.core.contracts import has_metadata, merge_metadata, merge_rule_sets
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.core.records import Version
 from minikafka.registry.core.references import pinned, source_of
@@ -76,10 +76,11 @@ def propose(
     if flaw is not None and not same and validates is not False:
         raise RegistryError(Code.INVALID_SCHEMA, flaw)
     content = _with_contract(latest[0].content if latest else schema, schema, request, config)
+    metadata = {plain.metadata, content.metadata}
     matches = [
         each
         for each in same
-        if (request.metadata is None or each.content.metadata in (plain.metadata, content.metadata))
+        if (request.metadata is None or any(has_metadata(each, m) for m in metadata))
         and (
             request.rule_set is None or each.content.rule_set in (plain.rule_set, content.rule_set)
         )

@@ -3,6 +3,7 @@
 from minikafka.registry.core import queries
 from minikafka.registry.core.analysis import Analyses, Compare
 from minikafka.registry.core.content import LATEST, NUMBER_MAX, Content
+from minikafka.registry.core.contracts import numbered
 from minikafka.registry.core.errors import Code, RegistryError
 from minikafka.registry.core.proposal import Proposal, SchemaRequest, propose
 from minikafka.registry.core.records import Decision, Version
@@ -100,7 +101,8 @@ def _appended(
     request: SchemaRequest,
     proposal: Proposal,
 ) -> Version:
-    content, context, number = proposal.content, context_of(subject), _next_version(state, subject)
+    context, number = context_of(subject), _next_version(state, subject)
+    content = numbered(proposal.content, number)
     if request.id is not None:
         for each in proposal.matches:
             if not each.is_deleted and each.id != request.id:

@@ -23,6 +23,8 @@ class RetiredSchemas:
     def __init__(self, subjects: Mapping[str, Mapping[int, Version]]) -> None:
         self._subjects = subjects
         self._superseded: set[tuple[str, int]] = set()
+        self._reused: set[tuple[str, int]] = set()
+        """The referenced subjects and versions that have been stored again since the reset."""
         self._schemas: dict[tuple[str, int], tuple[Version, tuple[Reference, ...]]] = {}
         """Each schema by context and id, with its references rewritten to the hidden subject."""
         self._target_ids: dict[tuple[str, int], int] = {}
@@ -45,6 +47,8 @@ class RetiredSchemas:
         """Hide a schema that is stored again, so that a test can delete it permanently."""
         if (key := (context_of(version.subject), version.id)) in self._schemas:
             self._superseded.add(key)
+        if (key := (version.subject, version.version)) in self._target_ids:
+            self._reused.add(key)
 
     def with_id(self, context: str, schema_id: int) -> list[Version]:
         key = context, schema_id
@@ -86,4 +90,6 @@ class RetiredSchemas:
     def _id_at(self, subject: str, number: int) -> int:
         if current := self._subjects.get(subject, {}).get(number):
             return current.id
+        if (subject, number) in self._reused:
+            return 0
         return number if split(subject)[1] == _BY_ID else self._target_ids.get((subject, number), 0)

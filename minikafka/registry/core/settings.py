@@ -113,14 +113,14 @@ def resolve_alias(state: RegistryState, subject: str) -> str:
 def update_config(state: RegistryState, scope: str, changes: Json) -> Decision[None]:
     """Apply `changes` to the config of `scope` (a subject, a schema context or the whole registry).
 
-    A field whose new value is empty is removed from the config.
+    A field whose new value is None or empty is removed from the config.
     """
     require_valid(scope, may_be_context=True)
     require_writable(state, scope)
     if changes.get("alias") and not split(scope)[1]:
         raise RegistryError(Code.INVALID_SUBJECT, "Only a subject can have the field 'alias'.")
     merged = {**state.configs.get(scope, {}), **changes}
-    config = {name: value for name, value in merged.items() if value not in ("", {})} or None
+    config = {name: value for name, value in merged.items() if value not in (None, "", {})} or None
     return Decision([] if config == state.configs.get(scope) else [SetConfig(scope, config)], None)
 
 

@@ -209,9 +209,7 @@ def test_unsupported_config_is_refused_by_name_but_loads_from_the_topic(registry
     (name,) = field
     assert registry.put("/config", compatibility="NONE", **field) == Code.INVALID_LEVEL
     assert (name in registry.message, registry.log) == (True, [])
-    assert registry.put("/config", compatibility="NONE", **{name: None}) == {
-        "compatibility": "NONE"
-    }
+    assert registry.put("/config", compatibility="NONE", **{name: None})["compatibility"] == "NONE"
     registry.append(
         b'{"keytype":"CONFIG"}', json.dumps({"compatibilityLevel": "FULL", **field}).encode()
     )
@@ -224,7 +222,6 @@ def test_unsupported_config_is_refused_by_name_but_loads_from_the_topic(registry
         ("PUT", "/config", {"alias": "s"}, "alias"),
         ("PUT", "/mode", {"mode": "IMPORT", "force": True}, "force"),
         ("POST", "/subjects/s/versions", A | {"schemaTagsToAdd": [{}]}, "schemaTagsToAdd"),
-        ("POST", "/subjects/s/versions?normalize=1", A, "normalize"),
         ("GET", "/schemas?aliases=false&ruleType=CEL", None, "ruleType"),
         ("GET", "/schemas/ids/1?format=logical", None, "format"),
         ("GET", "/subjects/s/metadata?key=a", None, "value"),
@@ -264,3 +261,27 @@ def test_modes_are_deleted_recursively_in_one_context(registry):
     registry.delete("/mode/:.eu:?recursive=true")
     assert list(registry.state.modes) == ["s", ":.__GLOBAL:"]
     assert registry.register(":.eu:a", A) == Code.NOT_PERMITTED
+
+
+def test_parameters_that_mean_nothing_to_confluent_are_tolerated(registry):
+    assert registry.register("s", A, "?normalize=1") == 1
+    assert registry.get("/schemas/ids/1?format=json") == A
+
+
+def test_null_removes_a_config_field(registry):
+    registry.put("/config/s", compatibility="NONE", normalize=True, alias="t")
+    registry.put("/config/s", normalize=None, compatibility="")
+    assert registry.get("/config/s") == {"compatibilityLevel": "NONE", "alias": "t"}
+    registry.put("/config/s", compatibility=None, alias=None)
+    assert registry.restarted().get("/config/s") == Code.LEVEL_NOT_CONFIGURED
+
+
+def test_version_property_follows_the_version_number(registry):
+    def numbered(number):
+        return {"metadata": {"properties": {"confluent:version": number}}}
+
+    assert registry.register("s", A) == 1
+    assert [registry.register("s", A | numbered(each)) for each in "102"] == [1, 2, 2]
+    later = record("R", "a", "later")
+    assert registry.register("s", later) == registry.register("s", later | {"metadata": {}}) == 3
+    assert registry.get("/schemas/ids/3") == later | numbered("3")

@@ -5,7 +5,6 @@ A `$ref` is only ever looked up in these documents. Nothing is read from a file 
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from itertools import islice
 from typing import Any, Final
 from urllib.parse import unquote, urljoin
 
@@ -51,20 +50,16 @@ class Documents:
         self._identified: dict[str, Any] = {}
         self._anchors: dict[tuple[int, str], Any] = {}
 
-    def add(self, name: str, root: Any, *, strict: bool) -> list[Subschema]:
-        """Validate and add a JSON Schema document, and return all schema objects that it contains.
+    def add(self, name: str, root: Any, *, strict: bool) -> None:
+        """Validate and add a JSON Schema document.
 
         A `$ref` can then refer to the document by `name` or by the document's `$id`.
         """
-        known_count = len(self._subschemas)
         uri = name.partition("#")[0].removeprefix("./")
         self._roots.append(root)
         draft = draft_of(root, lambda each: self._is_valid(root, each))
         self._index(root, f"{uri}#", Subschema({}, draft, "", uri, root), strict)
         self._named[uri] = root
-        return list(
-            islice(reversed(self._subschemas.values()), len(self._subschemas) - known_count)
-        )
 
     def subschema(self, value: dict[str, Any]) -> Subschema:
         return self._subschemas[id(value)]

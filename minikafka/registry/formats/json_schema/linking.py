@@ -47,15 +47,12 @@ class Linker:
         self._pending: list[Subschema] = []
         self._unevaluated: list[tuple[Combination, Constraints]] = []
 
-    def link(self, root: Any, definitions: list[Subschema]) -> Node:
+    def link(self, root: Any) -> Node:
         """Build the graph for the schema `root`, and return its root node.
 
-        The subschemas in `definitions` are also built, so that their errors are found even if
-        nothing refers to them.
+        Unused definitions are not built, so their `$ref`s need no target, as in a validator.
         """
         node = self._node(root)
-        for subschema in definitions:
-            self._declare(subschema)
         while self._pending:
             self._fill(self._pending.pop())
         self._refuse_endless_loops()

@@ -39,6 +39,6 @@ def parse(
         with inside(dependency):
             documents.add(dependency.name, json_text.load(dependency.text), strict=False)
     source = json_text.load(text)
-    own = documents.add("", source, strict=strict)
-    root = Linker(documents, budget, strict=strict).link(source, own)
+    documents.add("", source, strict=strict)
+    root = Linker(documents, budget, strict=strict).link(source)
     return JsonSchema(json_text.dump(source, sort_keys=normalize), root)

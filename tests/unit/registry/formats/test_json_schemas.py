@@ -49,7 +49,7 @@ def test_printed_form_has_no_spaces_and_is_sorted_only_by_normalization() -> Non
         ({"pattern": "(a"}, "missing closing"),
         (DRAFT_2019 | {"exclusiveMinimum": True, "minimum": 1}, "#/exclusiveMinimum"),
         (DRAFT_2020 | {"items": [TEXT]}, "#/items"),
-        ({"definitions": {"unused": {"$ref": "#/absent"}}}, "cannot be resolved"),
+        (having(a={"$ref": "#/absent"}), "cannot be resolved"),
         ({"$ref": "http://[bad"}, "is invalid|cannot be resolved"),
         ({"anyOf": [TEXT, {"$ref": "#"}]}, "endless loop"),
     ],
@@ -74,6 +74,8 @@ def test_invalid_schema_is_refused_with_the_reason(schema: Any, reason: str) -> 
         having(children={"items": {"$ref": "#"}}),
         DRAFT_2019 | {"$recursiveAnchor": True, "items": {"$recursiveRef": "#"}},
         DRAFT_2020 | {"$dynamicAnchor": "n", "items": {"$dynamicRef": "#n"}},
+        {"definitions": {"unused": {"$ref": "#/absent"}}},
+        {"pattern": "^[^]*$"},
     ],
 )
 def test_unusual_schema_is_valid_and_compatible_with_itself(schema: Any) -> None:
