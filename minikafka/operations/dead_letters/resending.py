@@ -76,7 +76,7 @@ async def plan_resend(scan: Scan, to_topic: str | None = None) -> ResendPlan:
     plan = ResendPlan(to_topic)
     async with contextlib.aclosing(_routed(scan, plan)) as routed:
         async for _, topic in routed:
-            plan.counts[ordinary_topic(topic, "resend dead letters to")] += 1
+            plan.counts[ordinary_topic(topic, "write to")] += 1
             if len(plan.counts) > _TOPICS_AT_MOST:
                 raise OperationError(
                     f"the dead letters come from more than {_TOPICS_AT_MOST:,} topics; "

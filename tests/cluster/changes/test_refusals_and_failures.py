@@ -118,6 +118,9 @@ def test_lag_is_incomplete_until_every_filled_partition_has_a_commit(tools):
     totals = json.loads(done.out)
     assert (totals["totalLag"], totals["groups"][0]["recordsWithoutCommit"]) == (None, 3)
     assert "omits up to 3 records in t-1" in done.err
+    (described,) = tools.commands.json("groups", "describe", "b")
+    assert [each["offset"] for each in described["offsets"]] == [3]
+    assert described["withoutCommit"] == [{"topic": "t", "partition": 1, "records": 3}]
     assert tools.admin.group_lag("b", whole_topics=True)["t", 1] == (None, 3, 3)
     assert tools.run(f"{GROUPS} --describe --group b").out.count("\nb ") == 1, "as in Kafka"
     assert "groups a, b, c" in tools.commands.run("doctor", "--watch", 0, code=None).out

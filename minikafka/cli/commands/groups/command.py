@@ -14,6 +14,7 @@ from minikafka.cli.exits import UsageError
 from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import by_topic_text, print_json, print_message, print_table
 from minikafka.operations import GroupLag, PartitionProgress, Survey, group_lags, list_groups
+from minikafka.operations.group_kinds import SHARE
 from minikafka.operations.groups import lags_of_listed
 from minikafka.wording import counted
 from minikafka_client import StreamsGroupDescription, StreamsMemberDescription
@@ -168,7 +169,13 @@ def _as_json(lag: GroupLag) -> dict[str, Any]:
             for each in group.members
         ],
         "offsets": [
-            dict(zip(_OFFSET_COLUMNS, _offset_row(each), strict=True)) for each in lag.partitions
+            dict(zip(_OFFSET_COLUMNS, _offset_row(each), strict=True))
+            for each in lag.partitions
+            if each.offset is not None or each.member_id or lag.group_type == SHARE
+        ],
+        "withoutCommit": [
+            {"topic": topic, "partition": number, "records": count}
+            for (topic, number), count in lag.without_commit.items()
         ],
     }
 
