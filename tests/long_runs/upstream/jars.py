@@ -51,6 +51,7 @@ _JVM_FLAGS = (
     "-XX:+UseSerialGC",
     "-Xmn512m",
     "-Xmx3g",
+    "-Xrs",  # Ctrl-C must end the JVM before the interrupted tests are recorded as failures.
     # Verification would load the libraries of a Kerberos server, which are not downloaded.
     "-XX:-BytecodeVerificationRemote",
     "--add-opens=java.base/java.lang=ALL-UNNAMED",

@@ -14,14 +14,18 @@ import java.util.Properties;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Collectors;
 import kafka.cluster.Partition;
+import org.apache.kafka.clients.admin.AlterConfigOp;
+import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.common.acl.AclBinding;
 import org.apache.kafka.common.acl.AclBindingFilter;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.message.CreateAclsRequestData;
 import org.apache.kafka.common.message.DeleteAclsRequestData;
 import org.apache.kafka.common.requests.BrokerRegistrationRequest;
 import org.apache.kafka.common.requests.CreateAclsRequest;
 import org.apache.kafka.common.requests.DeleteAclsRequest;
+import org.apache.kafka.common.requests.IncrementalAlterConfigsRequest;
 import org.apache.kafka.common.security.scram.internals.ScramMechanism;
 import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.common.utils.Utils;
@@ -128,6 +132,10 @@ record ServerAnswers(Node node) implements StandIn.Answers {
                 node.send(new BrokerRegistrationRequest.Builder(call.arg(1)));
                 yield null;
             }
+            case "incrementalAlterConfigs" -> {
+                node.send(alterConfigsRequest(call.arg(1)));
+                yield null;
+            }
             case "findAllTopicIds" -> new HashMap<>(node.image().topics().topicNameToIdView());
             case "findTopicIds" -> {
                 var ids = node.image().topics().topicNameToIdView();
@@ -136,6 +144,15 @@ record ServerAnswers(Node node) implements StandIn.Answers {
             }
             default -> throw Lane.lacks(call.name());
         };
+    }
+
+    private static IncrementalAlterConfigsRequest.Builder alterConfigsRequest(
+            Map<ConfigResource, Map<String, Map.Entry<AlterConfigOp.OpType, String>>> changes) {
+        Map<ConfigResource, Collection<AlterConfigOp>> operations = new HashMap<>();
+        changes.forEach((resource, configs) -> configs.forEach((key, change) -> operations
+            .computeIfAbsent(resource, same -> new ArrayList<>())
+            .add(new AlterConfigOp(new ConfigEntry(key, change.getValue()), change.getKey()))));
+        return new IncrementalAlterConfigsRequest.Builder(operations.keySet(), operations, false);
     }
 
     private long unfencedCount() throws IOException {
@@ -170,7 +187,7 @@ record ServerAnswers(Node node) implements StandIn.Answers {
     }
 
     private boolean isOnline(String directory) {
-        return node.ask("is_online", directory).asBoolean();
+        return node.ask("is_online", directory).asBoolean(true);
     }
 
     private CredentialProvider credentialProvider() throws IOException {
