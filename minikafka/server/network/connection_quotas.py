@@ -15,8 +15,8 @@ other listeners are closed.
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from minikafka.server.network.connection_rate import ConnectionRate
 from minikafka.server.network.limits import UNLIMITED, ListenerLimits, NetworkLimits
+from minikafka.server.quotas.rates import Rate, Window
 
 _RATES_KEPT: Final = 10_000
 """The maximum number of IP addresses whose connection rates are tracked.
@@ -50,8 +50,8 @@ class ConnectionQuotas:
         self.ip_rates: Mapping[str, int] = {}
         self.default_ip_rate: int | None = None
         self._broker_rate = self._new_rate()
-        self._listener_rates: dict[str, ConnectionRate] = {}
-        self._measured_ip_rates: dict[str, ConnectionRate] = {}
+        self._listener_rates: dict[str, Rate] = {}
+        self._measured_ip_rates: dict[str, Rate] = {}
 
     def reconfigure(self, limits: NetworkLimits) -> None:
         self._limits = limits
@@ -68,8 +68,13 @@ class ConnectionQuotas:
             found = self._limits_by_listener[name] = self._limits.of_listener(name)
         return found
 
-    def _new_rate(self) -> ConnectionRate:
-        return ConnectionRate(self._limits.quota_sample_count, self._limits.quota_sample_ms)
+    def _new_rate(self) -> Rate:
+        return Rate(Window(self._limits.quota_sample_count, self._limits.quota_sample_ms))
+
+    def _wait_ms(self, rate: Rate, limit: int, now_ms: int) -> int:
+        """Return the time until `rate` is within `limit`, but at most one sample, as in Kafka."""
+        sample_ms = self._limits.quota_sample_ms
+        return min(rate.throttle_time_ms(limit, now_ms), sample_ms) if limit else sample_ms
 
     # --- listeners
 
@@ -86,17 +91,17 @@ class ConnectionQuotas:
         """Record a new connection and return how many ms it must wait to meet the rate limits."""
         wait_ms = 0
         if not self.is_protected(listener):
-            self._broker_rate.record(now_ms)
+            self._broker_rate.record(1, now_ms)
             limit = self._limits.max_connection_creation_rate
             if limit < UNLIMITED:
-                wait_ms = self._broker_rate.throttle_time_ms(limit, now_ms)
+                wait_ms = self._wait_ms(self._broker_rate, limit, now_ms)
         rate = self._listener_rates.get(listener)
         if rate is None:
             rate = self._listener_rates[listener] = self._new_rate()
-        rate.record(now_ms)
+        rate.record(1, now_ms)
         limit = self._of_listener(listener).max_connection_creation_rate
         if limit < UNLIMITED:
-            wait_ms = max(wait_ms, rate.throttle_time_ms(limit, now_ms))
+            wait_ms = max(wait_ms, self._wait_ms(rate, limit, now_ms))
         return wait_ms
 
     def has_slot(self, listener: str) -> bool:
@@ -147,17 +152,16 @@ class ConnectionQuotas:
             if len(rates) >= _RATES_KEPT:
                 self._forget_quiet(now_ms)
             rate = rates[ip] = self._new_rate()
-        rate.record(now_ms)
-        wait_ms = rate.throttle_time_ms(limit, now_ms)
+        rate.record(1, now_ms)
+        wait_ms = self._wait_ms(rate, limit, now_ms)
         if wait_ms:
-            rate.undo_record()
+            rate.record(-1, now_ms)  # A rejected connection does not count.
         return wait_ms
 
     def _forget_quiet(self, now_ms: int) -> None:
         rates = self._measured_ip_rates
         for ip, rate in list(rates.items()):
-            rate.throttle_time_ms(1, now_ms)
-            if rate.is_empty:
+            if rate.is_idle(now_ms):
                 del rates[ip]
         while len(rates) >= _RATES_KEPT:
             del rates[next(iter(rates))]

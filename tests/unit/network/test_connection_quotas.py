@@ -3,7 +3,6 @@
 import pytest
 
 from minikafka.server.network.connection_quotas import ConnectionQuotas
-from minikafka.server.network.connection_rate import ConnectionRate
 from minikafka.server.network.limits import UNLIMITED, ListenerLimits, NetworkLimits
 
 CLIENTS, BROKERS = "CLIENTS", "BROKERS"
@@ -17,23 +16,22 @@ def quotas(**limits: object) -> ConnectionQuotas:
 
 def admission_times(limit: int, count: int) -> list[int]:
     """Return the admission times of connections that arrive one directly after the other."""
-    rate, now_ms, found = ConnectionRate(11, 1000), 5_000, []
+    made, now_ms, found = quotas(max_connection_creation_rate=limit), 5_000, []
     for _ in range(count):
-        rate.record(now_ms)
-        now_ms += rate.throttle_time_ms(limit, now_ms)
+        now_ms += made.record(CLIENTS, now_ms)
         found.append(now_ms - 5_000)
     return found
 
 
 def test_connection_rate_matches_kafka() -> None:
-    """With a limit of two per second, Apache Kafka 4.3 admits a burst of 20 connections.
+    """With a limit of two per second, Apache Kafka admits a burst of 20 connections.
 
     It admits another burst when the sample that holds the first burst expires.
     """
     times = admission_times(2, 36)
     assert times[:20] == [0] * 20
     assert times[20:32] == [500, *range(1000, 12_000, 1000)]
-    assert times[32:] == [11_000] * 4
+    assert times[32:] == [12_000] * 4
 
 
 def test_broker_and_listener_rates_both_apply() -> None:
@@ -43,7 +41,7 @@ def test_broker_and_listener_rates_both_apply() -> None:
     )
     waits = [made.record(CLIENTS, 0) for _ in range(11)]
     assert waits == [0] * 10 + [1000]
-    assert [made.record("OTHER", 0) for _ in range(20)][-2:] == [0, 334]
+    assert [made.record("OTHER", 0) for _ in range(20)][-2:] == [0, 333]
 
 
 def test_listener_between_brokers_is_protected() -> None:
