@@ -79,6 +79,7 @@ CLUSTERS = {
     ],
     "throttles": [replicas.a_leader_throttles, replicas.a_follower_throttles],
     "availability": [connections.connections_in_all, replicas.a_replica_is_out_of_sync],
+    "outage": [replicas.unclean_elections_are_enabled_during_an_outage],
     "admission": [logs.cordoned_directories, connections.connection_rate],
     "housekeeping": [
         deployment.older_synonyms,

@@ -3,7 +3,7 @@
 import asyncio
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka_client import TopicPartition
+from minikafka_client import ResourceType, TopicPartition
 from setting_effects.probe import probe
 
 
@@ -117,6 +117,17 @@ async def a_leader_throttles(cluster):
 @probe({"follower.replication.throttled.rate": 1000}, nodes=2)
 async def a_follower_throttles(cluster):
     await add_a_throttled_replica(cluster, "follower")
+
+
+@probe({"unclean.leader.election.interval.ms": 500}, nodes=2)
+async def unclean_elections_are_enabled_during_an_outage(cluster):
+    await cluster.alter(a_follower_throttles.settings)
+    await add_a_throttled_replica(cluster, "follower")
+    await cluster.stop(2)
+    await cluster.until(lambda: has(cluster, leader_id=-1))
+    enabled = {"unclean.leader.election.enable": "true"}
+    await cluster.admin.alter_configs(ResourceType.TOPIC, cluster.name, enabled)
+    await cluster.until(lambda: has(cluster, leader_id=1), 2)
 
 
 @probe({"min.insync.replicas": 2, "unclean.leader.election.enable": "true"}, nodes=2)

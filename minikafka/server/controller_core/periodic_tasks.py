@@ -4,8 +4,8 @@
   fencing a broker affects the leader elections for the next broker.
 - If `auto.leader.rebalance.enable` is true, it moves leadership back to the preferred replicas
   every `leader.imbalance.check.interval.seconds`.
-- Every five minutes, it tries to elect leaders for leaderless partitions, because their topics may
-  now allow unclean elections.
+- Every `unclean.leader.election.interval.ms`, it tries to elect leaders for leaderless partitions,
+  because their topics may now allow unclean elections.
 - It removes expired delegation tokens every `delegation.token.expiry.check.interval.ms`.
 - If the cluster has other nodes and `metadata.max.idle.interval.ms` is not 0, it writes a no-op
   record at that interval, so that those nodes see the metadata log advance.
@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from minikafka.server.controller_core.state import ControllerState
     from minikafka.server.metadata.topic_image import PartitionImage
 
-UNCLEAN_INTERVAL_MS: Final = 300_000
 MAX_ELECTIONS_PER_DECISION: Final = 1000
 """The maximum number of leader elections that a background task of the controller performs in one
 step. The controller serves requests between steps.
@@ -55,7 +54,7 @@ class PeriodicTasks:
         becomes active.
         """
         self._balance_ms = now_ms + self._balance_interval_ms
-        self._unclean_ms = now_ms + UNCLEAN_INTERVAL_MS
+        self._unclean_ms = now_ms + self._state.settings.unclean_leader_election_interval_ms
         self._no_op_ms = now_ms + self._idle_interval_ms
         self._tokens_ms = now_ms + self._state.settings.delegation_token_expiry_check_interval_ms
 
@@ -86,7 +85,7 @@ class PeriodicTasks:
         if now_ms >= self._unclean_ms:
             records = list(islice(_unclean_elections(state), MAX_ELECTIONS_PER_DECISION))
             if len(records) < MAX_ELECTIONS_PER_DECISION:
-                self._unclean_ms = now_ms + UNCLEAN_INTERVAL_MS
+                self._unclean_ms = now_ms + state.settings.unclean_leader_election_interval_ms
             return Decision(records, True, atomic=False)
         if now_ms >= self._tokens_ms:
             self._tokens_ms = now_ms + state.settings.delegation_token_expiry_check_interval_ms

@@ -64,7 +64,7 @@ HARMLESS = {
         *.threads *.threads.per.data.dir *.buffer.* *.linger.ms *.purge.interval.requests
         queued.max.requests socket.connection.setup.*
         log.dir.failure.timeout.ms internal.metadata.* server.max.startup.time.ms
-        unclean.leader.election.interval.ms group.*.interval.ms""",
+        group.*.interval.ms""",
 }
 
 ROOT = Identity("CN=root")

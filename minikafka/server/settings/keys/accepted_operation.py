@@ -127,8 +127,6 @@ internal.metadata.max.batch.size.in.bytes: int = 8388608, internal
     The size limit for a batch in the metadata log. Kafka uses it in its own tests.
 server.max.startup.time.ms: long = 9223372036854775807, 0.., internal
     The time limit for the startup of a Kafka node.
-unclean.leader.election.interval.ms: long = 300000, 1.., internal
-    How often Kafka checks for partitions that need an unclean leader election.
 unstable.api.versions.enable: boolean = false, internal
     Whether Kafka offers unreleased API versions. minikafka offers none.
 unstable.feature.versions.enable: boolean = false, internal

@@ -205,6 +205,15 @@ class ServerSettings(Declared):
         doc="How often the controller checks for partitions that are not led by their preferred "
         "replica.",
     )
+    unclean_leader_election_interval_ms = setting(
+        "unclean.leader.election.interval.ms",
+        300000,
+        kind=LONG,
+        at_least=1,
+        internal=True,
+        doc="How often the controller checks whether a partition without a leader now allows an "
+        "unclean leader election.",
+    )
     minikafka_log_level = setting(
         "minikafka.log.level",
         "INFO",
