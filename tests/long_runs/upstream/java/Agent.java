@@ -30,8 +30,8 @@ public final class Agent implements ClassFileTransformer {
     private static final Set<String> OPENED = Set.of("KafkaRaftClient", "QuotaFactory$QuotaManagers");
     /** These classes are edited too, besides those with "Test" in their names. */
     private static final Set<String> OTHERS = Set.of(
-        "ApiKeys", "AssertEquals", "ClusterConfig", "DetectThreadLeak", "Exit", "JaasContext", "LoginManager",
-        "MetadataVersion", "SaslSetup");
+        "ApiKeys", "AssertEquals", "ClusterConfig", "DetectThreadLeak", "Exit", "JaasContext", "JaasUtils",
+        "LoginManager", "MetadataVersion", "SaslSetup");
 
     public static void premain(String args, Instrumentation instrumentation) {
         instrumentation.addTransformer(new Agent());
@@ -93,6 +93,10 @@ public final class Agent implements ClassFileTransformer {
     }
 
     private static void editForMinikafka(String owner, CtMethod method) throws CannotCompileException {
+        if (owner.equals("MetricsTest") && method.getName().startsWith("test")) {
+            // Some would pass without a node, on the metrics that the constructor of a Java server registers.
+            method.setBody("throw upstream.Lane.lacks(\"JMX\");");
+        }
         switch (owner + "." + method.getName()) {
             case "KafkaClusterTestKit.close" ->
                 method.insertBefore("upstream.Node.discard(brokers.values(), controllers.values());");

@@ -49,7 +49,6 @@ final class NodeSettings {
         config = shared.brokerConfig();
         config.originals().forEach((key, value) -> given.compute(key, (same, old) -> text(value)));
         choosePorts();
-        given.computeIfPresent("listener.security.protocol.map", (key, map) -> map.toString().replaceAll(",$", ""));
         replacePrincipalBuilders();
         replaceAuthorizer(lane.method);
         if (!given.containsKey("log.dir")) given.putIfAbsent("log.dirs", config.metadataLogDir());

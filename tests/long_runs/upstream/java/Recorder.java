@@ -54,7 +54,7 @@ final class Recorder implements TestExecutionListener {
             write(isSkipped ? "skipped" : "failed", test.getDisplayName(), describe(error));
         } else if (test.isTest()) {
             String status = lane.wording.isEmpty() ? "passed" : "wording";
-            write(status, test.getDisplayName(), String.join("; ", lane.wording));
+            write(status, test.getDisplayName(), needs() + String.join("; ", lane.wording));
         }
         if (test.getParentId().isEmpty()) lane.output.close();
     }
@@ -67,8 +67,11 @@ final class Recorder implements TestExecutionListener {
             .toList();
         Throwable root = error;
         while (root.getCause() != null) root = root.getCause();
-        String needs = lane.needs.isEmpty() ? "" : "needs " + lane.needs + " ";
-        return needs + places + " " + error + (root == error ? "" : ", caused by " + root);
+        return needs() + places + " " + error + (root == error ? "" : ", caused by " + root);
+    }
+
+    private String needs() {
+        return lane.needs.isEmpty() ? "" : "needs " + lane.needs + " ";
     }
 
     void write(String status, String variant, String detail) {

@@ -21,13 +21,22 @@ import org.apache.kafka.test.TestUtils;
 record ReplicaAnswers(Node node, TopicPartition partition) implements StandIn.Answers {
     /** Returns a stand-in for the replica, or null if the node has no online replica of the partition. */
     <T> T ifHosted(Class<T> type) {
-        return ask("replica").isObject() ? StandIn.of(type, this) : null;
+        JsonNode replica = ask("replica");
+        if (!replica.isMissingNode()) return replica.isNull() ? null : StandIn.of(type, this);
+        // A Java broker that has stopped still knows where its logs are.
+        for (String parent : node.config.logDirs()) {
+            File directory = new File(parent, partition.toString());
+            if (!directory.exists() || type != UnifiedLog.class) continue;
+            return StandIn.of(type, call -> call.method().equals("dir") ? directory : answer(call));
+        }
+        return null;
     }
 
     @Override
     public Object answer(StandIn.Call call) throws IOException {
         JsonNode replica = ask("replica");
-        File directory = new File(replica.path("directory").asText());
+        if (replica.isMissingNode()) throw Lane.lacks(call.name() + " after a shutdown");
+        File directory = new File(replica.path("directory").asText()).getAbsoluteFile();
         return switch (call.method()) {
             case "isLeader", "getLeaderEpoch", "highWatermark", "lastStableOffset", "logStartOffset", "logEndOffset" ->
                 replica.path(call.method());
