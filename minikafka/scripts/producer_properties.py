@@ -42,7 +42,10 @@ def _partitioner(java_class: str) -> Partitioner | None:
             return _sticky()
         case "internals.DefaultPartitioner" | "":
             return None
-    raise ValueError("only Kafka's own partitioners are supported, because others need Java")
+        case _:
+            raise ValueError(
+                "only Kafka's own partitioners are supported, because others need Java"
+            )
 
 
 PROPERTIES: Final[Table] = {
