@@ -73,7 +73,7 @@ def _trust_store(variables: Variables, settings: dict[str, str]) -> dict[str, st
         prefixes.append("")
     if settings.get("schema.registry.url", "").lower().startswith("https:"):
         prefixes.append("schema.registry.")
-    found = {}
+    found: dict[str, str] = {}
     for part in ("location", "password") if prefixes else ():
         if value := variables.take(f"{_CLUSTER}SSL_TRUSTSTORE{part.upper()}"):
             found |= {f"{prefix}ssl.truststore.{part}": value for prefix in prefixes}
