@@ -61,7 +61,8 @@ def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
 def read_reassignment(path: str) -> tuple[dict[TopicPartition, list[int]], dict[Replica, str]]:
     """Read a plan like `read_replicas`, and also return the log directories that it names."""
     entries, directories = _read(path, _plan_entries)
-    replicas, found = _checked(path, entries, _replicas), {}
+    replicas = _checked(path, entries, _replicas)
+    found: dict[Replica, str] = {}
     for partition, paths in _checked(path, directories, lambda value: value).items():
         if paths is None:
             continue
