@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from minikafka.operations.changes import apply_steps
 from minikafka.operations.errors import OperationError
-from minikafka_client.errors import SchemaRegistryError
+from minikafka_client import SchemaRegistryError
 from minikafka_client.schema_registry import SchemaRegistry
 from minikafka_client.schema_registry.lag import is_not_found
 

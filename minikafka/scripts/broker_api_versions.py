@@ -18,10 +18,9 @@ from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRespon
 from minikafka.scripts.connecting import client_arguments
 from minikafka.scripts.java import exception_text, message_of
 from minikafka.scripts.options import CONNECTION, Options, Syntax
-from minikafka_client.cluster import Cluster
-from minikafka_client.cluster.dialer import SOFTWARE
+from minikafka_client import ClientError, NotConnected, Timeout
+from minikafka_client.cluster import SOFTWARE, Cluster
 from minikafka_client.config import ClientConfig
-from minikafka_client.errors import ClientError, NotConnected, Timeout
 
 SYNTAX: Final = Syntax("Print the versions of the APIs that each broker supports.", CONNECTION)
 

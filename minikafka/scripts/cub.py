@@ -12,9 +12,9 @@ from typing import Final
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.scripts.connecting import client_arguments
+from minikafka_client import Timeout
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import ClientConfig
-from minikafka_client.errors import Timeout
 
 _RETRY_S: Final = 0.1
 

@@ -13,7 +13,7 @@ from typing import Final
 from minikafka.cli.exits import UsageError
 from minikafka.runtime.printable import printable
 from minikafka.wording import with_setting_names
-from minikafka_client.errors import BrokerError, SaslError, TlsError
+from minikafka_client import BrokerError, SaslError, TlsError
 
 _PACKAGE: Final = "org.apache.kafka.common"
 _IRREGULAR_NAMES: Final = {

@@ -10,8 +10,7 @@ from minikafka.cli.connecting.client_configs import PRODUCER, Arguments
 from minikafka.runtime.entropy import random_source
 from minikafka.scripts.connecting import Table, client_arguments
 from minikafka.scripts.java import is_true, log_error
-from minikafka_client import ClientError
-from minikafka_client.producer.partitioner import Partitioner
+from minikafka_client import ClientError, Partitioner
 
 MAX_BLOCK_MS: Final = 60_000
 _PACKAGE: Final = "org.apache.kafka.clients.producer."

@@ -19,7 +19,7 @@ from minikafka.runtime.event_loop import run_in_new_loop
 from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.printable import printable
 from minikafka.runtime.system import INTERRUPT_SIGNALS
-from minikafka_client.errors import ClientError, ConfigError, NotConnected, Timeout
+from minikafka_client import ClientError, ConfigError, NotConnected, Timeout
 
 _PRELOAD_AFTER_S = 1.0
 """The delay after which a running command imports the modules that it may need later, so that an

@@ -15,7 +15,7 @@ from minikafka.cli.connecting.arguments import DEFAULT_REGISTRY, REGISTRY_VARIAB
 from minikafka.cli.connecting.client_configs import REGISTRY, Arguments
 from minikafka.cli.connecting.java_stores import tls_arguments
 from minikafka.cli.exits import ToolError, UsageError
-from minikafka_client.errors import ClientError, ConfigError
+from minikafka_client import ClientError, ConfigError
 
 if TYPE_CHECKING:
     from minikafka_client.schema_registry import SchemaRegistry

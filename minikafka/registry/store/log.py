@@ -31,11 +31,10 @@ from minikafka.records.builder import build_batch
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
 from minikafka.records.record import Record, decode_records
 from minikafka.runtime.clock import WallClock
+from minikafka_client import BrokerError, ConfigError, CorruptData, Timeout, TopicPartition
 from minikafka_client.aborted_transactions import AbortedTransactions
 from minikafka_client.cluster import COORDINATOR, Cluster
 from minikafka_client.config import ClientConfig
-from minikafka_client.errors import BrokerError, ConfigError, CorruptData, Timeout
-from minikafka_client.fetched import TopicPartition
 from minikafka_client.offsets import EARLIEST, LATEST, FoundOffset, ask_leaders, no_leader
 
 PRODUCER_ID: Final = int.from_bytes(b"_schemas")

@@ -13,7 +13,7 @@ from minikafka.registry.core.settings import unsupported
 from minikafka.registry.core.state import RegistryState
 from minikafka.registry.store.encoding import decode, encode_key, encode_value
 from minikafka.registry.store.log import Batch, KeyAndValue, SchemaLog
-from minikafka_client.errors import ClientError
+from minikafka_client import ClientError
 
 _LOG: Final = logging.getLogger("minikafka.registry")
 _POLL_S: Final = 0.5

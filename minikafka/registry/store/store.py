@@ -18,8 +18,8 @@ from minikafka.registry.core.state import RegistryState
 from minikafka.registry.store.log import SchemaLog
 from minikafka.registry.store.replica import Replica
 from minikafka.registry.store.topic import StoreOptions, prepare_topic
+from minikafka_client import BrokerError, ClientError
 from minikafka_client.config import ClientConfig
-from minikafka_client.errors import BrokerError, ClientError
 
 T = TypeVar("T")
 

@@ -22,8 +22,7 @@ from minikafka.operations.schema_codecs.records import (
     subject_of,
 )
 from minikafka.records.json_text import compact
-from minikafka_client import ConsumerRecord
-from minikafka_client.errors import SchemaRegistryError
+from minikafka_client import ConsumerRecord, SchemaRegistryError
 from minikafka_client.schema_registry.wire_format import SchemaId
 
 _FAILURES_SHOWN: Final = 10

@@ -23,7 +23,7 @@ from minikafka.operations.schema_codecs.records import (
     with_encoded,
 )
 from minikafka.records.json_records import Line
-from minikafka_client.errors import SchemaRegistryError
+from minikafka_client import SchemaRegistryError
 from minikafka_client.schema_registry.wire_format import ID_HEADERS
 
 

@@ -14,7 +14,7 @@ from minikafka.cli.connecting.running import run_async
 from minikafka.cli.connecting.schema_registry import explained, new_registry, registry_extra
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.operations import OperationError
-from minikafka_client.errors import SchemaRegistryError
+from minikafka_client import SchemaRegistryError
 
 
 def run(options: Namespace) -> int:
