@@ -15,8 +15,8 @@ from bench.scenario import Figure
 from bench.storage.traffic import connect
 from minikafka.experiments.lab.meters import now_s, resident_mb
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC as OFFSETS
 from minikafka.server.log.checkpoints import CLEANER_OFFSETS
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC as OFFSETS
 
 _CLEANER_BACKOFF_S = 1
 

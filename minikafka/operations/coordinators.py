@@ -5,16 +5,13 @@ lists only the groups and transactions that it coordinates.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import TypeVar
 
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import partition_name
 from minikafka_client import ClientError, TopicDescription, TopicPartition
 
 T = TypeVar("T")
-
-OFFSETS_TOPIC: Final = "__consumer_offsets"
-TRANSACTIONS_TOPIC: Final = "__transaction_state"
 
 
 async def list_from_coordinators(

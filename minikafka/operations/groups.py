@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from minikafka.operations.coordinators import OFFSETS_TOPIC, list_from_coordinators
+from minikafka.operations.coordinators import list_from_coordinators
 from minikafka.operations.group_kinds import SHARE, STREAMS, Details, describe_any_group
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import (
@@ -15,6 +15,7 @@ from minikafka.operations.topics import (
     partition_name,
     partitions_of,
 )
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.wording import counted, some_of
 from minikafka_client import (
     BrokerError,
@@ -154,7 +155,7 @@ async def list_groups(survey: Survey, states: Iterable[str] = ()) -> list[GroupL
     wanted = list(states)
     listed = await list_from_coordinators(
         survey,
-        OFFSETS_TOPIC,
+        CONSUMER_OFFSETS_TOPIC,
         "groups",
         lambda node, ms: survey.admin.list_groups(states=wanted, node_id=node, timeout_ms=ms),
     )

@@ -10,14 +10,14 @@ from minikafka.operations.changes import Outcome, try_steps
 from minikafka.operations.errors import ProtectedTopicError
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import leaders_of, log_ranges, partition_name
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
+from minikafka.protocol.topic_names import INTERNAL_TOPICS, SCHEMAS_TOPIC
 from minikafka_client import Admin, BrokerError, ConfigOperation, ErrorCode, TopicPartition
 
 PROTECTED_TOPICS: Final = {
     **dict.fromkeys(
         INTERNAL_TOPICS, "the brokers store the state of groups or transactions in that topic"
     ),
-    "_schemas": "the schema registry stores its schemas in that topic",
+    SCHEMAS_TOPIC: "the schema registry stores its schemas in that topic",
 }
 """The topics that the tools protect, each with the reason.
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from minikafka.operations.coordinators import TRANSACTIONS_TOPIC, list_from_coordinators
+from minikafka.operations.coordinators import list_from_coordinators
 from minikafka.operations.errors import OperationError
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import leaders_of, partition_name
+from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
 from minikafka_client import (
     BrokerError,
     ErrorCode,
@@ -44,7 +45,9 @@ async def list_transactions(
             timeout_ms=timeout_ms,
         )
 
-    return sorted(await list_from_coordinators(survey, TRANSACTIONS_TOPIC, "transactions", ask))
+    return sorted(
+        await list_from_coordinators(survey, TRANSACTION_STATE_TOPIC, "transactions", ask)
+    )
 
 
 async def describe_transactions(

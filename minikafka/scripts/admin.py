@@ -24,6 +24,7 @@ from minikafka.protocol.messages.offset_fetch import (
     OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.scripts.connecting import client_arguments, start_within, with_time_limit
 from minikafka.scripts.options import Options
 from minikafka_client import Admin, BrokerError, Node, TopicPartition
@@ -60,7 +61,7 @@ class ScriptAdmin(Admin):
             }
 
         topic = describe_quorum.DescribeQuorumRequestTopicData(
-            topic_name="__cluster_metadata",
+            topic_name=METADATA_TOPIC,
             partitions=[describe_quorum.DescribeQuorumRequestPartitionData(partition_index=0)],
         )
         request = describe_quorum.DescribeQuorumRequest(topics=[topic])

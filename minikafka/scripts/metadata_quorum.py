@@ -188,7 +188,7 @@ async def _add(options: Namespace) -> None:
         raise UsageError("add-controller needs the new controller's settings in --command-config")
     settings = read_node_settings(options.command_config)
     listeners = controller_listeners(settings)
-    directory_id = _stored_directory_id(settings.metadata_log_dir or settings.log_dirs[0])
+    directory_id = _stored_directory_id(settings.metadata_directory)
     if not options.dry_run:
         async with _connected(options) as admin:
             await admin.add_raft_voter(settings.node_id, directory_id, listeners)

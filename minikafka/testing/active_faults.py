@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, Self, TypeVar
 
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.server.settings.presets import voter_count
 from minikafka.testing.awaitable import awaitable, in_thread
 from minikafka.testing.errors import NotReadyError

@@ -8,11 +8,11 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any, Self
 
-from minikafka.runtime.entropy import random_source, random_uuid
-from minikafka.runtime.unpatched import real_os
-from minikafka.server.metadata.topic_names import (
+from minikafka.protocol.topic_names import (
     INTERNAL_TOPICS,
 )
+from minikafka.runtime.entropy import random_source, random_uuid
+from minikafka.runtime.unpatched import real_os
 from minikafka.testing.active_faults import ActiveFaults
 from minikafka.testing.awaitable import awaitable, in_thread
 from minikafka.testing.defaults import DEFAULTS

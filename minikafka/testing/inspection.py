@@ -10,8 +10,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.protocol.types import TopicPartition
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.testing.errors import NotReadyError
 from minikafka.testing.ipc.specs import Member, QueueProgress
 from minikafka.testing.processes.nodes import Nodes

@@ -11,9 +11,9 @@ from collections.abc import Collection, Mapping
 from itertools import count
 from typing import Any, NamedTuple
 
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.unpatched import real_os
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.testing.ipc.shared_files import count_of
 from minikafka.testing.ipc.specs import LogState, QueuePartition, QueueProgress, Rewind
 from minikafka.testing.processes.nodes import ClusterView, Nodes

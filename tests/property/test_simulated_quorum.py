@@ -14,7 +14,7 @@ from minikafka.protocol.messages.describe_quorum import (
     DescribeQuorumRequestPartitionData,
     DescribeQuorumRequestTopicData,
 )
-from minikafka.server.metadata.topic_names import METADATA_TOPIC
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.server.raft_runtime.description import describe_quorum
 
 

@@ -9,7 +9,7 @@ from simulation.rights.stage import simulated
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import alter_partition_reassignments as reassign
 from minikafka.protocol.messages.elect_leaders import ElectLeadersRequest
-from minikafka.server.metadata.topic_names import SHARE_GROUP_STATE_TOPIC
+from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.node import PORT
 from minikafka_client import Admin, NewTopic, TopicPartition

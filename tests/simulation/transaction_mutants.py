@@ -7,6 +7,11 @@ from typing import Any
 import pytest
 from simulation.mutant import Mutant, Plant
 
+from minikafka.protocol.topic_names import (
+    CONSUMER_OFFSETS_TOPIC,
+    INTERNAL_TOPICS,
+    TRANSACTION_STATE_TOPIC,
+)
 from minikafka.server.broker_services.transactions.add_partitions_to_txn_manager import (
     AddPartitionsToTxnManager,
 )
@@ -27,11 +32,6 @@ from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.producers.unstable_transactions import UnstableTransactions
 from minikafka.server.log.producers.verification_state import VerificationState
 from minikafka.server.log.reading import LogReader
-from minikafka.server.metadata.topic_names import (
-    CONSUMER_OFFSETS_TOPIC,
-    INTERNAL_TOPICS,
-    TRANSACTION_STATE_TOPIC,
-)
 from minikafka.sim.cluster.cluster import AVAILABLE, NO_EXCEPTION
 from minikafka.sim.transactions import group_checker
 from minikafka.sim.transactions.group_checker import EXACTLY_ONCE, OFFSETS, ONE_OWNER

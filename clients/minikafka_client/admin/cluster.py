@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
 from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode, error_code
@@ -22,6 +21,7 @@ from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterResponse,
 )
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka_client.admin.calls import AdminCalls, check
 from minikafka_client.admin.types import (
     ClusterDescription,
@@ -37,7 +37,6 @@ from minikafka_client.cluster.updater import CONTROLLER_ENDPOINTS
 from minikafka_client.errors import BrokerError
 from minikafka_client.fetched import TopicPartition
 
-_METADATA_TOPIC: Final = "__cluster_metadata"
 _UPGRADE, _SAFE_DOWNGRADE = 1, 2
 
 
@@ -202,7 +201,7 @@ class ClusterAdmin(AdminCalls):
             )
 
         topic = describe_quorum.DescribeQuorumRequestTopicData(
-            topic_name=_METADATA_TOPIC,
+            topic_name=METADATA_TOPIC,
             partitions=[describe_quorum.DescribeQuorumRequestPartitionData(partition_index=0)],
         )
         request = describe_quorum.DescribeQuorumRequest(topics=[topic])

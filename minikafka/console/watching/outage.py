@@ -7,15 +7,19 @@ from typing import Final, NamedTuple
 
 from minikafka.console.watching.history import some_of
 from minikafka.console.watching.topology import Topology
-from minikafka.operations.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from minikafka.operations.topics import partition_name
+from minikafka.protocol.topic_names import (
+    CONSUMER_OFFSETS_TOPIC,
+    SHARE_GROUP_STATE_TOPIC,
+    TRANSACTION_STATE_TOPIC,
+)
 from minikafka.wording import counted
 from minikafka_client import ClientError, TopicPartition
 
 _STORED_IN: Final = {
-    OFFSETS_TOPIC: ("groups", "rebalance or commit offsets, and cannot be listed"),
-    TRANSACTIONS_TOPIC: ("transactions", "begin, commit or abort, and cannot be listed"),
-    "__share_group_state": ("share groups", "receive or acknowledge records"),
+    CONSUMER_OFFSETS_TOPIC: ("groups", "rebalance or commit offsets, and cannot be listed"),
+    TRANSACTION_STATE_TOPIC: ("transactions", "begin, commit or abort, and cannot be listed"),
+    SHARE_GROUP_STATE_TOPIC: ("share groups", "receive or acknowledge records"),
 }
 """For each internal topic, what it stores, and what these cannot do while it is unavailable."""
 

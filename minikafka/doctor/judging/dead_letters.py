@@ -16,8 +16,8 @@ from minikafka.doctor.judging.broker_permissions import (
     possible_principals,
 )
 from minikafka.doctor.judging.wording import command, named, set_config, some
+from minikafka.protocol.topic_names import illegal_name_reason
 from minikafka.server.metadata.features import SHARE_VERSION
-from minikafka.server.metadata.topic_names import illegal_name_reason
 from minikafka.server.replication.share.dead_letters import max_bytes_without_copy
 
 if TYPE_CHECKING:

@@ -10,17 +10,21 @@ from minikafka.doctor.judging.wording import command, named, partition_names, se
 from minikafka.doctor.observations import ClusterState
 from minikafka.operations.health import is_static, voters_with_new_disk
 from minikafka.operations.throttles import throttled_partitions
+from minikafka.protocol.topic_names import (
+    CONSUMER_OFFSETS_TOPIC,
+    SHARE_GROUP_STATE_TOPIC,
+    TRANSACTION_STATE_TOPIC,
+)
 from minikafka.wording import counted
 
 if TYPE_CHECKING:
     from minikafka_client import PartitionInfo, TopicPartition
 
 MIN_ISR: Final = "min.insync.replicas"
-_SHARE_STATE: Final = "__share_group_state"
 INTERNAL_TOPICS: Final = {
-    "offsets.topic.replication.factor": ("__consumer_offsets", "consumer groups"),
-    "transaction.state.log.replication.factor": ("__transaction_state", "transactions"),
-    "share.coordinator.state.topic.replication.factor": (_SHARE_STATE, "share groups"),
+    "offsets.topic.replication.factor": (CONSUMER_OFFSETS_TOPIC, "consumer groups"),
+    "transaction.state.log.replication.factor": (TRANSACTION_STATE_TOPIC, "transactions"),
+    "share.coordinator.state.topic.replication.factor": (SHARE_GROUP_STATE_TOPIC, "share groups"),
 }
 """Maps each replication factor setting to its internal topic and to the feature that needs the
 topic.
@@ -168,9 +172,13 @@ def _internal_topics(state: ClusterState) -> Iterator[Finding]:
         if topic in state.health.topics or factor <= count:
             continue
         # Many single-node configurations predate share groups and do not use them.
-        is_missed = topic != _SHARE_STATE or key in state.explicit or "share" in state.group_types
+        is_missed = (
+            topic != SHARE_GROUP_STATE_TOPIC
+            or key in state.explicit
+            or "share" in state.group_types
+        )
         min_isr = key.replace("replication.factor", "min.isr")
-        also = "" if topic == "__consumer_offsets" else f" and {min_isr}={max(count - 1, 1)}"
+        also = "" if topic == CONSUMER_OFFSETS_TOPIC else f" and {min_isr}={max(count - 1, 1)}"
         remedy = f"Set {key}={count}{also} in server.properties and restart, or add brokers."
         if factor <= len(state.health.overview.brokers):
             remedy = "Start the brokers that are down."
@@ -317,7 +325,7 @@ def _internal_min_isr(state: ClusterState) -> Iterator[Finding]:
         is_replicated = all(len(each.replicas) >= 3 for each in partitions)
         first = "" if is_replicated else f"{_more_replicas(state, topic)} and then "
         # In Kafka's default settings, the offsets topic has the broker's default, which is 1.
-        is_default = topic == "__consumer_offsets" and _largest(state, MIN_ISR) <= 1
+        is_default = topic == CONSUMER_OFFSETS_TOPIC and _largest(state, MIN_ISR) <= 1
         yield Finding(
             "internal-topic-min-isr",
             f"{topic} has {MIN_ISR}=1, although the cluster has "

@@ -69,7 +69,7 @@ def observe_host(settings: BrokerSettings, user: User | None) -> Host:
     If `user` is None, it defaults to the owner of the node's process, or else to the current user.
     When run as root, it defaults to the owner of the data instead of root.
     """
-    metadata_directory = settings.metadata_log_dir or settings.log_dirs[0]
+    metadata_directory = settings.metadata_directory
     process = find_process(metadata_directory)
     start = Path(process.directory if process else ".").absolute()
     paths = [start / each for each in dict.fromkeys((metadata_directory, *settings.log_dirs))]

@@ -30,11 +30,9 @@ async def observe_stalls(settings: BrokerSettings, timeout_s: float) -> Stalls:
     """Observe the node with the given settings. Reading its metrics may take `timeout_s`."""
     if (stalls := await _from_metrics(settings, timeout_s)) is not None:
         return stalls
-    metadata_directory = settings.metadata_log_dir or settings.log_dirs[0]
-    process = find_process(metadata_directory)
-    stall_ms = settings.minikafka_disk_stall_timeout_ms or settings.broker_session_timeout_ms
-    if process is not None and await _has_stuck_thread(process.pid, stall_ms / 1000):
-        return Stalls(tuple(dict.fromkeys((*settings.log_dirs, metadata_directory))))
+    process, stall_s = find_process(settings.metadata_directory), settings.stall_timeout_ms / 1000
+    if process is not None and await _has_stuck_thread(process.pid, stall_s):
+        return Stalls(settings.directories)
     return Stalls()
 
 

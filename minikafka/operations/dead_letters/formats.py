@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
+from minikafka.protocol.topic_names import illegal_name_reason
 from minikafka_client import ConsumerRecord
 
 _PREFIX: Final = "dead-letter."
@@ -20,7 +21,6 @@ _BROKER_PREFIX: Final = "__dlq.errors."
 _SPRING_HEADER: Final = re.compile(
     r"kafka_(?:dlt-)?(?:key-)?((?:original|exception)-.+)|retry_topic-.+"
 )
-_TOPIC_NAME: Final = re.compile(r"[a-zA-Z0-9._-]{1,249}")
 _NUMBER: Final = re.compile(r"[0-9]{1,19}")
 
 
@@ -155,7 +155,7 @@ def _other_headers(record: ConsumerRecord, prefix: str) -> tuple[tuple[str, byte
 
 
 def _origin(facts: dict[str, str]) -> Origin | None:
-    if not _TOPIC_NAME.fullmatch(topic := facts.get("topic", "")):
+    if illegal_name_reason(topic := facts.get("topic", "")):
         return None
     return Origin(
         topic, *(_number(facts.get(name)) for name in ("partition", "offset", "timestamp"))

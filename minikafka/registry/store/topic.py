@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.topic_names import SCHEMAS_TOPIC
 from minikafka_client import (
     Admin,
     AuthorizationError,
@@ -36,7 +37,7 @@ class StoreOptions(NamedTuple):
 
     bootstrap: str
     client: Mapping[str, Any]
-    topic: str = "_schemas"
+    topic: str = SCHEMAS_TOPIC
     replication_factor: int | None = None
     retires_schemas: bool = False
 

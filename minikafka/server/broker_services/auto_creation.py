@@ -19,7 +19,7 @@ from minikafka.protocol.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
-from minikafka.server.metadata.topic_names import (
+from minikafka.protocol.topic_names import (
     CONSUMER_OFFSETS_TOPIC,
     SHARE_GROUP_STATE_TOPIC,
     TRANSACTION_STATE_TOPIC,

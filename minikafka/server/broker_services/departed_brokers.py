@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.channel.errors import is_refusal
 from minikafka.channel.tcp import connect_tcp
-from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
+from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
 
 if TYPE_CHECKING:
     from minikafka.runtime.tasks import Scope

@@ -14,6 +14,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.messages import alter_configs as replacing
 from minikafka.protocol.messages import incremental_alter_configs as incremental
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
+from minikafka.protocol.topic_names import illegal_name_reason
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.replicas.elr_safety import (
     check_min_insync_replicas,
@@ -26,7 +27,6 @@ from minikafka.server.metadata.image import (
     TOPIC_RESOURCE,
 )
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
-from minikafka.server.metadata.topic_names import illegal_name_reason
 from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, permission_for_configs
 from minikafka.server.settings.alter import (
     Alteration,

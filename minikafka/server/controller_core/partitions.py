@@ -12,12 +12,12 @@ from minikafka.protocol.messages.create_partitions import (
     CreatePartitionsTopic,
     CreatePartitionsTopicResult,
 )
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.replicas.placement import place_replicas
 from minikafka.server.metadata.snapshot import partition_record
 from minikafka.server.metadata.topic_image import PartitionImage
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:

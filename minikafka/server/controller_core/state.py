@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.topic_names import collision_key, may_collide
 from minikafka.server.controller_core.nodes.sessions import BrokerSessions
 from minikafka.server.controller_core.replicas.partition_change import PartitionRules
 from minikafka.server.metadata.features import ELIGIBLE_LEADER_REPLICAS
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.record_versions import FEATURE_3_6_IV0, has_directories
-from minikafka.server.metadata.topic_names import collision_key, may_collide
 from minikafka.server.settings.topic import TopicSettings
 
 if TYPE_CHECKING:

@@ -25,6 +25,7 @@ from minikafka.protocol.messages.delete_topics import (
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
+from minikafka.protocol.topic_names import METADATA_TOPIC, illegal_name_reason
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.partitions import (
@@ -37,7 +38,6 @@ from minikafka.server.controller_core.partitions import (
 )
 from minikafka.server.controller_core.replicas.elr_safety import elr_records
 from minikafka.server.metadata.image import TOPIC_RESOURCE
-from minikafka.server.metadata.topic_names import METADATA_TOPIC, illegal_name_reason
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.describe import describe_new_topic

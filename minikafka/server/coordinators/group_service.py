@@ -6,9 +6,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 
 if TYPE_CHECKING:
     from random import Random

@@ -5,10 +5,10 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Any
 
+from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
-from minikafka.server.metadata.topic_names import SHARE_GROUP_STATE_TOPIC
 
 if TYPE_CHECKING:
     from minikafka.protocol.errors import KafkaError

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
 from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
 from minikafka.server.metadata.features import TRANSACTION_VERSION
-from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -21,7 +21,6 @@ LEADER_EPOCHS = "leader-epoch-checkpoint"
 PARTITION_METADATA = "partition.metadata"
 META_PROPERTIES = "meta.properties"
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
-METADATA_TOPIC = "__cluster_metadata"
 
 _VERSION = "0"
 _NODE_ID_KEYS = {"0": "broker.id", "1": "node.id"}

@@ -4,8 +4,8 @@ from errno import EDQUOT, ENOSPC
 from shlex import quote
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.descriptors import lacks_descriptors
-from minikafka.server.log.checkpoints import METADATA_TOPIC
 
 
 class CorruptLogError(KafkaError):

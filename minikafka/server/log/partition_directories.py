@@ -12,9 +12,9 @@ from errno import EIO
 from typing import NamedTuple
 from uuid import UUID
 
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.disk import Disk
 from minikafka.server.log.checkpoints import (
-    METADATA_TOPIC,
     PARTITION_METADATA,
     decode_partition_metadata,
     encode_partition_metadata,

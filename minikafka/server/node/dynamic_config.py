@@ -23,7 +23,7 @@ logger = logging.getLogger("minikafka.settings")
 
 def stored_settings(own: BrokerSettings, disk: Disk) -> BrokerSettings:
     """Return a node's settings with the dynamic configs that it knew when it last stopped."""
-    directory = f"{own.metadata_log_dir or own.log_dirs[0]}/{METADATA_LOG}"
+    directory = f"{own.metadata_directory}/{METADATA_LOG}"
     configs = stored_broker_configs(disk, directory)
     return settings_in_effect(own, configs.get("", {}), configs.get(str(own.node_id), {})).settings
 

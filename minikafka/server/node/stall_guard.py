@@ -55,11 +55,10 @@ class StallGuard:
         self._status = status
         self._watchdog = watchdog
         self._loop = asyncio.get_running_loop()
-        self._metadata_directory = settings.metadata_log_dir or settings.log_dirs[0]
-        timeout_ms = settings.minikafka_disk_stall_timeout_ms
+        self._metadata_directory = settings.metadata_directory
         session_ms = settings.broker_session_timeout_ms
-        self._may_withdraw = timeout_ms != 0
-        self._timeout_s = max((timeout_ms or session_ms) / 1000, SLOW_S)
+        self._may_withdraw = settings.minikafka_disk_stall_timeout_ms != 0
+        self._timeout_s = max(settings.stall_timeout_ms / 1000, SLOW_S)
         self._detector = status.stalls = StallDetector(
             [*(settings.log_dirs if settings.is_broker else ()), self._metadata_directory],
             self._timeout_s,

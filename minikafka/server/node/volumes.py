@@ -33,7 +33,7 @@ def require_usable(settings: BrokerSettings) -> None:
     If the node has run before, only its metadata directory must be writable, because the node takes
     any other directory offline when it fails.
     """
-    metadata = settings.metadata_log_dir or settings.log_dirs[0]
+    metadata = settings.metadata_directory
     paths = list(dict.fromkeys((metadata, *settings.log_dirs)))
     # A broker that was migrated to KRaft has a metadata log beside its old meta.properties.
     if not os.access(f"{metadata}/{METADATA_LOG}", os.F_OK):

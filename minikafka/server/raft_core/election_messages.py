@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import begin_quorum_epoch, end_quorum_epoch, vote
-from minikafka.server.metadata.topic_names import METADATA_TOPIC
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.server.raft_core.leader_and_epoch import METADATA_PARTITION
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import fetch, fetch_snapshot
-from minikafka.server.metadata.topic_names import METADATA_TOPIC
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.server.raft_core.leader_and_epoch import METADATA_PARTITION, METADATA_TOPIC_ID
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from minikafka.protocol.messages.describe_quorum import (
     Node,
     ReplicaState,
 )
-from minikafka.server.metadata.topic_names import METADATA_TOPIC
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.server.raft_core.leader_state import ReplicaFetchState
 
 if TYPE_CHECKING:

@@ -26,13 +26,13 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.metadata_records import decode_record, encode_record
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.entropy import random_uuid
 from minikafka.server.controller_core.activation import bootstrap_feature_records
 from minikafka.server.log.checkpoints import MetaProperties, uuid_text
 from minikafka.server.log.directory import LOCK_FILE, LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.metadata.features import METADATA_VERSION
-from minikafka.server.metadata.topic_names import METADATA_TOPIC
 from minikafka.server.network.listeners import reachable_host
 from minikafka.server.raft_core.snapshots import BOOTSTRAP_FILE, Snapshot, snapshot_name
 from minikafka.server.raft_core.voters import Voter, VoterSet
@@ -111,9 +111,9 @@ def prepare_storage(
     directories belong to another node or cluster, are inconsistent, or are from a newer version.
     This function blocks on disk I/O, so use it only at startup.
     """
-    metadata_directory = settings.metadata_log_dir or settings.log_dirs[0]
+    metadata_directory = settings.metadata_directory
     found: dict[str, MetaProperties | None] = {}
-    for path in dict.fromkeys((*settings.log_dirs, metadata_directory)):
+    for path in settings.directories:
         try:
             found[path] = _read_meta(disk, path)
         except OSError as error:
@@ -242,9 +242,9 @@ def lacks_cluster_id(settings: BrokerSettings, disk: Disk) -> bool:
 
 def stored_cluster_id(settings: BrokerSettings, disk: Disk) -> str | None:
     """Return the cluster id of the first formatted directory, or None if none is formatted."""
-    for path in dict.fromkeys((*settings.log_dirs, settings.metadata_log_dir or "")):
+    for path in settings.directories:
         try:
-            if path and (meta := _read_meta(disk, path)) is not None:
+            if (meta := _read_meta(disk, path)) is not None:
                 return meta.cluster_id
         except OSError:
             continue  # `prepare_storage` reports the error.

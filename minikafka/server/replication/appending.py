@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.records.batch import TRANSACTIONAL_BIT, BatchHeader
 from minikafka.records.validation import require_one_batch, validate
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.server.replication.appended import Appended
 
 if TYPE_CHECKING:

@@ -142,6 +142,21 @@ class BrokerSettings(NodeSettings):
     def is_controller(self) -> bool:
         return "controller" in self.process_roles
 
+    @property
+    def metadata_directory(self) -> str:
+        """The directory of the metadata log, which is the first log directory by default."""
+        return self.metadata_log_dir or self.log_dirs[0]
+
+    @property
+    def directories(self) -> tuple[str, ...]:
+        """The log directories and the metadata directory, without repetitions."""
+        return tuple(dict.fromkeys((*self.log_dirs, self.metadata_directory)))
+
+    @property
+    def stall_timeout_ms(self) -> int:
+        """How long a disk may make no progress before it counts as stalled."""
+        return self.minikafka_disk_stall_timeout_ms or self.broker_session_timeout_ms
+
     def broker_listeners(self) -> tuple[Listener, ...]:
         """Return the listeners for clients and other brokers."""
         names = self.controller_listener_names

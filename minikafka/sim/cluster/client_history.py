@@ -7,6 +7,7 @@ Every record has a unique value. Each response is checked twice: on arrival agai
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.sim.cluster.findings import Findings
@@ -238,7 +239,7 @@ class ClientHistory:
         )
 
     def _offsets_may_be_lost(self) -> bool:
-        topic = self._image.topics.get("__consumer_offsets")
+        topic = self._image.topics.get(CONSUMER_OFFSETS_TOPIC)
         return topic is not None and any(
             self._partition_checker.log((topic.topic_id, index)).was_at_risk
             for index in topic.partitions

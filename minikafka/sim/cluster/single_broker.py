@@ -7,6 +7,7 @@ import asyncio
 from typing import Final, Literal
 
 from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.raft_runtime.storage import METADATA_LOG
 from minikafka.sim.cluster.client_history import ClientHistory, RecordPosition, name_of
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
@@ -48,7 +49,6 @@ crash right after DeleteRecords. They are injected only if `--faults` names them
 """
 DURABLE: Final = "confirmed data survives any power loss"
 
-_METADATA_LOG: Final = "__cluster_metadata-0"
 _UNMOUNTED: Final = "/unmounted"
 _LONGEST_RUN_WITHOUT_DISK_S: Final = 4.0
 _RETRY_DELAY_S: Final = 0.3
@@ -118,7 +118,7 @@ class SingleBroker:
     # -- durability -------------------------------------------------------------------------------
 
     def _require_durable_topic(self, topic: str) -> None:
-        if topic.encode() not in self._node.durable_batches(_METADATA_LOG):
+        if topic.encode() not in self._node.durable_batches(METADATA_LOG):
             message = f"topic {topic} was created, but a power loss could undo the creation"
             self._cluster.findings.violate(DURABLE, message)
 

@@ -9,7 +9,7 @@ from collections.abc import Collection
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
+from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
 from minikafka.server.node.broker import Broker
 from minikafka.server.raft_runtime.manager import RaftManager
 from minikafka.server.replication.partition import Partition

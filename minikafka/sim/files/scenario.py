@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.sim.cluster import findings
 from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
 from minikafka.sim.cluster.final_state import read_all
@@ -95,7 +96,7 @@ def _describe_leftovers(cluster: SimCluster) -> str:
         for node in cluster.nodes.values()
         for directory in node.log_dirs
         for path in node.copy_files(directory)
-        if "__cluster_metadata" not in path and "-stray/" not in path
+        if METADATA_TOPIC not in path and "-stray/" not in path
         if path.endswith(".deleted") or "-delete/" in path
     ]
     return f"these deleted files remain: {paths[:3]}" if paths else ""

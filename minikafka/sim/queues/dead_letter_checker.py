@@ -13,8 +13,8 @@ from typing import Any, Final
 
 from minikafka.protocol.coordinator_records import SHARE
 from minikafka.protocol.records.share.share_snapshot_value import ShareSnapshotValue
+from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.records.record import Record, decode_records
-from minikafka.server.metadata.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.server.replication.share.in_flight import RecordState
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.log_files import Batch

@@ -10,8 +10,8 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages import alter_share_group_offsets as alter
 from minikafka.protocol.messages import delete_records
 from minikafka.protocol.messages import incremental_alter_configs as configs
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.parameters import Random
 from minikafka.sim.queues.context import QueueContext
 from minikafka.sim.queues.parameters import (

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from minikafka.protocol.coordinator_records import SHARE
 from minikafka.protocol.records.share.share_snapshot_value import ShareSnapshotValue
-from minikafka.server.metadata.topic_names import SHARE_GROUP_STATE_TOPIC
+from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.server.replication.share.acknowledgements import AcknowledgeType
 from minikafka.server.replication.share.in_flight import FINISHED
 from minikafka.sim.cluster.cluster import SimCluster

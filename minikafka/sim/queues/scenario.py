@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from minikafka.server.metadata.topic_names import SHARE_GROUP_STATE_TOPIC
+from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.sim.cluster import findings
 from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
 from minikafka.sim.cluster.schedule import Fault, draw_schedule

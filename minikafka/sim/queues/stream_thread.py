@@ -15,8 +15,8 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
     TopicInfo,
     Topology,
 )
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.parameters import Random
 from minikafka.sim.queues.context import QueueContext
 from minikafka.sim.queues.parameters import APPLICATION, EVENTS, HEARTBEAT_S, JOBS, SESSION_S

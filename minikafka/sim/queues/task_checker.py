@@ -10,8 +10,8 @@ from minikafka.protocol.coordinator_records import GROUP
 from minikafka.protocol.records.group.streams_group_current_member_assignment_key import (
     StreamsGroupCurrentMemberAssignmentKey,
 )
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.queues.parameters import EVENTS_PARTITIONS, JOBS, WorkloadParameters

@@ -13,9 +13,9 @@ from typing import Any, Final
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages import share_acknowledge, share_fetch
 from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.records.batch import walk
 from minikafka.records.record import decode_records
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
 from minikafka.server.replication.share.acknowledgements import AcknowledgeType
 from minikafka.sim.cluster.parameters import Random, between

@@ -19,9 +19,9 @@ from minikafka.protocol.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.records.batch import walk
 from minikafka.records.record import decode_records
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 
 _JOIN: Final = 0

@@ -11,7 +11,7 @@ from minikafka.protocol.coordinator_records import GROUP
 from minikafka.protocol.records.group.consumer_group_current_member_assignment_key import (
     ConsumerGroupCurrentMemberAssignmentKey,
 )
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.transactions.consumer import GroupMember

@@ -16,10 +16,10 @@ from minikafka.protocol.records.group.consumer_group_target_assignment_member_va
     ConsumerGroupTargetAssignmentMemberValue,
 )
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.records.control import ControlType, decode_control_key
 from minikafka.records.record import decode_records
 from minikafka.server.coordinators.transaction.transaction import from_record
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.sim.cluster.log_files import Batch
 
 

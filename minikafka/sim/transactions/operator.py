@@ -21,8 +21,8 @@ from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopi
 from minikafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.server.metadata.features import TRANSACTION_VERSION
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.fault_injector import WorkloadFault
 from minikafka.sim.cluster.parameters import Random

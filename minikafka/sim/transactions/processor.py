@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.metadata.features import TRANSACTION_VERSION
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import between
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route

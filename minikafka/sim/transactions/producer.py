@@ -25,9 +25,9 @@ from minikafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import WallClock
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.sim.transactions.client import REQUEST_TIMEOUT_S, Call, ProtocolClient, Route
 from minikafka.sim.transactions.consumer import GroupMember
 

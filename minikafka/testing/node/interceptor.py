@@ -13,13 +13,13 @@ from minikafka.extras import install_hint
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.schema import fields_of
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.records.compression import Codec, compress
 from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.disk import FileRegion
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.dispatcher import BrokerDispatcher
 from minikafka.server.dispatch.handlers import Api
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.server.network.client_connection import ClientConnection
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.network.region_sender import (

@@ -15,8 +15,8 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.topic_names import illegal_name_reason
 from minikafka.server.dispatch.context import RequestContext
-from minikafka.server.metadata.topic_names import illegal_name_reason
 from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.node.call import Call

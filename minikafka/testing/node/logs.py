@@ -7,12 +7,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.types import TopicPartition
 from minikafka.records.batch import walk
 from minikafka.records.record import Record, decode_records
 from minikafka.server.broker_services.node_services import BrokerServices
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.server.replication.partition import Partition
 from minikafka.testing.errors import NotReadyError
 from minikafka.testing.ipc.control import READ_BYTES, new_unpacker, pack

@@ -20,6 +20,7 @@ from minikafka.protocol.messages.create_topics import (
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.broker_services.auto_creation import creatable_topic
 from minikafka.server.broker_services.node_services import BrokerServices
@@ -29,7 +30,6 @@ from minikafka.server.controller_core.state import ControllerState
 from minikafka.server.controller_core.topics import create_topics
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import MetadataImage
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.server.node.broker import Broker
 from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.testing.ipc.shared_files import EventLog

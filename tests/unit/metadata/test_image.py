@@ -9,6 +9,7 @@ from uuid import UUID
 import pytest
 
 from minikafka.protocol.metadata_records import METADATA, module_name
+from minikafka.protocol.topic_names import collision_key, illegal_name_reason
 from minikafka.server.metadata import replay
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.features import (
@@ -18,7 +19,6 @@ from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.loader import MetadataLoader
 from minikafka.server.metadata.replay import replay_record
 from minikafka.server.metadata.snapshot import snapshot_records
-from minikafka.server.metadata.topic_names import collision_key, illegal_name_reason
 
 T1, T2 = UUID(int=101), UUID(int=102)
 D1, D2 = UUID(int=201), UUID(int=202)

@@ -41,9 +41,9 @@ from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.output import print_message
 from minikafka.cli.terminal.progress import Progress
 from minikafka.operations import Survey, describe_topics
-from minikafka.operations.coordinators import OFFSETS_TOPIC
 from minikafka.operations.group_kinds import find_group
 from minikafka.operations.topics import log_ranges
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka_client import Admin, ClientError, Consumer, FetchedBatch, TopicPartition
 
 _POLL_MS: Final = 200
@@ -164,7 +164,7 @@ class _Consumption:
         `__consumer_offsets` has no leader.
         """
         survey, group = self._survey.for_optional_data(), self._arguments["group"]
-        topics = await describe_topics(self._survey, [OFFSETS_TOPIC], if_exists=True)
+        topics = await describe_topics(self._survey, [CONSUMER_OFFSETS_TOPIC], if_exists=True)
         if any(each.leader < 0 for topic in topics.values() for each in topic.partitions.values()):
             await survey.try_request(
                 f"group {group}", lambda ms: find_group(survey.admin, group, ms)

@@ -86,12 +86,6 @@ def _print_lines(lines: Iterable[str]) -> int:
     return OK
 
 
-def _directories(settings: BrokerSettings) -> tuple[str, list[str]]:
-    """Return the metadata log directory and the list of all the node's directories."""
-    metadata = settings.metadata_log_dir or settings.log_dirs[0]
-    return metadata, list(dict.fromkeys((*settings.log_dirs, metadata)))
-
-
 # --- format
 
 
@@ -138,7 +132,7 @@ class _InitialMetadata(NamedTuple):
 def _format_directories(
     settings: BrokerSettings, options: Namespace, first: _InitialMetadata, disk: LocalDisk
 ) -> int:
-    metadata_directory, paths = _directories(settings)
+    metadata_directory, paths = settings.metadata_directory, settings.directories
     fresh = [path for path in paths if not _is_formatted(settings, options, disk, path)]
     if not fresh:
         sys.stdout.write("All of the log directories are already formatted.\n")
@@ -250,7 +244,7 @@ def _metadata_directory_kind(settings: BrokerSettings, voters: VoterSet | None) 
 
 
 def _info(settings: BrokerSettings, *, as_json: bool) -> int:
-    _, paths = _directories(settings)
+    paths = settings.directories
     found, problems, first = [], [], None
     disk = LocalDisk()
     for path in sorted(paths):

@@ -15,13 +15,13 @@ from typing import Any
 from minikafka.cli.exits import FAILED, OK, ToolError
 from minikafka.cli.terminal.confirmation import ask_yes_no, is_interactive
 from minikafka.cli.terminal.output import print_json
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.checkpoints import (
     CLEAN_SHUTDOWN,
     META_PROPERTIES,
-    METADATA_TOPIC,
     RECOVERY_POINTS,
 )
 from minikafka.server.log.damage.repair import LogRepair, Loss

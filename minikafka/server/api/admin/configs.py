@@ -21,6 +21,7 @@ from minikafka.protocol.messages.describe_configs import (
     DescribeConfigsResult,
     DescribeConfigsSynonym,
 )
+from minikafka.protocol.topic_names import illegal_name_reason
 from minikafka.runtime.slices import Steps
 from minikafka.server.api.admin.dynamic_broker_config import ALL_BROKERS, resource_id
 from minikafka.server.api.admin.loggers import logger_levels
@@ -33,7 +34,6 @@ from minikafka.server.metadata.image import (
     GROUP_RESOURCE,
     TOPIC_RESOURCE,
 )
-from minikafka.server.metadata.topic_names import illegal_name_reason
 from minikafka.server.security.authorizer.permissions import (
     DESCRIBE_CONFIGS,
     permission_for_configs,

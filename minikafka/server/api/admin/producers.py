@@ -15,9 +15,9 @@ from minikafka.protocol.messages.describe_producers import (
     TopicRequest,
     TopicResponse,
 )
+from minikafka.protocol.topic_names import illegal_name_reason
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, per_item
-from minikafka.server.metadata.topic_names import illegal_name_reason
 from minikafka.server.security.authorizer.permissions import Permission
 
 

@@ -21,10 +21,10 @@ from minikafka.protocol.messages.describe_quorum import (
     DescribeQuorumResponse,
 )
 from minikafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.protocol.types import Message
 from minikafka.server.dispatch.context import NodeContext
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.metadata.topic_names import METADATA_TOPIC
 from minikafka.server.raft_runtime.description import refuse_partitions
 from minikafka.server.security.authorizer.permissions import Permission
 

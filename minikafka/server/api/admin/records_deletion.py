@@ -22,10 +22,10 @@ from minikafka.protocol.messages.delete_records import (
     DeleteRecordsTopic,
     DeleteRecordsTopicResult,
 )
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.server.broker_services.node_services import BrokerServices
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import error_response, handles, per_item
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.server.replication.leader.follower_state import low_watermark
 from minikafka.server.replication.partition import Partition
 from minikafka.server.security.authorizer.permissions import Permission

@@ -17,12 +17,12 @@ from minikafka.protocol.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
 )
+from minikafka.protocol.topic_names import INTERNAL_TOPICS, illegal_name_reason
 from minikafka.runtime.slices import Steps
 from minikafka.server.api.discovery.listener_view import ListenerView
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.image import PartitionImage, TopicImage
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
 from minikafka.server.security.authorizer.permissions import Permission
 
 

@@ -34,6 +34,7 @@ from minikafka.protocol.messages.metadata import (
     MetadataResponseBroker,
     MetadataResponseTopic,
 )
+from minikafka.protocol.topic_names import INTERNAL_TOPICS, illegal_name_reason
 from minikafka.protocol.types import ZERO_UUID, EncodedArray
 from minikafka.runtime.slices import Steps
 from minikafka.server.api.authorized_operations import cluster_operations
@@ -42,7 +43,6 @@ from minikafka.server.api.discovery.topic_metadata import TopicMetadata
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.image import MetadataImage, TopicImage
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
 from minikafka.server.security.authorizer.caller import Caller
 from minikafka.server.security.authorizer.permissions import Permission
 

@@ -21,11 +21,11 @@ from minikafka.protocol.messages.metadata import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.types import EncodedArray
 from minikafka.server.api.discovery.listener_view import NO_LEADER, ListenerView
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.metadata.image import PartitionImage, TopicImage
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 
 _VERSION_OF_LISTENER_ERRORS = 6
 _VERSION_OF_TAGS = 9

@@ -19,6 +19,7 @@ from minikafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitResponsePartition,
     TxnOffsetCommitResponseTopic,
 )
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.api.groups.refused_partitions import (
     PartlyRefusedResponse,
     take_refused_partitions,
@@ -26,7 +27,6 @@ from minikafka.server.api.groups.refused_partitions import (
 )
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.replication.transaction_verifier import TransactionSupportedOperation
 from minikafka.server.security.authorizer.permissions import Permission
 

@@ -28,10 +28,10 @@ from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTransaction,
 )
 from minikafka.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import CombinedResponse, PendingResponse
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:

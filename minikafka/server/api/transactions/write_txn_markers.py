@@ -20,11 +20,11 @@ from minikafka.protocol.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.records.batch import read_header
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.replication.delayed_produce import DelayedProduce, Errors
 from minikafka.server.security.authorizer.permissions import Permission
 

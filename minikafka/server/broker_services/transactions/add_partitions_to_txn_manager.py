@@ -21,12 +21,12 @@ from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTopic,
     AddPartitionsToTxnTransaction,
 )
+from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.broker_services.broker_channels import (
     MAX_ELEMENTS_PER_REQUEST,
     BatchedRequests,
 )
-from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
 from minikafka.server.replication.transaction_verifier import (
     OnVerified,
     TransactionSupportedOperation,

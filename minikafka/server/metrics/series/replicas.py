@@ -108,7 +108,7 @@ def write_directories(out: Exposition, settings: BrokerSettings, disk: Disk) -> 
         "minikafka_log_directory_size_bytes", "Size in bytes of the log directory's file system."
     )
     paths = [*(settings.log_dirs if settings.is_broker else ())]
-    for path in dict.fromkeys([*paths, settings.metadata_log_dir or settings.log_dirs[0]]):
+    for path in dict.fromkeys([*paths, settings.metadata_directory]):
         with suppress(OSError):  # The directory does not exist yet, or is offline.
             free.add(disk.free_space(path), label("directory", path))
             size.add(disk.total_space(path), label("directory", path))

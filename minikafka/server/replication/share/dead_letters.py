@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from minikafka.protocol import topic_names
 from minikafka.records.batch import HEADER_BYTES, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE
 from minikafka.records.builder import build_batch_of_payloads, encode_headers, encode_payload
 from minikafka.records.varint import varint
-from minikafka.server.metadata import topic_names
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -14,6 +14,7 @@ import logging
 from functools import partial
 from typing import NamedTuple
 
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.records.errors import MissingExtraError, OversizedRecordError
 from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
 from minikafka.runtime.disk import Disk
@@ -29,7 +30,6 @@ from minikafka.server.log.compaction.dirty_range import (
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.cleaner_pace import CleanerPace

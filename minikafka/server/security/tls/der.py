@@ -2,7 +2,6 @@
 
 from typing import Final, NamedTuple
 
-OCTET_STRING: Final = 0x04
 OBJECT_IDENTIFIER: Final = 0x06
 SEQUENCE: Final = 0x30
 SET: Final = 0x31

@@ -18,9 +18,9 @@ from minikafka.protocol.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
+from minikafka.protocol.topic_names import illegal_name_reason
 from minikafka.server.broker_services.auto_creation import creatable_topic
 from minikafka.server.metadata.image import NO_LEADER
-from minikafka.server.metadata.topic_names import illegal_name_reason
 from minikafka.server.replication.delayed_produce import DelayedProduce
 from minikafka.server.replication.requested_partition import RequestedPartition
 from minikafka.server.settings.topic import TopicSettings

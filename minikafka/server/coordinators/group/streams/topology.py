@@ -17,7 +17,7 @@ from minikafka.protocol.records.group.streams_group_topology_value import (
     TopicConfig,
     TopicInfo,
 )
-from minikafka.server.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
+from minikafka.protocol.topic_names import INTERNAL_TOPICS, illegal_name_reason
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping

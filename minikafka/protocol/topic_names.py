@@ -8,6 +8,8 @@ METADATA_TOPIC: Final = "__cluster_metadata"
 CONSUMER_OFFSETS_TOPIC: Final = "__consumer_offsets"
 TRANSACTION_STATE_TOPIC: Final = "__transaction_state"
 SHARE_GROUP_STATE_TOPIC: Final = "__share_group_state"
+SCHEMAS_TOPIC: Final = "_schemas"
+"""The default topic of a schema registry. To the brokers, it is an ordinary topic."""
 
 INTERNAL_TOPICS: Final = {
     CONSUMER_OFFSETS_TOPIC: "offsets.topic.num.partitions",
