@@ -113,6 +113,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/sim/__main__.py", rules.repeatable, "perf_counter", "how fast seeds really run"),
     ("minikafka/sim/services/sandbox.py", rules.repeatable, "random.", "it seeds the module"),
     ("minikafka/experiments/lab/meters.py", rules.repeatable, "time.", "it measures real time"),
+    ("minikafka/scripts/*_perf_test.py", rules.repeatable, "time.", "they measure real time"),
     ("minikafka/experiments/lab/tls.py", rules.imports, "Authority", _OPTIONAL),
     ("minikafka/experiments/report/files.py", rules.imports, "charts", _OPTIONAL),
     ("minikafka/sim/*", rules.exceptions, "Exception", "the loop outlives what runs on it"),
