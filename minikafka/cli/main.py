@@ -131,7 +131,11 @@ def main(words: Sequence[str] | None = None) -> int:
         case _ if command in _TOOLS:
             return _run_tool(command, rest)
         case _:
-            sys.stderr.write(f"minikafka: unknown command {command!r}\n\n{USAGE_TEXT}")
+            from difflib import get_close_matches
+
+            close = get_close_matches(command, [*_TOOLS, "broker", "completion", "version"], 1, 0.7)
+            advice = f"; did you mean {close[0]!r}?\n" if close else f"\n\n{USAGE_TEXT}"
+            sys.stderr.write(f"minikafka: unknown command {command!r}{advice}")
             return USAGE
 
 
