@@ -146,3 +146,32 @@ def test_avros_json_encoding_is_read_on_request_and_otherwise_draws_one_warning(
     assert topic.run("produce", stdin='\n"1.5"\r\n\r\n\n').err == ""
     assert "--avro-json" in topic.run("produce", stdin='{"bytes": "Ú"}', code=1).err
     assert lines(topic.run("consume", "-e")) == ["9.00", "9.00", "123.45", "9.00", "1.50"]
+
+
+FIELDS = "optional int32 id = 1; optional string s = 2; repeated M m = 3; map<string, int32> k = 4;"
+PROTO2, PROTO3 = (f'syntax = "proto{n}"; message M {{ {FIELDS} }}' for n in (2, 3))
+AVRO = """{"type": "record", "name": "M",
+    "fields": [{"name": "id", "type": "int"}, {"name": "s", "type": "string"}]}"""
+
+
+@pytest.mark.parametrize(
+    ("schema", "payload", "shown"),
+    [
+        (AVRO, b"\x0e\4a\xff", {"s": "a\ufffd"}),
+        (PROTO2, b"\0\x08\7\x12\2a\xff", {"s": "a\ufffd"}),
+        (PROTO3, b"\0\x08\7\x1a\3\x12\1\xff", {"m": [{"s": "\ufffd", "m": [], "k": {}}]}),
+        (PROTO3, b"\0\x08\7\x22\5\x0a\1\xff\x10\1", {"k": {"\ufffd": 1}}),
+        (PROTO3, b"\0\x1a\1\xff\x08\7", {"m": []}),
+    ],
+    ids=["avro", "proto2", "nested", "map key", "malformed"],
+)
+def test_damaged_field_spares_the_others_and_is_copied_unless_edited(topic, schema, payload, shown):
+    value = topic.register(schema, "AVRO" if schema == AVRO else "PROTOBUF") + payload
+    printed, copies = topic.round_trip([value])
+    (line,) = lines(printed)
+    assert line["value"].items() >= {"id": 7, **shown}.items()
+    assert "warning" in printed.err
+    assert copies == [value]
+    line["value"]["id"] = 8
+    topic.run("produce", "-J", stdin=json.dumps(line))
+    assert lines(topic.run("consume", "-e"))[-1] == line["value"]

@@ -175,6 +175,14 @@ def test_data_that_cannot_be_decoded_is_printed_unchanged(cli, topic):
     cli.assert_copy_is_identical(topic)
 
 
+def test_malformed_schema_id_header_is_not_a_failure(cli, topic):
+    head, headers = cli.register(f"{topic}-value", order(ID)).to_bytes(5), {"__value_schema_id": ""}
+    cli.write_raw(topic, *({"value": v, "headers": headers} for v in (framed(head + b"\2"), "a")))
+    done = cli.run("consume", topic, "-e")
+    assert done.out == '{"id":1}\na\n'
+    assert "@1: warning: the value is printed unchanged, because the header" in done.err
+
+
 def test_schema_id_in_a_header_moves_into_the_copy(cli, topic):
     head = cli.register(f"{topic}-value", order(ID)).to_bytes(5)
     cli.write_raw(topic, {"value": "\2", "headers": {"__value_schema_id": framed(head)}})

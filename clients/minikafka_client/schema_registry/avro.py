@@ -139,7 +139,12 @@ def value_encoder(root: AvroType, *, validate: bool) -> Callable[[Any], bytes]:
 
 
 def value_decoder(
-    writer: AvroType, reader: AvroType, resolution: Resolution, *, validate: bool
+    writer: AvroType,
+    reader: AvroType,
+    resolution: Resolution,
+    *,
+    validate: bool,
+    errors: str = "strict",
 ) -> Decode:
     """Return a function that decodes an Avro payload from which the schema id has been removed.
 
@@ -149,6 +154,7 @@ def value_decoder(
         resolution: A new `Resolution` that is not shared with another decoder. It determines
             whether a value in a union is returned together with the name of its branch.
         validate: Whether to reject a payload that has extra bytes after the value.
+        errors: How to handle invalid UTF-8, as in `bytes.decode`.
     """
     schema = resolution.of(writer, reader)
     resolution.limits.adapt_to(schema)
@@ -158,7 +164,7 @@ def value_decoder(
         if writer.kind == "bytes":
             payload = varint(len(payload)) + payload
         buffer = BytesIO(payload)
-        record: Any = schemaless_reader(buffer, parsed, None)
+        record: Any = schemaless_reader(buffer, parsed, None, handle_unicode_errors=errors)
         if validate and (left := len(payload) - buffer.tell()):
             raise ValueError(
                 f"{left} bytes follow the value, so it was not written with this schema"

@@ -21,7 +21,7 @@ Convert: TypeAlias = Callable[[Any], Any]
 
 _DURATION: Final = struct.Struct("<III")
 """The layout of an Avro duration: months, days and milliseconds."""
-_NARROWER_IN_PYTHON: Final = ("date", "time", "local-timestamp", "uuid")
+_NARROWER_IN_PYTHON: Final = ("date", "duration", "time", "local-timestamp", "uuid")
 """The name prefixes of the logical types that Python cannot always represent. For example, Python's
 years end at 9999, but databases write "infinity" as the largest long.
 """
@@ -61,6 +61,8 @@ def from_underlying(of: AvroType) -> Convert | None:
     def convert(value: Any) -> Any:
         if name == "duration" and (len(value) != _DURATION.size or any(value[:4])):
             return value  # A number of months cannot be converted to days.
+        if name in ("time-millis", "time-micros") and value < 0:
+            return value  # fastavro would turn some of these into a valid but different time.
         try:
             return read(value, attributes, None)
         except (OverflowError, ValueError):

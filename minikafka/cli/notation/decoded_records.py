@@ -11,6 +11,7 @@ documents are kept as text, because parsing them would round their numbers.
 from __future__ import annotations
 
 import json
+from base64 import b64decode, b64encode
 from collections.abc import Collection, Mapping
 from uuid import UUID
 
@@ -86,16 +87,20 @@ class DecodedLine:
 def _schema_json(document: Document) -> dict[str, object]:
     schema_id, message = document.schema_id, document.message
     named = {"id": str(schema_id) if isinstance(schema_id, UUID) else schema_id}
-    protobuf = {"message": message, "indexes": document.indexes}
-    return {**named, **{name: each for name, each in protobuf.items() if each}}
+    original = b64encode(document.original).decode()
+    optional = {"message": message, "indexes": document.indexes, "original": original}
+    return {**named, **{name: each for name, each in optional.items() if each}}
 
 
 def _document(field: Part, text: str, schema: object) -> Document:
-    if isinstance(schema, dict) and schema.keys() <= {"id", "message", "indexes"}:
+    if isinstance(schema, dict) and schema.keys() <= {"id", "message", "indexes", "original"}:
         match schema.get("id"), schema.get("message"), schema.get("indexes", []):
             case (int() | str() | None) as named, (str() | None) as message, list(indexes):
                 schema_id = UUID(named) if isinstance(named, str) else named
-                return Document(text, schema_id, message, tuple(indexes), is_avro_json=False)
+                original = b64decode(str(schema.get("original") or ""))
+                return Document(
+                    text, schema_id, message, tuple(indexes), is_avro_json=False, original=original
+                )
             case _:
                 pass
     raise ValueError(f'{field}Schema must be null or have the form {{"id": 1, "message": "NAME"}}')

@@ -16,9 +16,7 @@ from typing import Final, NamedTuple
 from minikafka.console.reading.registry import RegistryReader
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
-from minikafka.operations.schema_codecs.records import (
-    framed_part,
-)
+from minikafka.operations.schema_codecs.records import framed_part
 from minikafka.protocol.coordinator_records import GROUP, SHARE, TRANSACTION, Schemas
 from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.json_form import to_json

@@ -22,7 +22,7 @@ from minikafka.console.reading.fields import (
     read_path,
     unquote,
 )
-from minikafka.console.reading.instants import TIME, epoch_seconds, instant
+from minikafka.console.reading.instants import TIME, USUAL_SECONDS, epoch_seconds, instant
 from minikafka.console.reading.search import TextSearch
 from minikafka.records.json_text import unescaped
 
@@ -68,6 +68,7 @@ class Condition:
         # However a number is written, it has the same significant digits.
         digits = "" if self._number is None else "".join(map(str, self._number.as_tuple().digits))
         self._clue = operand.replace(".", "") if self._number is None else digits.strip("0")
+        self.has_doubtful_unit = False
         self._has_day = operand[2:3] != ":"
         self._instant = instant(operand, has_day=self._has_day)
         if self._instant is not None:
@@ -101,7 +102,9 @@ class Condition:
         if self._instant is None:
             return number
         if number is not None and self._has_day:
-            return epoch_seconds(number)
+            seconds, (first, last) = epoch_seconds(number), USUAL_SECONDS
+            self.has_doubtful_unit |= seconds != 0 and not first <= seconds <= last
+            return seconds
         return instant(value, has_day=self._has_day)
 
     def _equals(self, value: Any) -> bool:
@@ -143,6 +146,11 @@ class Filter:
                 self._alternatives.append([])
             position = found.end()
         raise RequestError(f"A filter can have at most {_CONDITIONS_MAX} conditions.")
+
+    @property
+    def has_doubtful_unit(self) -> bool:
+        """Whether a time was compared with a number whose size does not reveal its unit."""
+        return any(each.has_doubtful_unit for group in self._alternatives for each in group)
 
     def accepts(self, fields: Fields) -> bool:
         for conditions in self._alternatives:

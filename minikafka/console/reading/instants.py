@@ -11,6 +11,8 @@ TIME: Final = re.compile(
     r"(?: ?(?P<offset>[-+]\d\d(?::?\d\d)?))?(?:[Zz]| ?UTC| ?GMT)?(?:\[[\w/+-]+\])?)?"
 )
 """A date, a time of day or both, as ISO 8601, SQL databases and Java print them."""
+USUAL_SECONDS: Final = (10**9, 4 * 10**9)
+"""The years 2001 to 2096. Outside them, the unit that `epoch_seconds` infers is doubtful."""
 _SECONDS_MAX: Final = 10**11
 """This is in the year 5138 as a number of seconds, and in 1973 as a number of milliseconds."""
 

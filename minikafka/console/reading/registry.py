@@ -9,11 +9,7 @@ from typing import Final
 
 from minikafka.operations.schema_codecs import SchemaCodecs
 from minikafka.operations.schema_codecs.documents import PARTS, Part
-from minikafka.operations.schema_codecs.records import (
-    SchemaLookups,
-    framed_part,
-    subject_of,
-)
+from minikafka.operations.schema_codecs.records import SchemaLookups, framed_part, subject_of
 from minikafka.records.record import Record
 from minikafka_client import ClientError, SchemaRegistryError
 from minikafka_client.schema_registry.wire_format import SchemaId

@@ -39,6 +39,11 @@ class Selection:
             found.append(f"Some records were searched without their schema: {problem.rstrip('.')}.")
         if self.is_narrowed and (warning := self.decoder.warning):
             found.append(f"Some of the searched records have a warning. {warning}")
+        if self._filter and self._filter.has_doubtful_unit:
+            found.append(
+                "The filter compared a time with numbers whose unit it had to guess, so the result "
+                "may be wrong. Compare that field with a number instead."
+            )
         if self._too_large_count:
             found.append(
                 "The filter could not be applied to the fields of some records, because they are "

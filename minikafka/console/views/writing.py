@@ -21,11 +21,7 @@ from minikafka.console.views.records import named_entry
 from minikafka.console.watching.session import Session
 from minikafka.operations.schema_codecs import Codec
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
-from minikafka.operations.schema_codecs.records import (
-    framed_part,
-    subject_of,
-    with_encoded,
-)
+from minikafka.operations.schema_codecs.records import framed_part, subject_of, with_encoded
 from minikafka.operations.topic_changes import ordinary_topic
 from minikafka.records.json_text import check_json, compact
 from minikafka.records.record import Headers, Record

@@ -15,6 +15,7 @@ from base64 import b64encode
 from collections.abc import Sequence
 from datetime import date, time
 from decimal import Decimal
+from functools import partial
 from typing import Any, Final
 from uuid import UUID
 
@@ -47,14 +48,19 @@ class AvroFormat:
 
     def __init__(self, schema: ResolvedSchema) -> None:
         root = self._root = parse(schema)
-        resolution = Resolution(lambda union, _: len(branches_of(union)) > 1)
-        self._decode = value_decoder(root, root, resolution, validate=True)
+        resolution = partial(Resolution, lambda union, _: len(branches_of(union)) > 1)
+        self._decode = value_decoder(root, root, resolution(), validate=True)
+        self._repair = value_decoder(root, root, resolution(), validate=True, errors="replace")
         self._encode = value_encoder(root, validate=True)
         self._checks = Checks()
 
     def decode(self, payload: bytes) -> Document:
-        plain = _plain(PlainReader(self._checks), self._root, self._decode(payload))
-        return Document(json.dumps(plain, ensure_ascii=False), is_avro_json=False)
+        try:
+            value, warning, original = self._decode(payload), "", b""
+        except UnicodeDecodeError:
+            value, warning, original = self._repair(payload), "invalid UTF-8 is replaced", payload
+        text = json.dumps(_plain(PlainReader(self._checks), self._root, value), ensure_ascii=False)
+        return Document(text, is_avro_json=False, warning=warning, original=original)
 
     def encode(self, document: Document) -> Encoded:
         value = json.loads(document.text, parse_float=Decimal)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final, Literal, Protocol
 from uuid import UUID
 
@@ -63,6 +63,15 @@ class Codec:
         check_json(document.text)
         with _as_value_error():
             return self._format.encode(document)
+
+    def is_unedited(self, document: Document) -> bool:
+        """Return whether a document has an original payload that still decodes to its content."""
+        with suppress(ValueError):
+            if document.original:
+                again = self.decode(document.original)
+                is_same = json.loads(again.text) == json.loads(document.text)
+                return is_same and again.message == document.message
+        return False
 
     def example(self, message: str | None = None) -> str:
         """Return an example value for the schema as indented JSON text, which the user can edit."""

@@ -21,6 +21,8 @@ class Document(NamedTuple):
     """Whether the text is in Avro's standard JSON encoding, or None if that is not known."""
     warning: str = ""
     """Why the text may be incomplete or wrong."""
+    original: bytes = b""
+    """The payload, if it had to be repaired, so that a copy can keep its exact bytes."""
 
 
 class Encoded(NamedTuple):

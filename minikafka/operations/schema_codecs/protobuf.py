@@ -67,12 +67,13 @@ class ProtobufFormat:
             warning = f"fields are shown by number, because {self._problem}"
             return Document(text, message=self._names[indexes][0], warning=warning)
         name, doubt = choose_message(self._names[indexes], encoded, self._class)
-        value, warnings = to_json(self._class(name).FromString(encoded))
+        value, warnings, is_changed = to_json(self._class(name), encoded)
         return Document(
             json.dumps(value, ensure_ascii=False),
             message=name,
             indexes=() if indexes == self._indexes[name] else indexes,
             warning="; ".join(filter(None, [doubt, *warnings]))[:_WARNING_CHARACTERS],
+            original=payload if is_changed else b"",
         )
 
     def encode(self, document: Document) -> Encoded:
@@ -83,7 +84,7 @@ class ProtobufFormat:
         return Encoded(message.SerializeToString(), write_indexes(indexes))
 
     def example(self, message: str | None) -> object:
-        return to_json(self._class(message)())[0]
+        return to_json(self._class(message), b"")[0]
 
     def _class(self, message: str | None) -> type[Message]:
         if self._problem:

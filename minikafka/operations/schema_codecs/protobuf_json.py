@@ -12,6 +12,7 @@ import json
 from base64 import b64decode, b64encode
 from typing import Any, Final
 
+from minikafka.operations.schema_codecs.protobuf_repair import repaired
 from minikafka_client.extras import requires_extra
 
 with requires_extra("protobuf"):
@@ -30,10 +31,17 @@ _WITH_DEFAULTS: Final = (
 )
 
 
-def to_json(message: Message) -> tuple[object, list[str]]:
-    """Return a message as a JSON value, and a warning for each field that is not fully shown."""
-    printer = _Printer(message.DESCRIPTOR.file.pool)
-    return printer._MessageToJsonObject(message), list(dict.fromkeys(printer.warnings))
+def to_json(kind: type[Message], data: bytes) -> tuple[object, list[str], bool]:
+    """Return an encoded message as a JSON value, a warning for each field that is not fully shown,
+    and whether the content of any field was changed.
+    """
+    printer = _Printer(kind.DESCRIPTOR.file.pool)
+    try:
+        message = kind.FromString(data)
+    except (DecodeError, UnicodeDecodeError):
+        message = kind.FromString(repaired(kind.DESCRIPTOR, data, printer.repairs))
+    value = printer._MessageToJsonObject(message)
+    return value, list(dict.fromkeys(printer.repairs + printer.warnings)), bool(printer.repairs)
 
 
 def parse_into(message: Message, text: str) -> None:
@@ -47,6 +55,7 @@ class _Printer(_LIBRARY._Printer):  # type: ignore[misc]  # The stubs omit inter
         options = {_WITH_DEFAULTS: True, "preserving_proto_field_name": True}
         super().__init__(descriptor_pool=pool, **options)
         self.warnings: list[str] = []
+        self.repairs: list[str] = []
 
     def _RegularMessageToJsonObject(self, message: Message, js: object) -> object:
         if len(UnknownFieldSet(message)):
@@ -56,7 +65,7 @@ class _Printer(_LIBRARY._Printer):  # type: ignore[misc]  # The stubs omit inter
 
     def _FieldToJsonObject(self, field: Any, value: Any) -> object:
         if isinstance(value, bytes) and field.type == field.TYPE_STRING:
-            self.warnings.append(f"invalid UTF-8 in the field {field.full_name} is replaced")
+            self.repairs.append(f"invalid UTF-8 in the field {field.full_name} is replaced")
             return value.decode(errors="replace")
         try:
             return super()._FieldToJsonObject(field, value)

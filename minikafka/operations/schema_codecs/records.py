@@ -34,11 +34,15 @@ def subject_of(topic: str, part: Part) -> str:
 def framed_part(record: Record | ConsumerRecord, part: Part) -> tuple[SchemaId, bytes] | None:
     """Return the schema id and the payload of a key or value, or None if it has no schema id.
 
-    Raises ValueError if the header for the schema id is malformed.
+    Raises ValueError if the header for the schema id is malformed and the data has no id either.
     """
     if (data := record.key if part == "key" else record.value) is None:
         return None
-    data = with_id_from_headers(data, record.headers, part)
+    try:
+        data = with_id_from_headers(data, record.headers, part)
+    except ValueError:
+        if not prefix_of(data):
+            raise
     return unframe(data) if prefix_of(data) else None
 
 

@@ -181,3 +181,12 @@ def test_times_of_day_parts_of_times_and_text_that_is_no_time():
     record = Record(0, 0, None, b'{"at": "2026-03-01 12:00", "t": "09:00:00", "$": {"s": "x"}}')
     assert selects(record, condition="t = 09:00 and at contains 2026-03-01T12 and $.s = x")
     assert not selects(record, condition="$.s > 2026-03-01 or t < 2026-03-01")
+
+
+@pytest.mark.parametrize(
+    ("at", "notes"), [(20513, 1), (63072000000, 1), (1772366400000, 0), (0, 0)]
+)
+def test_filter_warns_about_days_and_early_milliseconds_whose_unit_it_guesses(at, notes):
+    selection = Selection(Decoder("t"), "", "at > 2026-01-01")
+    selection.includes(Record(0, 0, None, b'{"at": %d}' % at))
+    assert len(selection.omissions()) == notes

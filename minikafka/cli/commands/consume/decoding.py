@@ -16,11 +16,7 @@ from minikafka.cli.notation.decoded_records import decoded_json
 from minikafka.cli.terminal.output import print_message
 from minikafka.operations.schema_codecs import SchemaCodecs
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
-from minikafka.operations.schema_codecs.records import (
-    SchemaLookups,
-    framed_part,
-    subject_of,
-)
+from minikafka.operations.schema_codecs.records import SchemaLookups, framed_part, subject_of
 from minikafka.records.json_text import compact
 from minikafka_client import ConsumerRecord, SchemaRegistryError
 from minikafka_client.schema_registry.wire_format import SchemaId
@@ -65,15 +61,8 @@ class Decoder:
         documents = {}
         for field in self._fields:
             try:
-                if framed := framed_part(record, field):
+                if framed := self._framed(record, field):
                     documents[field] = await self._decode(record, field, *framed)
-                elif (
-                    field == "value" and record.value is not None and not self._has_seen_plain_value
-                ):
-                    self._has_seen_plain_value = True
-                    _report(
-                        record, "values without a schema id, like this one, are printed unchanged"
-                    )
             except SchemaRegistryError as error:
                 raise ToolError(explained(error)) from error
             except ValueError as error:
@@ -82,16 +71,31 @@ class Decoder:
                     _report(record, f"the {field} is printed unchanged: {error}")
         return documents
 
+    def _framed(self, record: ConsumerRecord, field: Part) -> tuple[SchemaId, bytes] | None:
+        try:
+            framed = framed_part(record, field)
+        except ValueError as error:
+            self._warn(record, f"the {field} is printed unchanged, because {error}")
+            return None
+        is_plain_value = not framed and field == "value" and record.value is not None
+        if is_plain_value and not self._has_seen_plain_value:
+            self._has_seen_plain_value = True
+            _report(record, "values without a schema id, like this one, are printed unchanged")
+        return framed
+
+    def _warn(self, record: ConsumerRecord, warning: str) -> None:
+        self._warned_count += 1
+        if warning not in self._warnings and len(self._warnings) < _WARNINGS_SHOWN:
+            self._warnings.add(warning)
+            _report(record, f"warning: {warning}")
+
     async def _decode(
         self, record: ConsumerRecord, field: Part, schema_id: SchemaId, payload: bytes
     ) -> Document:
         await self._lookups.look_up(schema_id, subject := subject_of(record.topic, field))
         _, document = self._lookups.decode(schema_id, payload, subject)
-        if warning := document.warning:
-            self._warned_count += 1
-            if warning not in self._warnings and len(self._warnings) < _WARNINGS_SHOWN:
-                self._warnings.add(warning)
-                _report(record, f"warning: in the {field}, {warning}")
+        if document.warning:
+            self._warn(record, f"in the {field}, {document.warning}")
         # White space in a JSON Schema document could contain the delimiter of the records.
         return document._replace(text=compact(document.text))
 

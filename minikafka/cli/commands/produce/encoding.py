@@ -17,11 +17,8 @@ from minikafka.cli.notation.decoded_records import DecodedLine
 from minikafka.cli.notation.record_format import NULL
 from minikafka.cli.terminal.output import print_message
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
-from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
-from minikafka.operations.schema_codecs.records import (
-    subject_of,
-    with_encoded,
-)
+from minikafka.operations.schema_codecs.documents import PARTS, Document, Encoded, Part
+from minikafka.operations.schema_codecs.records import subject_of, with_encoded
 from minikafka.records.json_records import Line
 from minikafka_client import SchemaRegistryError
 from minikafka_client.schema_registry.wire_format import ID_HEADERS
@@ -129,8 +126,11 @@ class Encoder:
             raise ValueError(f"--{field}-message needs a Protobuf schema, not {codec.label}")
         if self._is_avro_json is not None:
             document = document._replace(is_avro_json=self._is_avro_json)
+        document = document._replace(message=message or document.message)
+        if codec.is_unedited(document):
+            return with_encoded(line, field, codec, Encoded(document.original))
         try:
-            encoded = codec.encode(document._replace(message=message or document.message))
+            encoded = codec.encode(document)
         except ValueError as error:
             raise ValueError(f"cannot encode the {field} ({codec.label}): {error}") from None
         if encoded.warning:
