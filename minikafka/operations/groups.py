@@ -87,11 +87,10 @@ class GroupLag(NamedTuple):
 
     @property
     def shown_lag(self) -> int | None:
-        """The total lag to display, or None if the known lag is zero but some lag is unknown.
-
-        If `is_partial` is true, a positive total is only a lower bound.
+        """The total lag to display, or None if it is zero while a partition is unavailable or no
+        lag is known. If `is_partial` is true, the total is only a lower bound.
         """
-        is_unknown = self.is_partial or (
+        is_unknown = self._lacks_partitions or (
             bool(self.partitions) and all(each.lag is None for each in self.partitions)
         )
         return self.total_lag or (None if is_unknown else 0)
@@ -101,8 +100,11 @@ class GroupLag(NamedTuple):
         """The number of lost offsets to display: `total_lost`, or None if that is zero but a
         partition is unavailable and may have lost some.
         """
-        is_unknown = any(each.end_offset is None for each in self.partitions)
-        return self.total_lost or (None if is_unknown else 0)
+        return self.total_lost or (None if self._lacks_partitions else 0)
+
+    @property
+    def _lacks_partitions(self) -> bool:
+        return any(each.end_offset is None for each in self.partitions)
 
     @property
     def is_partial(self) -> bool:

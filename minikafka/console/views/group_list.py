@@ -160,7 +160,9 @@ def _type(group: GroupListing) -> str:
 
 def known_lag(group: GroupLag) -> int | None:
     """Return a group's total lag, or None if it is unknown or the group has no offsets."""
-    return group.shown_lag if group.partitions else None
+    # The page says "unknown" instead of "at least 0".
+    says_nothing = not group.partitions or (group.is_partial and not group.total_lag)
+    return None if says_nothing else group.shown_lag
 
 
 def cost_s(group: GroupLag) -> float:

@@ -11,7 +11,7 @@ from minikafka.operations.changes import PartialChangeError
 from minikafka.operations.reassignments import Move, start_moves
 from minikafka.operations.schema_deletion import delete_schemas, plan_schema_deletion
 from minikafka.testing import connect
-from minikafka_client import Admin, Producer, ResourceType, TopicPartition
+from minikafka_client import Admin, Producer, ResourceType, Timeout, TopicPartition
 from minikafka_client.schema_registry import SchemaRegistry
 
 GROUPS = "kafka-consumer-groups"
@@ -30,6 +30,7 @@ def test_naming_a_protected_topic_asks_only_on_a_terminal(tools):
     with tools.changing("config:_schemas"):
         line = "configs alter topic _schemas --set cleanup.policy=compact,delete"
         assert "can lose data" in tools.run(line).err
+    assert "registry's schemas" in tools.run("produce _schemas").err
 
 
 def test_invalid_change_is_refused_before_its_valid_part(tools):
@@ -89,9 +90,59 @@ async def test_partly_rejected_reassignment_names_the_started_moves(tools):
             await start_moves(Survey(admin), moves)
 
 
-def test_confirmed_removal_deletes_the_counted_acls(tools):
-    with tools.changing("acl:x:ann acl:x:bob"):
-        assert "2 ACLs" in tools.commands.answering("y", "acls", "remove", "--topic", "x").err
+@pytest.mark.parametrize(
+    ("line", "owner", "method", "keys", "report"),
+    [
+        (
+            "users delete ann",
+            Admin,
+            "delete_scram_credential",
+            "user:ann:256",
+            "changed: SCRAM-SHA-256",
+        ),
+        (
+            "kafka-acls --remove --topic x --topic xx --force",
+            Admin,
+            "delete_acls",
+            "acl:x:ann acl:x:bob",
+            "name=x,",
+        ),
+        (
+            "schemas delete ss --permanent",
+            SchemaRegistry,
+            "delete_subject",
+            "schema:ss:1",
+            "soft-deleted: version 1 of ss",
+        ),
+    ],
+)
+def test_timeout_of_the_second_request_reports_the_first(
+    tools, monkeypatch, line, owner, method, keys, report
+):
+    calls = [getattr(owner, method)]
+
+    async def only_once(*arguments, **options):
+        if not calls:
+            raise Timeout("no response")
+        return await calls.pop()(*arguments, **options)
+
+    monkeypatch.setattr(owner, method, only_once)
+    with tools.changing(keys):
+        done = tools.run(line, 1)
+    assert report in done.out + done.err
+
+
+def test_acl_that_is_added_during_the_question_stays(tools, monkeypatch):
+    late = tools.admin.describe_acls()[0]._replace(resource_name="x", principal="User:eve")
+
+    async def answer(question):
+        assert "2 ACLs" in question
+        await asyncio.to_thread(tools.admin.create_acls, [late])
+        return True
+
+    monkeypatch.setattr("minikafka.cli.commands.acls.command.ask_yes_no", answer)
+    with tools.changing("acl:x:ann acl:x:bob acl:x:eve"):
+        assert tools.commands.answering("", "acls", "remove", "--topic", "x").code == 0
 
 
 def test_repeated_append_adds_every_value(tools):
@@ -116,7 +167,10 @@ def test_lag_is_incomplete_until_every_filled_partition_has_a_commit(tools):
     assert "omits t-1" in tools.run("groups reset-offsets b --to-latest --execute").err
     done = tools.run("groups lag b --json")
     totals = json.loads(done.out)
-    assert (totals["totalLag"], totals["groups"][0]["recordsWithoutCommit"]) == (None, 3)
+    (group,) = totals["groups"]
+    # Programs compare these sums whenever the command succeeds, so they must stay numbers.
+    assert (totals["totalLag"], group["lag"], group["topics"]) == (0, 0, {"t": 0})
+    assert (group["unknownPartitions"], group["recordsWithoutCommit"]) == (1, 3)
     assert "omits up to 3 records in t-1" in done.err
     (described,) = tools.commands.json("groups", "describe", "b")
     assert [each["offset"] for each in described["offsets"]] == [3]

@@ -55,8 +55,7 @@ async def _lag(survey: Survey, options: Namespace) -> None:
     documents = [_lag_json(each) for each in lags]
     # While groups or partitions are missing, a sum is a lower bound, and zero says nothing.
     nothing = None if survey.gaps else 0
-    is_partial = any(each.without_commit for each in lags)
-    total = sum(each.total_lag for each in lags) or (None if is_partial else nothing)
+    total = sum(each.total_lag for each in lags) or nothing
     lost = sum(each.total_lost for each in lags) or nothing
     if options.json:
         print_json({"totalLag": total, "totalLost": lost, "groups": documents})
@@ -85,7 +84,6 @@ def _lag_json(lag: GroupLag) -> dict[str, Any]:
                 topics.get(each.topic_partition.topic, 0) + each.lag
             )
     unavailable = {each.topic_partition.topic for each in lag.partitions if each.end_offset is None}
-    unavailable |= {topic for topic, _ in lag.without_commit}
     return {
         "group": lag.group.group_id,
         "protocolType": lag.group.protocol_type,

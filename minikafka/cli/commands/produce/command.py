@@ -30,6 +30,7 @@ from minikafka.cli.notation.record_format import compile_input, parse_header
 from minikafka.cli.terminal.output import print_message
 from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.standard_input import split_input
+from minikafka.protocol.topic_names import SCHEMAS_TOPIC
 from minikafka.records.json_records import Line, parse_record
 from minikafka_client import BufferFull, ClientError, Producer
 
@@ -226,6 +227,8 @@ class _Production:
                 post(topic, value)
 
     async def _find(self, producer: Producer, topic: str) -> int:
+        if topic == SCHEMAS_TOPIC:  # The brokers reject writes to the other protected topics.
+            self._warn(f"records in {topic} can change or delete the schema registry's schemas")
         found = await producer.partitions(topic, self._max_block_ms)
         self._partitions[topic] = len(found)
         return len(found)
