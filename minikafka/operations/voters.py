@@ -5,7 +5,8 @@ Callers give only node ids. The directory ids are looked up in the quorum's desc
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Final
 from uuid import UUID
 
@@ -13,7 +14,7 @@ from minikafka.operations.cluster import describe_quorum
 from minikafka.operations.errors import OperationError
 from minikafka.operations.health import is_static, lagging_voters
 from minikafka.operations.survey import Survey
-from minikafka_client import QuorumDescription, QuorumReplica
+from minikafka_client import BrokerError, ErrorCode, QuorumDescription, QuorumReplica
 
 _KRAFT_VERSION: Final = "kraft.version"
 
@@ -43,9 +44,10 @@ async def add_voter(survey: Survey, node_id: int, listeners: Mapping[str, tuple[
             f"node {node_id} is not replicating the metadata log; start it as a controller with "
             "the cluster's id and controller.quorum.bootstrap.servers"
         )
-    await survey.admin.add_raft_voter(
-        node_id, observer.directory_id, listeners, timeout_ms=3000 * survey.timeout_s
-    )
+    with _done_if(ErrorCode.DUPLICATE_VOTER):
+        await survey.admin.add_raft_voter(
+            node_id, observer.directory_id, listeners, timeout_ms=3000 * survey.timeout_s
+        )
     return observer.directory_id
 
 
@@ -82,6 +84,25 @@ async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplic
             f"voters are down or lagging: {_listed(behind)}"
         )
     return voter, staying
+
+
+async def remove_voter(survey: Survey, voter: QuorumReplica) -> None:
+    """Remove the voter that `plan_voter_removal` has returned."""
+    with _done_if(ErrorCode.VOTER_NOT_FOUND):
+        await survey.admin.remove_raft_voter(voter.replica_id, voter.directory_id)
+
+
+@contextmanager
+def _done_if(code: ErrorCode) -> Iterator[None]:
+    """Ignore the error which says that a planned change has already been made.
+
+    If the quorum's leader changes before it responds, the request is sent again to the new leader.
+    """
+    try:
+        yield
+    except BrokerError as error:
+        if error.code is not code:
+            raise
 
 
 async def _dynamic_quorum(survey: Survey) -> QuorumDescription:

@@ -20,6 +20,11 @@ from minikafka.operations.schema_codecs.records import framed_part
 from minikafka.protocol.coordinator_records import GROUP, SHARE, TRANSACTION, Schemas
 from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.json_form import to_json
+from minikafka.protocol.topic_names import (
+    CONSUMER_OFFSETS_TOPIC,
+    SHARE_GROUP_STATE_TOPIC,
+    TRANSACTION_STATE_TOPIC,
+)
 from minikafka.records.coordinator_json import value_json
 from minikafka.records.record import Record
 
@@ -28,9 +33,9 @@ FORMATS: Final = ("", "text", "json", "hex", "registry", *NUMBERS)
 """The display formats. The empty string selects automatic detection."""
 
 INTERNAL_TOPICS: Final = {
-    "__consumer_offsets": GROUP,
-    "__transaction_state": TRANSACTION,
-    "__share_group_state": SHARE,
+    CONSUMER_OFFSETS_TOPIC: GROUP,
+    TRANSACTION_STATE_TOPIC: TRANSACTION,
+    SHARE_GROUP_STATE_TOPIC: SHARE,
 }
 
 PARSED_MAX_BYTES: Final = 8 << 20

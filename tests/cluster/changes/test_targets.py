@@ -161,7 +161,19 @@ def test_abort_ends_only_the_named_transaction(tools):
         assert {each.transaction_start_offset for each in producers} & {3, 4} == {3}
 
 
-def test_changes_of_replicas_brokers_and_voters(tmp_path):
+def sent_twice(method):
+    """Repeat a request that has succeeded, as a client does when the response is lost."""
+
+    async def send(*arguments, **options):
+        await method(*arguments, **options)
+        await method(*arguments, **options)
+
+    return send
+
+
+def test_changes_of_replicas_brokers_and_voters(tmp_path, monkeypatch):
+    for name in ("add_raft_voter", "remove_raft_voter"):
+        monkeypatch.setattr(Admin, name, sent_twice(getattr(Admin, name)))
     settings = {
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users": "User:ANONYMOUS",

@@ -114,7 +114,7 @@ async def remove_voter(survey: Survey, options: Namespace) -> None:
         f"{counted(spare, 'failure')}.",
         yes=options.yes,
     )
-    await survey.admin.remove_raft_voter(node, voter.directory_id)
+    await voters.remove_voter(survey, voter)
     if options.json:
         print_json(
             {"nodeId": node, "directoryId": uuid_text(voter.directory_id), "voters": staying}
