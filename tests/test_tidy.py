@@ -126,6 +126,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/node/command.py", rules.imports, "TemporaryDirectory", _OPTIONAL),
     ("minikafka/server/node/co*.py", rules.imports, "node.container", _NOT_AT_START),
     ("minikafka/server/node/broker.py", rules.imports, "provision", _NOT_AT_START),
+    ("minikafka/server/*/quorum_controller.py", rules.imports, "quota_hosts", _NOT_AT_START),
     ("minikafka/testing/http_api.py", rules.repeatable, "time.", "clients send in real time"),
     ("minikafka/testing/client_loop.py", rules.supervised, "threads", "a loop beside the test's"),
     ("minikafka/testing/clients.py", rules.supervised, "futures", "they wait for that loop"),

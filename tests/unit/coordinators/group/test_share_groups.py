@@ -214,3 +214,6 @@ def test_initialized_partitions_join_an_assignment_that_is_still_due(bench: Benc
     bench.wait(1000)
     a.beat()
     assert (a.epoch, a.partitions) == (3, [0, 1])
+    bench.remove_topic("u")  # A deleted topic does not wait for the next assignment.
+    a.beat()
+    assert (a.epoch, a.partitions) == (3, [])

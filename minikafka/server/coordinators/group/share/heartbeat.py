@@ -139,8 +139,9 @@ def _update_member(
     if target_assignment.is_due(state, draft.group, now):
         _assign(state, draft, now)
     member = draft.group.members[member_id]
+    # A deleted topic is withdrawn at once, like one that the member no longer subscribes to.
     reached = membership.next_assignment_of_subscriber(
-        state, draft.group, member, _OWNS_NOTHING, resubscribes=resubscribes
+        state, draft.group, member, _OWNS_NOTHING, resubscribes=begins_epoch
     )
     membership.set_assignment(state, draft, member, reached, now)
     if begins_epoch or is_unchecked:
