@@ -17,7 +17,8 @@ INT16_MAX: Final = 2**15 - 1
 INT32_MAX: Final = 2**31 - 1
 INT64_MAX: Final = 2**63 - 1
 _SECONDS: Final = range(10**8, 10**10)
-_NUMBER: Final = re.compile(r"-?[0-9]{1,19}")
+_NUMBER: Final = re.compile(r"-?(?:[0-9]{1,19}|[1-9][0-9]{0,2}(?:,[0-9]{3}){1,6})")
+"""An integer, optionally with the thousands separators that the page shows."""
 
 
 class RequestError(Exception):
@@ -159,9 +160,10 @@ class Arguments:
 
 def whole_number(name: str, text: str, least: int = 0, most: int = INT64_MAX) -> int:
     """Parse an integer between `least` and `most`. Raises RequestError if the text is invalid."""
-    if not _NUMBER.fullmatch(text := text.strip()) or not least <= int(text) <= most:
+    digits = text.replace(",", "").strip()
+    if not _NUMBER.fullmatch(text.strip()) or not least <= int(digits) <= most:
         raise RequestError(f"The argument {name} must be an integer from {least} to {most}.")
-    return int(text)
+    return int(digits)
 
 
 def places_text(offsets: Mapping[int, int]) -> str:

@@ -273,3 +273,23 @@ def test_warning_about_a_decoded_record_is_shown(page, cluster, with_registry):
         page.goto(f"{url}#/{view}name=warned")
         expect(page.locator(".note")).to_contain_text("shop.Order.Line.at is not decoded")
         expect(page.locator(".content").last).to_contain_text("PAID")
+
+
+def test_long_partitions_are_compared_and_paged_by_keyboard(page, url, cluster):
+    cluster.create_topic("long", 2)
+    with connect(Producer, cluster.bootstrap) as producer:
+        for number, count in enumerate((1200, 300)):
+            in_other_thread(partial(producer.send_many, "long", [b"a"] * count, partition=number))
+    page.goto(f"{url}#/topic?name=long")
+    expect(page.locator(".partition").first).to_contain_text("zoomed in from offset 1,152")
+    expect(page.locator(".partition .meter").last).to_have_css("--share", "25%")
+    page.goto(f"{url}#/records?name=long&partitions=0")
+    enter(page, "From offset", "1,000")
+    expect(offsets(page).first).to_have_text("1,000")
+    page.get_by_label("Search", exact=True).focus()
+    for key in ("Tab", "Tab", "Enter"):
+        page.keyboard.press(key)
+    expect(page.get_by_label("Details of partition 0, offset 1000")).to_be_focused()
+    page.get_by_role("link", name="Next page").press("Enter")
+    expect(offsets(page).first).to_have_text("1,050")
+    expect(page.get_by_role("link", name="Next page")).to_be_focused()

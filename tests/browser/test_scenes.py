@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 from long_runs.console.chromium import PATIENT
-from playwright.sync_api import Page, expect
+from playwright.sync_api import Page, Route, expect
 
 from minikafka.testing import Cluster
 
@@ -37,6 +37,27 @@ def finish(page: Page, explanation: str) -> None:
     expect(page.locator("main")).not_to_contain_text("docs/")
     page.get_by_role("button", name="Finish").click()
     expect(page.get_by_role("link", name="Free play")).to_be_visible()
+
+
+def expect_widest_tables_to_fit(page: Page) -> None:
+    """Show the widest rows of the slower scenes in the current one, on a small laptop's screen."""
+    kept = {"before": "B", "after": "B", "wasStopped": False}
+    handover = {"assignor": "cooperative-sticky", "leaver": "A", "partitions": [kept] * 6}
+    letter = {"name": "hello", "acks": "all", "state": "lost", "offset": "0", "isRead": False}
+    rows = {}
+
+    def widen(route: Route) -> None:
+        state = route.fetch().json()
+        state["playing"]["picture"] |= rows
+        route.fulfill(json=state)
+
+    page.set_viewport_size({"width": 1200, "height": 860})
+    page.route("**/api/what-if", widen)
+    for name, row, text in (("letters", letter, "but lost"), ("handovers", handover, "kept")):
+        rows[name] = [row]
+        expect(table := page.locator(f".{name} .scrolls")).to_contain_text(text)
+        assert table.evaluate("each => each.scrollWidth - each.clientWidth") == 0, name
+    page.unroute_all(behavior="wait")
 
 
 def test_list_starts_with_the_basics_and_marks_a_scene_that_cannot_run(page, url):
@@ -108,6 +129,7 @@ def test_commit_scene_runs_to_the_end(page, url, cluster):
     page.locator(".story button").press("Enter")
     expect(page.locator(".mark.high")).to_have_text("high watermark1")
     expect(page.locator("tbody")).to_contain_text("acknowledgedread")
+    expect_widest_tables_to_fit(page)
     expect(page.get_by_role("button", name="Finish")).to_be_focused()
     page.keyboard.press("Enter")
     expect(page.get_by_role("link", name="Free play")).to_be_visible()

@@ -52,6 +52,8 @@ const SECTIONS = [
 
 const root = /** @type {HTMLElement} */ (document.getElementById("console"));
 let shown = "";
+/** The text of the pagination link that had the focus before its list began to load. */
+let pagerLink = "";
 
 function draw() {
   const { view, query } = here();
@@ -60,12 +62,24 @@ function draw() {
   const content = views?.[view]?.(query) ?? empty("There is no such page.");
   const key = `${view} ${subject}`;
   document.title = [subject, label, "minikafka"].filter(Boolean).join(" · ");
+  const focused = document.activeElement;
+  if (!focused?.matches("main")) pagerLink = focused?.closest(".pager a")?.textContent ?? "";
   patch(root, [sidebar(label), h("main", { key, tabindex: -1 }, outageBanner(), content)]);
   if (shown && shown !== key) {
     scrollTo(0, 0);
     root.querySelector("main")?.focus({ preventScroll: true });
+    pagerLink = "";
   }
+  if (pagerLink) focusPager();
   shown = key;
+}
+
+/** Return the focus to the pagination link, or keep it in the view while that link is absent. */
+function focusPager() {
+  const links = [...root.querySelectorAll(".pager a[href]")];
+  const target = links.find((each) => each.textContent === pagerLink) ?? root.querySelector("main");
+  if (target instanceof HTMLElement) target.focus({ preventScroll: true });
+  if (target?.matches("a")) pagerLink = "";
 }
 
 /** @param {string | undefined} current */

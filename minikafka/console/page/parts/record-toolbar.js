@@ -57,6 +57,7 @@ export function recordToolbar(query) {
       null,
       field("Search", h("input", { ...search, ...bound("search") })),
       field("Filter", h("input.code", { ...filter, ...bound("filter") })),
+      button("Skip to the records", focusFirstRecord, { class: "skip" }),
       optionsButton(query),
     ),
     h("div.toolbar.options", { class: showsOptions && "shown" }, options),
@@ -72,4 +73,8 @@ function optionsButton(query) {
   };
   const state = { class: "more", "aria-expanded": String(showsOptions) };
   return button(usedCount ? `Options (${usedCount})` : "Options", toggle, state);
+}
+
+function focusFirstRecord() {
+  document.querySelector("tr.summary")?.querySelector("button")?.focus();
 }

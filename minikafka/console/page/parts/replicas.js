@@ -113,8 +113,17 @@ function mark(kind, at, name, offset, more) {
   return h(`div.mark.${kind}`, { key: `${kind} ${name}`, "--at": at, class: side }, label);
 }
 
-/** @param {Partition} partition @param {number | null} minInSync @param {Reader[]} [readers] */
-export function partitionFigure(partition, minInSync, readers = []) {
+/** Return the highest log end offset among the replicas. @param {Partition} partition */
+export function highestEnd({ replicas }) {
+  return Math.max(0, ...replicas.map((each) => Number(each.logEnd)));
+}
+
+/**
+ * Each partition has its own axis, so a separate bar compares it with the other partitions.
+ * @param {Partition} partition @param {number | null} minInSync @param {Reader[]} [readers]
+ * @param {number} [longest] the highest log end offset of the partitions to compare with
+ */
+export function partitionFigure(partition, minInSync, readers = [], longest = 0) {
   const { number, epoch, replicas, logStart, highWatermark, lastStable, leader } = partition;
   const scale = axis(partition);
   const size = replicas.find((each) => each.broker === leader)?.bytes;
@@ -131,7 +140,12 @@ export function partitionFigure(partition, minInSync, readers = []) {
     `leader epoch ${epoch}`,
     logStart !== null && logStart !== "0" && `starts at ${count(logStart)}`,
     size && bytes(size),
+    scale.from > 0n && `zoomed in from offset ${count(scale.from)}`,
   ];
+  const comparison = longest > 0 && {
+    "--share": `${(highestEnd(partition) / longest) * 100}%`,
+    title: "The log end, relative to the highest one on this page",
+  };
   const isHeld = lastStable !== null && lastStable !== highWatermark;
   return h(
     "article.partition",
@@ -143,6 +157,7 @@ export function partitionFigure(partition, minInSync, readers = []) {
       condition(partition, minInSync),
       h("span.muted", null, details.filter(Boolean).join(" · ")),
       h("small.muted.end", null, "log end"),
+      comparison && h("div.meter", comparison),
     ),
     scale.isLabelled && ruler(),
     h(

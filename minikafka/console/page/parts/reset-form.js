@@ -27,7 +27,7 @@ export function resetOffsets(id, { topics, type }, only) {
     [OTHER]: "Another topic…",
   };
   const when = { name: "time", type: "datetime-local", step: 1, required: true };
-  const number = { name: "number", pattern: "-?[0-9]+", required: true };
+  const number = { name: "number", pattern: "-?[0-9,]+", required: true };
   openForm({
     title: `Reset the ${only ? `offset in ${only.topic}-${only.partition}` : "offsets"} of ${id}`,
     body: ({ to, topic }) => [

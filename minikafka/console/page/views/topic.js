@@ -8,7 +8,7 @@ import { pager } from "../parts/controls.js";
 import { figure, logSize } from "../parts/figures.js";
 import { noneOrUnknown, tally } from "../parts/outage.js";
 import { card, empty, facts, groupLink, loaded } from "../parts/panels.js";
-import { legend, partitionFigure } from "../parts/replicas.js";
+import { highestEnd, legend, partitionFigure } from "../parts/replicas.js";
 import { timeline } from "../parts/timeline.js";
 import { topicFrame } from "../parts/topic-frame.js";
 
@@ -24,7 +24,10 @@ export function topicView({ name = "", page }) {
 function partitions(name, topic) {
   const { readers } = topic;
   const sizes = /** @type {Live<ByName>} */ (live("topics/sizes", { name }, 3000)).value;
-  const figures = topic.rows.map((each) => partitionFigure(each, topic.minInSync, readers?.groups));
+  const longest = topic.rows.length > 1 ? Math.max(...topic.rows.map(highestEnd)) : 0;
+  const figures = topic.rows.map((each) =>
+    partitionFigure(each, topic.minInSync, readers?.groups, longest),
+  );
   const isAnyDown = topic.rows.some(({ replicas }) => replicas.some((each) => each.isDown));
   const summary = facts(
     ["Partitions", count(topic.total)],
