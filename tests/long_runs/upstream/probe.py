@@ -1,12 +1,14 @@
 """Reads and does, inside a minikafka node, what Kafka's tests read and do inside a Java broker."""
 
 import asyncio
+import errno
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
 from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.server.dispatch.throttling import Throttler
+from minikafka.server.log.directory import LogDirectory
 from minikafka.server.metrics.series.cluster import ClusterSeries
 from minikafka.server.network.connection import Connection
 from minikafka.server.node.broker import Broker
@@ -151,8 +153,15 @@ class Probe:
         return directory.cleaner_offsets.first_dirty(directory.logs[topic, index])
 
     def is_online(self, path: str) -> bool:
+        return Path(path).resolve() in self._online_directories()
+
+    def fail_directory(self, path: str) -> None:
+        directory = self._online_directories()[Path(path).resolve()]
+        self._replicas.directory_failed(directory, OSError(errno.EIO, "failed by the test"))
+
+    def _online_directories(self) -> dict[Path, LogDirectory]:
         online = self._replicas.log_manager.online_directories
-        return Path(path).resolve() in [Path(each.path).resolve() for each in online]
+        return {Path(each.path).resolve(): each for each in online}
 
     def roll(self, topic: str, index: int) -> bool:
         """Start a new segment, and return whether that succeeded."""

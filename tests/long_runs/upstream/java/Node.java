@@ -3,6 +3,7 @@ package upstream;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
 import java.io.DataInputStream;
+import java.io.FileOutputStream;
 import java.io.IOException;
 import java.net.Socket;
 import java.nio.ByteBuffer;
@@ -22,6 +23,7 @@ import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.requests.AbstractRequest;
 import org.apache.kafka.common.requests.AbstractResponse;
 import org.apache.kafka.common.requests.RequestHeader;
+import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.image.MetadataImage;
 
 /** The minikafka node that runs in place of a Java server, on the directories that Kafka's harness has formatted. */
@@ -123,8 +125,12 @@ public final class Node {
     /** Stores the directory id that the harness gave to a controller in memory, after formatting with another one. */
     private void storeDirectoryId() throws IOException {
         if (!config.getList("process.roles").contains("controller")) return;
-        try (var out = Files.newOutputStream(Path.of(config.metadataLogDir(), "meta.properties"))) {
-            shared.metaPropsEnsemble().logDirProps().get(config.metadataLogDir()).toProperties().store(out, null);
+        String file = Path.of(config.metadataLogDir(), "meta.properties").toString();
+        Properties stored = Utils.loadProps(file);
+        shared.metaPropsEnsemble().logDirProps().get(config.metadataLogDir()).directoryId()
+            .ifPresent(id -> stored.put("directory.id", id.toString()));
+        try (var out = new FileOutputStream(file)) {
+            stored.store(out, null);
         }
     }
 

@@ -144,7 +144,7 @@ final class NodeSettings {
             // This subclass only lets a few tests delay its work.
             if (name.endsWith("$TestableStandardAuthorizer")) return StandardAuthorizer.class.getName();
             // These allow everything to the principal that most of their tests use.
-            boolean allowsAll = name.matches(".*(ScramCredentials|RequestQuota).*");
+            boolean allowsAll = name.matches(".*(Credentials|RequestQuota).*");
             return allowsAll && !method.matches(".*(NotA|Una)uthorized.*") ? null : name;
         });
     }

@@ -3,6 +3,7 @@ package upstream;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.File;
 import java.io.IOException;
+import java.util.Arrays;
 import java.util.Set;
 import java.util.stream.Collectors;
 import org.apache.kafka.common.TopicPartition;
@@ -27,9 +28,24 @@ record ReplicaAnswers(Node node, TopicPartition partition) implements StandIn.An
         for (String parent : node.config.logDirs()) {
             File directory = new File(parent, partition.toString());
             if (!directory.exists() || type != UnifiedLog.class) continue;
-            return StandIn.of(type, call -> call.method().equals("dir") ? directory : answer(call));
+            return StandIn.of(type, call -> switch (call.method()) {
+                case "dir" -> directory;
+                case "parentDir" -> parent;
+                case "renameDir" -> directory.renameTo(new File(parent, call.<String>arg(0)));
+                default -> answer(call);
+            });
         }
         return null;
+    }
+
+    /** Returns a stand-in for the copy that is moving to another log directory, or null if there is none. */
+    UnifiedLog futureLog() {
+        boolean exists = node.config.logDirs().stream()
+            .flatMap(parent -> Arrays.stream(new File(parent).list()))
+            .anyMatch(name -> name.startsWith(partition + ".") && name.endsWith("-future"));
+        return !exists ? null : StandIn.of(UnifiedLog.class, call -> {
+            throw Lane.lacks(call.name() + " of a future log");
+        });
     }
 
     @Override

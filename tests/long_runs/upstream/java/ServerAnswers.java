@@ -35,6 +35,7 @@ import org.apache.kafka.metadata.KRaftMetadataCache;
 import org.apache.kafka.metadata.MetadataCache;
 import org.apache.kafka.raft.LeaderAndEpoch;
 import org.apache.kafka.security.CredentialProvider;
+import org.apache.kafka.server.HostedPartition;
 import org.apache.kafka.server.authorizer.AclCreateResult;
 import org.apache.kafka.server.authorizer.AclDeleteResult;
 import org.apache.kafka.server.authorizer.Authorizer;
@@ -87,6 +88,7 @@ record ServerAnswers(Node node) implements StandIn.Answers {
                 node.image().delegationTokens().tokens().values().stream()
                     .map(token -> token.tokenInformation())
                     .toList();
+            case "ControllerRegistrationsPublisher.controllers" -> node.image().cluster().controllers();
             case "BrokerLifecycleManager.brokerEpoch" -> node.state("brokerEpoch");
             case "MetadataLoader.lastAppliedOffset" -> node.state("appliedOffset");
             case "RaftLog.endOffset" -> new org.apache.kafka.raft.LogOffsetMetadata(node.state("endOffset").asLong());
@@ -167,10 +169,16 @@ record ServerAnswers(Node node) implements StandIn.Answers {
             case "currentDefaultConfig" -> defaultLogConfig();
             case "isLogDirOnline" -> isOnline(call.arg(0));
             case "hasOfflineLogDir" -> !isOnline(call.arg(0));
+            case "maybeAddOfflineLogDir" -> node.ask("fail_directory", call.<String>arg(0));
             case "checkpointHighWatermarks" -> node.ask("checkpoint_high_watermarks");
             case "getLog", "localLog", "localLogOrException" -> {
-                if (call.args().length > 1 && call.<Boolean>arg(1)) throw Lane.lacks("future logs");
-                yield new ReplicaAnswers(node, call.arg(0)).ifHosted(UnifiedLog.class);
+                var replica = new ReplicaAnswers(node, call.arg(0));
+                boolean isFuture = call.args().length > 1 && call.<Boolean>arg(1);
+                yield isFuture ? replica.futureLog() : replica.ifHosted(UnifiedLog.class);
+            }
+            case "getPartition" -> {
+                Partition partition = new ReplicaAnswers(node, call.arg(0)).ifHosted(Partition.class);
+                yield partition == null ? new HostedPartition.None<>() : new HostedPartition.Online<>(partition);
             }
             case "onlinePartition", "getPartitionOrException" ->
                 new ReplicaAnswers(node, call.arg(0)).ifHosted(Partition.class);
