@@ -187,3 +187,18 @@ async def test_log_that_an_earlier_release_marked_as_lost_stays_lost(second_miss
     await second_missing.restart(clean=True)
     assert end_of(second_missing, "lone") is None
     assert is_lost(second_missing, "lone")
+
+
+async def test_unfinished_copy_of_a_missing_log_is_kept_until_it_can_be_replicated(
+    second_missing: Any,
+) -> None:
+    broker = second_missing
+    broker.paths = broker.all_paths
+    second = Path(broker.paths[1])
+    lone, copied = (
+        (second / name).rename(second / f"{name}.{'a' * 32}-future")
+        for name in ("lone-0", "copied-0")
+    )
+    await broker.restart(clean=True)
+    assert (end_of(broker, "lone"), lone.exists()) == (None, True)
+    assert (end_of(broker, "copied"), copied.exists()) == (0, False)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import logging
 from functools import partial
 from typing import TYPE_CHECKING
 
 from minikafka.runtime.entropy import random_uuid
 from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.metadata.directory_ids import LOST, is_real_directory
+from minikafka.server.metadata.topic_image import NO_LEADER
 from minikafka.server.replication.storage.absent_logs import AbsentLogs
 from minikafka.server.replication.storage.loading_progress import LoadingProgress
 from minikafka.server.replication.storage.topic_configs import TopicConfigs
@@ -25,6 +27,8 @@ if TYPE_CHECKING:
     from minikafka.server.replication.partition import Partition
     from minikafka.server.settings.broker import BrokerSettings
     from minikafka.server.settings.topic import TopicSettings
+
+_LOG = logging.getLogger("minikafka.log")
 
 _MAX_WANTED = 40_000
 
@@ -125,11 +129,15 @@ class LogManager:
         being_moved = {key for d in self.online_directories for key in d.future_paths}
         self.absent.find(image, self._directories, being_moved.difference(removed))
         for directory in self.online_directories:
-            for key, path in directory.future_paths.items():
+            for key in list(directory.future_paths):
                 if key not in self.absent:
-                    directory.discard_future(path, self._wall_clock.now_ms())
+                    self._discard_future(directory, key)
                     if self._directories.get(key, directory) is not directory:
                         self.interrupted_moves[key] = directory
+
+    def _discard_future(self, directory: LogDirectory, key: tuple[str, int]) -> None:
+        if path := directory.future_paths.pop(key, None):
+            directory.discard_future(path, self._wall_clock.now_ms())
 
     def reconfigure(self, settings: BrokerSettings) -> None:
         """Apply changes to `cordoned.log.dirs` and `producer.id.expiration.ms`."""
@@ -268,6 +276,13 @@ class LogManager:
             random=self._random,
         )
         self._directories[key] = directory
+        if topic.partitions[index].leader not in (NO_LEADER, self._node_id):
+            # The unfinished copy of a missing log is kept until the records can be replicated.
+            for other in self.online_directories:
+                try:
+                    self._discard_future(other, key)
+                except OSError as error:  # The caller would blame the new log's directory.
+                    _LOG.warning("could not delete the unfinished copy of %s-%d: %s", *key, error)
         return log
 
     async def keep_log_starts(self, partitions: Iterable[Partition]) -> None:
