@@ -49,6 +49,7 @@ _JVM_FLAGS = (
     f"-XX:CompilerDirectivesFile={SOURCES}/compiler.json",
     "-XX:ReservedCodeCacheSize=400m",
     "-XX:+UseSerialGC",
+    "-XX:-UsePerfData",
     "-Xmn512m",
     "-Xmx3g",
     "-Xrs",  # Ctrl-C must end the JVM before the interrupted tests are recorded as failures.

@@ -64,7 +64,8 @@ def _run_node(
     descriptor = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
     os.dup2(descriptor, 1)
     os.dup2(descriptor, 2)
-    os.environ["KAFKA_OPTS"] = jvm_options
+    if jvm_options:
+        os.environ["KAFKA_OPTS"] = jvm_options
     sys.argv = ["minikafka-broker", properties]
     link.sendall(_line(result=os.getpid()))
     start = Broker.start
