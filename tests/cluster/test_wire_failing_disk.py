@@ -27,7 +27,9 @@ pytestmark = [
 
 
 @pytest.fixture
-def broker(tmp_path: Path) -> Iterator[RunningBroker]:
+def broker(tmp_path: Path, monkeypatch) -> Iterator[RunningBroker]:
+    # Under the size limit, `make coverage` could not write the broker's data file.
+    monkeypatch.delenv("COVERAGE_PROCESS_CONFIG", raising=False)
     directories = ",".join(str(tmp_path / name) for name in ("one", "two"))
     settings = {"log.dirs": directories, "metadata.log.dir": str(tmp_path / "metadata")}
     with RunningBroker(tmp_path, settings) as running:

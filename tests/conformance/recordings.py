@@ -1,10 +1,11 @@
 """Provides the data that was recorded from Apache Kafka. `vectors/README.md` describes it."""
 
 import atexit
+import shutil
 import tarfile
 from functools import cache
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import mkdtemp
 
 VECTORS = Path(__file__).with_name("vectors")
 
@@ -23,8 +24,8 @@ def golden_logs() -> Path:
 
     This is not a fixture, because the tests take their parameters from these files.
     """
-    directory = TemporaryDirectory(prefix="golden-logs-")
-    atexit.register(directory.cleanup)
-    path = Path(directory.name).resolve()
+    # A TemporaryDirectory would delete the files when a forked child drops its exit handlers.
+    path = Path(mkdtemp(prefix="golden-logs-")).resolve()
+    atexit.register(shutil.rmtree, path)
     unpack("logs-4.3.tar.gz", path)
     return path

@@ -71,9 +71,11 @@ async def test_prefetch_is_skipped_if_no_thread_can_start(file: LocalFile, monke
 
 async def test_queue_of_prefetches_is_bounded(file: LocalFile, monkeypatch) -> None:
     monkeypatch.setattr(page_cache, "_PENDING_MAX", 1)
-    first, second = file.prefetch(0, 1), file.prefetch(0, 1)
-    assert second.done()
-    await first
-    third = file.prefetch(0, 1)
-    assert third.done() != page_cache._IS_SUPPORTED
-    await third
+    # Since Python 3.14, the future of a load that has already ended is done at once.
+    may_end = threading.Semaphore(0)
+    monkeypatch.setattr(page_cache.Prefetcher, "_load", lambda *_: may_end.acquire(timeout=60))
+    for _ in range(2):
+        first, second = file.prefetch(0, 1), file.prefetch(0, 1)
+        assert (first.done(), second.done()) == (not page_cache._IS_SUPPORTED, True)
+        may_end.release()
+        await first
