@@ -6,15 +6,16 @@ forgotten throttle can slow down a follower that needs to catch up months later.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+import asyncio
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
 from typing import Final
 
 from minikafka.operations.cluster import list_brokers
-from minikafka.operations.reassignments import Move, list_moves
+from minikafka.operations.reassignments import Move, list_moves, start_moves
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import describe_topics
-from minikafka_client import ConfigSource, ResourceType, TopicPartition
+from minikafka_client import ClientError, ConfigSource, ResourceType, TopicPartition
 
 _LEADERS: Final = "leader.replication.throttled.replicas"
 _FOLLOWERS: Final = "follower.replication.throttled.replicas"
@@ -28,7 +29,27 @@ followers) to the `partition:broker` pairs in that config.
 """
 
 
-async def set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: int) -> None:
+async def start_with_throttle(
+    survey: Survey, moves: Collection[Move], bytes_per_s: int | None, warn: Callable[[str], None]
+) -> None:
+    """Set the replication throttle, if a rate is given, and start the reassignments.
+
+    If a request fails or the call is cancelled, the throttle is removed again before the exception
+    propagates, and `warn` receives a message for each rate that remains.
+    """
+    if bytes_per_s is None:
+        await start_moves(survey, moves)
+        return
+    try:
+        await _set_throttle(survey, moves, bytes_per_s)
+        await start_moves(survey, moves)
+    except (ClientError, asyncio.CancelledError):
+        for message in await remove_throttles(survey, {m.topic_partition for m in moves}, moves):
+            warn(message)
+        raise
+
+
+async def _set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: int) -> None:
     """Limit the rate at which each broker sends and fetches data for the given reassignments."""
     admin = survey.admin
     for topic, lists in _throttled(moves).items():

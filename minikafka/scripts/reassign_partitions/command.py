@@ -6,7 +6,6 @@ import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
-from minikafka.cli.commands.partitions.moving import start, unthrottle
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.notation.partition_files import (
@@ -15,6 +14,7 @@ from minikafka.cli.notation.partition_files import (
     read_reassignment,
     read_topics,
 )
+from minikafka.cli.terminal.output import print_message
 from minikafka.operations import Survey
 from minikafka.operations.cluster import list_brokers
 from minikafka.operations.errors import OperationError
@@ -27,6 +27,7 @@ from minikafka.operations.reassignments import (
     plan_moves,
     read_replica_state,
 )
+from minikafka.operations.throttles import remove_throttles, start_with_throttle
 from minikafka.operations.topics import partition_name
 from minikafka.runtime.printable import printable
 from minikafka.scripts.admin import ScriptAdmin, connected_admin
@@ -168,7 +169,7 @@ class _Actions:
                 "Warning: You must run --verify periodically, until the reassignment completes, "
                 "to ensure the throttle is removed."
             )
-        await start(survey, moves, throttle if throttle >= 0 else None)
+        await start_with_throttle(survey, moves, throttle if throttle >= 0 else None, print_message)
         if throttle >= 0:
             print(f"The inter-broker throttle limit was set to {throttle} B/s")
         if directory_throttle >= 0:
@@ -251,7 +252,9 @@ class _Actions:
         topics = sorted({each.topic for each in targets})
         print(f"Clearing broker-level throttles on broker{_s(brokers)} {_joined(brokers)}")
         print(f"Clearing topic-level throttles on topic{_s(topics)} {_joined(topics)}")
-        await unthrottle(self._survey, targets, [Move(p, ids, ids) for p, ids in targets.items()])
+        moves = [Move(each, replicas, replicas) for each, replicas in targets.items()]
+        for message in await remove_throttles(self._survey, targets, moves):
+            print_message(message)
         await remove_directory_throttles(self._survey, brokers)
 
     async def _located_json(self, assignment: _Assignment) -> str:

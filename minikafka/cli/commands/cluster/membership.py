@@ -10,7 +10,6 @@ from minikafka.cli.commands.partitions.moving import (
     plan_json,
     plan_summary,
     print_plan,
-    start,
 )
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.node_files import controller_listeners, read_node_settings
@@ -19,6 +18,7 @@ from minikafka.cli.terminal.output import joined, print_json, print_message
 from minikafka.operations import Survey, cluster_overview, voters
 from minikafka.operations.reassignments import read_replica_state
 from minikafka.operations.retirement import finish_retirement, plan_retirement
+from minikafka.operations.throttles import start_with_throttle
 from minikafka.protocol.json_form import uuid_text
 from minikafka.wording import counted
 
@@ -50,7 +50,7 @@ async def retire(survey: Survey, options: Namespace) -> None:
         changed = {move.topic_partition for move in moves}
         under_way = [m for p, m in now.moving.items() if node in m.before and p not in changed]
         if all_moves := [*moves, *under_way]:
-            await start(survey, all_moves, options.throttle)
+            await start_with_throttle(survey, all_moves, options.throttle, print_message)
             await finish(
                 survey, all_moves, [move.topic_partition for move in all_moves], options.throttle
             )

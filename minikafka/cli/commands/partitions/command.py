@@ -11,7 +11,6 @@ from minikafka.cli.commands.partitions.moving import (
     plan_json,
     plan_summary,
     print_plan,
-    start,
     unthrottle,
     watch,
 )
@@ -32,6 +31,7 @@ from minikafka.operations.reassignments import (
     plan_moves,
     read_replica_state,
 )
+from minikafka.operations.throttles import start_with_throttle
 from minikafka.operations.topics import partition_name
 from minikafka.wording import counted, some_of
 from minikafka_client import TopicPartition
@@ -67,7 +67,7 @@ async def _reassign(survey: Survey, options: Namespace) -> None:
     else:
         print_message(f"{summary}.")
     moves += under_way
-    await start(survey, moves, options.throttle)
+    await start_with_throttle(survey, moves, options.throttle, print_message)
     if options.no_wait:
         if options.throttle is not None:
             print_message(

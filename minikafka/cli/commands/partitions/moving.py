@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import sys
 from collections.abc import Collection, Iterable
 from typing import Any
@@ -11,10 +10,10 @@ from minikafka.cli.notation.partition_files import partitions_document
 from minikafka.cli.terminal.output import joined, print_message, print_table
 from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import Survey
-from minikafka.operations.reassignments import Move, await_moves, move_progress, start_moves
-from minikafka.operations.throttles import remove_throttles, set_throttle
+from minikafka.operations.reassignments import Move, await_moves, move_progress
+from minikafka.operations.throttles import remove_throttles
 from minikafka.wording import counted
-from minikafka_client import ClientError, TopicPartition
+from minikafka_client import TopicPartition
 
 
 def plan_json(moves: Collection[Move]) -> dict[str, Any]:
@@ -51,23 +50,6 @@ async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
         f"{counted(len(moves), 'partition')}: {counted(copied, 'replica')} to copy "
         f"({size}), {deleted:,} to delete"
     )
-
-
-async def start(survey: Survey, moves: Collection[Move], throttle: int | None) -> None:
-    """Set the replication throttle, if one is given, and start the partition reassignments.
-
-    If a request fails or the command is interrupted, the throttle that was set is removed again
-    before the exception propagates.
-    """
-    if throttle is None:
-        await start_moves(survey, moves)
-        return
-    try:
-        await set_throttle(survey, moves, throttle)
-        await start_moves(survey, moves)
-    except (ClientError, asyncio.CancelledError):
-        await unthrottle(survey, [move.topic_partition for move in moves], moves)
-        raise
 
 
 async def finish(
