@@ -134,7 +134,9 @@ class _Measurement:
                 print(began, self._date(), last.figures_since(self._first), sep=", ")
             if "print-metrics" in self._options:
                 print(metrics_table("consumer-metrics", self._client_id, consumer.metrics()))
-            if self._commits and last.records:
+            # Closing commits all but the record at which the loop was left. After a timeout there
+            # is no such record, and a commit could wait for a broker that is down.
+            if self._commits and last.records == self._limit > 0:
                 await consumer.commit()
         except ClientError as error:
             raise ToolError(exception_text(error)) from error

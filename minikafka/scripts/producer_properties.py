@@ -7,6 +7,7 @@ from itertools import count
 from typing import Final
 
 from minikafka.cli.connecting.client_configs import PRODUCER, Arguments
+from minikafka.cli.terminal.output import print_message
 from minikafka.runtime.entropy import random_source
 from minikafka.scripts.connecting import Table, client_arguments
 from minikafka.scripts.java import is_true, log_error
@@ -42,9 +43,11 @@ def _partitioner(java_class: str) -> Partitioner | None:
         case "internals.DefaultPartitioner" | "":
             return None
         case _:
-            raise ValueError(
-                "only Kafka's own partitioners are supported, because others need Java"
+            print_message(
+                f"minikafka: the property partitioner.class is ignored, because {java_class} needs "
+                "Java; the default partitioner may choose other partitions"
             )
+            return None
 
 
 PROPERTIES: Final[Table] = {

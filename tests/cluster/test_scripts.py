@@ -96,6 +96,23 @@ def test_sample_settings_never_replace_a_file(tmp_path: Path) -> None:
     assert copy == (PROJECT / "config/server.properties").read_text()
 
 
+def test_a_shared_bin_gets_sample_settings_only_in_the_working_directory(tmp_path, monkeypatch):
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/pip").touch()
+    assert captured(lambda: minikafka(["scripts", f"{tmp_path}/bin"])).code == 0
+    assert not (tmp_path / "config").exists()
+    monkeypatch.chdir(tmp_path)
+    assert captured(lambda: minikafka(["scripts", "bin"])).code == 0
+    assert (tmp_path / "config/server.properties").exists()
+
+
+def test_sample_settings_that_cannot_be_written_are_only_reported(tmp_path):
+    (tmp_path / "config").touch()
+    done = captured(lambda: minikafka(["scripts", f"{tmp_path}/bin"]))
+    assert done.code == 0
+    assert "could not be written" in done.err
+
+
 @pytest.mark.parametrize(
     ("file", "option"),
     [
@@ -310,8 +327,10 @@ def test_partitioners_of_the_console_producer(address: str, tmp_path: Path) -> N
         assert end_offsets(where) == [3 * runs] * 3
     lines = b"".join(b"%d\tv\n" % key for key in range(9))
     script(f"{producer} --command-property partitioner.ignore.keys=true", lines)
-    script(f"{producer} --command-property partitioner.class=com.example.Mine", lines, code=1)
     assert sorted(end_offsets(where)) == [9, 9, 18]
+    custom = script(f"{producer} --command-property partitioner.class=com.example.Mine", lines)
+    assert "partitioner.class is ignored" in custom.err
+    assert sum(end_offsets(where)) == 45
     assert "set it with --command-property" in script(f"{producer} --property {setting}").err
 
 
@@ -336,6 +355,24 @@ def test_perf_tests_count_what_was_written_and_read(address: str) -> None:
     groups = f"kafka-consumer-groups --bootstrap-server {address}"
     assert " 512 " in script(f"{groups} --describe --group perf").out
     assert "application" not in script(f"{groups} --list").out
+
+
+@pytest.mark.slow
+def test_consumer_perf_test_ends_at_its_timeout_if_the_broker_dies(scripts, tmp_path):
+    with RunningBroker(tmp_path) as broker:
+        where = f"--bootstrap-server {broker.bootstrap} --topic t"
+        script(f"kafka-console-producer {where}", b"one\n")
+        script(f"kafka-consumer-groups {where} --group g --reset-offsets --to-earliest --execute")
+        options = (
+            f"{where} --messages 2 --hide-header --show-detailed-stats --reporting-interval 1 "
+            "--group g --command-property auto.commit.interval.ms=600000"
+        )
+        command = [scripts / "kafka-consumer-perf-test", *options.split()]
+        with subprocess.Popen(command, env=ENVIRONMENT, stdout=subprocess.PIPE) as process:
+            assert process.stdout.readline().split(b", ")[4] == b"1"
+            broker.kill()
+            assert process.stdout.read().startswith(b"WARNING: Exiting before")
+        assert process.returncode == 0
 
 
 def test_latency_percentiles() -> None:

@@ -19,7 +19,7 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--no-config",
         action="store_true",
-        help="write no sample settings. Otherwise, if DIR is named bin, the missing ones are "
-        "written to the directory config beside it, as in Kafka's distribution.",
+        help="write no sample settings. Otherwise, if DIR is ./bin, or another bin without other "
+        "programs, the missing ones are written to the directory config beside it.",
     )
     return found

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from minikafka.cli.commands.scripts.names import SCRIPTS
-from minikafka.cli.commands.scripts.samples import write_samples
+from minikafka.cli.commands.scripts.samples import wants_samples, write_samples
 from minikafka.cli.exits import OK, ToolError
 from minikafka.runtime.system import RUNS_BATCH_FILES
 from minikafka.wording import some_of
@@ -37,7 +37,7 @@ def run(options: Namespace) -> int:
         path.write_text(text, encoding="utf-8", errors="surrogateescape", newline="")
         path.chmod(0o755)
     print(f"Wrote {len(SCRIPTS)} scripts to {directory}.")
-    if directory.absolute().name == "bin" and not options.no_config:
+    if not options.no_config and wants_samples(directory.absolute(), files):
         write_samples(directory.absolute().with_name("config"))
     return OK
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Container
 from contextlib import suppress
 from pathlib import Path
 
@@ -20,6 +21,16 @@ def _samples() -> dict[str, str]:
         "producer.properties": client,
         "consumer.properties": f"{client}group.id=test-consumer-group\n",
     }
+
+
+def wants_samples(scripts: Path, names: Container[str]) -> bool:
+    """Return whether the scripts' directory stands in for `bin` of Kafka's distribution.
+
+    Nobody expects settings beside a directory that other programs share, such as /usr/local/bin.
+    """
+    return scripts.name == "bin" and (
+        scripts.parent.samefile(".") or all(path.name in names for path in scripts.iterdir())
+    )
 
 
 def write_samples(directory: Path) -> None:
