@@ -25,6 +25,10 @@ from minikafka.protocol.messages.fetch import (
     FetchTopic,
 )
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
+from minikafka.protocol.messages.update_features import (
+    UpdateFeaturesRequest,
+    UpdateFeaturesResponse,
+)
 from minikafka.runtime.clock import WallClock
 from minikafka.sim.loop import SimLoop
 from minikafka_client import Admin, BrokerError, NewTopic, Producer
@@ -129,16 +133,19 @@ async def test_replication_is_exempt_from_default_quota(world: World) -> None:
     assert await fill(world, 20, 5000) < 5
 
 
+@pytest.mark.parametrize(
+    "api", [(MetadataRequest, MetadataResponse), (UpdateFeaturesRequest, UpdateFeaturesResponse)]
+)
 @scenario(simulated="1")
 async def test_request_quota_throttles_for_at_most_one_sample(
-    world: World, monkeypatch: pytest.MonkeyPatch
+    world: World, api: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ticks = count(step=20_000_000)  # A simulated request would otherwise take no time.
     monkeypatch.setattr(WallClock, "now_ns", lambda _: next(ticks))
     await limit(world, request_percentage=1)
     async with throttle_ignoring_client(world) as channel:
         began = now()
-        answers = [await channel.call(MetadataRequest(), MetadataResponse, 30) for _ in range(10)]
+        answers = [await channel.call(api[0](), api[1], 30) for _ in range(10)]
     throttle_ms = [answer.throttle_time_ms for answer in answers]
     assert (throttle_ms[:4], max(throttle_ms)) == ([0] * 4, 1000)
     assert now() - began == pytest.approx(sum(throttle_ms[:-1]) / 1000, abs=0.5)

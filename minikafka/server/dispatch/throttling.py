@@ -236,4 +236,5 @@ def _is_between_brokers(context: RequestContext, request: Any) -> bool:
         return bool(request.replica_id >= 0 or (state is not None and state.replica_id >= 0))
     if key == ApiKey.ADD_PARTITIONS_TO_TXN:
         return context.version >= _BROKERS_ADD_PARTITIONS_SINCE
-    return key in CLUSTER_ACTIONS
+    # Kafka lists UpdateFeatures as a cluster action, but only administrators send it to a broker.
+    return key in CLUSTER_ACTIONS and key != ApiKey.UPDATE_FEATURES

@@ -166,7 +166,7 @@ record ServerAnswers(Node node) implements StandIn.Answers {
             case "logManager", "cleaner" -> StandIn.of(call.resultType(), this);
             case "localBrokerId" -> node.config.nodeId();
             case "liveLogDirs" -> node.config.logDirs().stream().filter(this::isOnline).map(File::new).toList();
-            case "currentDefaultConfig" -> defaultLogConfig();
+            case "currentDefaultConfig", "initialDefaultConfig" -> defaultLogConfig();
             case "isLogDirOnline" -> isOnline(call.arg(0));
             case "hasOfflineLogDir" -> !isOnline(call.arg(0));
             case "maybeAddOfflineLogDir" -> node.ask("fail_directory", call.<String>arg(0));
