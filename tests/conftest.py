@@ -1,6 +1,7 @@
 """Tunes the test run for speed and for busy machines, and detects leaked file descriptors."""
 
 import gc
+import sys
 from itertools import chain, zip_longest
 
 import pytest
@@ -50,6 +51,12 @@ def pytest_collection_finish(session):
         find(strategies.booleans(), bool, settings=settings(database=None))
     gc.collect()
     gc.freeze()
+
+
+def pytest_sessionfinish():
+    """Save the data of `make coverage`, because xdist kills a worker that is slow to exit."""
+    if (coverage := sys.modules.get("coverage")) and (measuring := coverage.Coverage.current()):
+        measuring.save()
 
 
 @pytest.fixture
