@@ -2,72 +2,12 @@
 
 import asyncio
 from collections import Counter
-from functools import partial
-from inspect import signature
 
 import pytest
+from harness.simulated_sdk import simulated
 
-from minikafka.sim.cluster.topologies import SASL_PORT, TOPOLOGIES, make_nodes
-from minikafka.sim.loop import simulation
-from minikafka_client import Admin, ClientError, Consumer, NewTopic, Producer
-
-SETTINGS = {
-    "offsets.topic.num.partitions": "1",
-    "transaction.state.log.num.partitions": "1",
-    "group.initial.rebalance.delay.ms": "0",
-}
-
-
-class World:
-    """Simulated brokers, and their links to the machine that runs the test."""
-
-    def __init__(self, loop, brokers):
-        self.network = loop.network
-        plans = TOPOLOGIES[str(brokers)]
-        self.nodes = make_nodes(loop, plans, SETTINGS, dynamic_voters=False, users=["app"])
-        self.bootstrap = ",".join(node.address for node in self.nodes)
-
-    async def start(self):
-        for node in self.nodes:
-            node.start()
-        for node in self.nodes:
-            while not node.is_serving:  # noqa: ASYNC110  # The time is virtual.
-                await asyncio.sleep(0.1)
-
-    async def create(self, *replicas):
-        async with Admin(self.bootstrap) as admin:
-            await admin.create_topic(NewTopic("t", assignments=dict(enumerate(replicas))))
-
-    def shape(self, machine, **properties):
-        for link in (self.network.link("app", machine), self.network.link(machine, "app")):
-            for name, value in properties.items():
-                setattr(link, name, value)
-
-
-def simulated(brokers):
-    """Run an async test on a simulated machine, with a `World` as its first argument."""
-
-    def decorate(test):
-        def run(**arguments):
-            with simulation(1, limit_s=600) as loop:
-                world, outcome = World(loop, brokers), loop.create_future()
-
-                async def main():
-                    asyncio.current_task().add_done_callback(outcome.set_result)
-                    await test(world, **arguments)
-
-                async def scenario():
-                    await world.start()
-                    loop.machine("app").start(main)
-                    (await outcome).result()
-
-                loop.run_until_complete(scenario())
-                assert not loop.errors
-
-        run.__signature__ = signature(partial(test, None))
-        return run
-
-    return decorate
+from minikafka.sim.cluster.topologies import SASL_PORT
+from minikafka_client import Admin, ClientError, Consumer, Producer
 
 
 @simulated(3)

@@ -245,8 +245,7 @@ class OffsetCommitter:
         """
         if self._interval_ms is None:
             return
-        unassigned = dict(self._unassigned)
-        pending = unassigned | self._progress(self._subscriptions.assigned.values())
+        pending = self._unassigned | self._progress(self._subscriptions.assigned.values())
         what = f"auto commit for group {self.coordinator.group_id}"
         try:
             await self.commit(pending, deadline)
@@ -256,8 +255,12 @@ class OffsetCommitter:
             else:
                 self._errors.report(what, error)
         else:
-            if self._unassigned == unassigned:
-                self._unassigned = {}
+            # `assign` may have saved further offsets during the commit.
+            self._unassigned = {
+                key: saved
+                for key, saved in self._unassigned.items()
+                if saved is not pending.get(key)
+            }
 
     async def commit(self, pending: PendingOffsets, deadline: float) -> None:
         """Commit as many of the given offsets as possible, retrying after transient errors.
@@ -267,6 +270,10 @@ class OffsetCommitter:
         """
         if not pending:
             return
+        # An offset that `assign` saved earlier would overwrite this commit at the next auto commit.
+        for topic_partition in pending.keys() & self._unassigned.keys():
+            if self._unassigned[topic_partition] is not pending[topic_partition]:
+                del self._unassigned[topic_partition]
         began = self._cluster.deadline(0)
         try:
             async with self._until(deadline, "an earlier commit"):

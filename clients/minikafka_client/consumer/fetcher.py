@@ -61,6 +61,7 @@ class _RequestedPartition(NamedTuple):
     version: int
     offset: int
     leader_epoch: int
+    is_sent_to_leader: bool
 
     @property
     def is_current(self) -> bool:
@@ -174,7 +175,11 @@ class Fetcher:
             epoch_of = self._cluster.leader_epoch
             asked = [
                 _RequestedPartition(
-                    state, state.version, state.fetch_offset, epoch_of(*state.topic_partition)
+                    state,
+                    state.version,
+                    state.fetch_offset,
+                    epoch_of(*state.topic_partition),
+                    node_id == self._cluster.leader(*state.topic_partition),
                 )
                 for state in wanted
             ]
@@ -257,7 +262,7 @@ class Fetcher:
             name = topic.topic or names.get(topic.topic_id, "")
             for data in topic.partitions:
                 if (requested := current.get((name, data.partition_index))) is not None:
-                    self._receive(requested.state, data, requested.leader_epoch)
+                    self._receive(requested, data)
         self._adapt_to_link(node_id, self._bytes.value - bytes_before, self._now() - sent_at)
 
     def _adapt_to_link(self, node_id: int, size_bytes: int, took_s: float) -> None:
@@ -270,10 +275,12 @@ class Fetcher:
             carried_bytes = int(size_bytes * _RESPONSE_S / max(took_s, 0.001))
             self._response_bytes[node_id] = max(_FIRST_RESPONSE_BYTES, carried_bytes)
 
-    def _receive(self, state: PartitionState, data: PartitionData, leader_epoch: int) -> None:
+    def _receive(self, requested: _RequestedPartition, data: PartitionData) -> None:
+        state = requested.state
         if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             # A follower may only be lagging, so the leader is tried before the position is reset.
-            if not self._nearest.forget(state.topic_partition):
+            self._nearest.forget(state.topic_partition)
+            if requested.is_sent_to_leader:
                 self._handle_offset_not_in_log(state, UNKNOWN, "is out of range")
         elif data.error_code:
             code = error_code(data.error_code)
@@ -299,7 +306,7 @@ class Fetcher:
         elif data.preferred_read_replica != NO_NODE:
             self._back_off(state, "the partition's preferred read replica is not a known broker")
         else:
-            state.validated_epoch = leader_epoch
+            state.validated_epoch = requested.leader_epoch
             self._buffer(state, data)
         if state.error is not None:
             self._subscriptions.enqueue(state)

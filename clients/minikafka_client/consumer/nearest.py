@@ -42,6 +42,6 @@ class NearestReplicas:
         """
         self._advice[topic_partition] = (node_id, self._now_s() + self._max_age_s)
 
-    def forget(self, topic_partition: TopicPartition) -> bool:
-        """Forget a partition's preferred read replica, and return whether the partition had one."""
-        return self._advice.pop(topic_partition, None) is not None
+    def forget(self, topic_partition: TopicPartition) -> None:
+        """Forget a partition's preferred read replica, so that it is fetched from its leader."""
+        self._advice.pop(topic_partition, None)

@@ -21,13 +21,11 @@ def test_preferred_replica_expires() -> None:
     assert nearest.of(PARTITION) == 2
     clock.now_s += 1
     assert nearest.of(PARTITION) == NO_NODE
-    assert not nearest.forget(PARTITION)
 
 
 def test_forget_clears_the_preferred_replica() -> None:
     nearest = NearestReplicas(300, lambda: 0.0)
     nearest.advise(PARTITION, 0)
     assert nearest.of(PARTITION) == 0
-    assert nearest.forget(PARTITION)
-    assert not nearest.forget(PARTITION)
+    nearest.forget(PARTITION)
     assert nearest.of(PARTITION) == NO_NODE

@@ -1,0 +1,163 @@
+"""After rare failures, a producer writes each record once or reports that it could not."""
+
+import asyncio
+
+import pytest
+from harness.simulated_sdk import intercept, refuse, simulated
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.end_txn import EndTxnResponse
+from minikafka.protocol.messages.init_producer_id import InitProducerIdResponse
+from minikafka.protocol.messages.txn_offset_commit import TxnOffsetCommitResponse
+from minikafka_client import (
+    Admin,
+    BrokerError,
+    ConfigError,
+    Consumer,
+    Producer,
+    TransactionAborted,
+    TransactionOutcomeUnknown,
+)
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+
+@simulated("1+3")
+async def test_only_keyless_records_leave_a_partition_without_a_leader(world):
+    _, failing, healthy, _ = world.nodes
+    await world.create([1], [2])
+    values = [b"%d" % number for number in range(10)]
+    async with Producer(healthy.address, batch_bytes=1) as producer:
+        await producer.partitions("t")
+        failing.stop()
+        await failing.down.wait()
+        keyless = [producer.send("t", value) for value in values]
+        placed = [producer.send("t", b"key", key=b"a"), producer.send("t", b"pin", partition=0)]
+        assert {each.batch.partition for each in keyless} == {0, 1}
+        assert {(await each).partition for each in keyless} == {1}
+        failing.start()
+        assert [(await each).partition for each in placed] == [0, 0]
+    assert sorted(await world.stored()) == [*values, b"key", b"pin"]
+
+
+@simulated(1)
+async def test_only_undeliverable_records_fail_without_idempotence(world):
+    await world.create([1])
+    options = {"enable_idempotence": False, "batch_bytes": 4 << 20}
+    async with Producer(world.bootstrap, **options) as producer:
+        astray = producer.send("t", b"astray", partition=1)
+        with pytest.raises(BrokerError, match="MESSAGE_TOO_LARGE"):
+            await producer.send_many("t", [b"before", bytes(2 << 20), b"after"])
+        with pytest.raises(ConfigError, match="no partition 1"):
+            await astray
+    assert await world.stored() == [b"before", b"after"]
+
+
+@simulated(1)
+async def test_records_fail_if_a_new_producer_id_is_refused(world, monkeypatch):
+    await world.create([1])
+    async with Producer(world.bootstrap) as producer, Admin(world.bootstrap) as admin:
+        await producer.send("t", b"deleted")
+        await admin.delete_topic("t")
+        await world.create([1])
+        await producer.partitions("t")
+        refusal = refuse(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+        intercept(monkeypatch, InitProducerIdResponse, refusal)
+        with pytest.raises(BrokerError, match="CLUSTER_AUTHORIZATION_FAILED"):
+            await producer.send("t", b"refused")
+        await producer.send("t", b"next")
+    assert await world.stored() == [b"next"]
+
+
+@simulated(1)
+async def test_a_commit_that_is_cancelled_while_it_flushes_aborts(world):
+    await world.create([1])
+    async with Producer(world.bootstrap, transactional_id="x") as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"written")
+        producer.post("t", b"in flight")
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(0):
+                await producer.commit_transaction()
+        async with producer.transaction():
+            producer.post("t", b"next")
+    assert await world.stored() == [b"next"]
+
+
+@simulated(1)
+async def test_a_gap_in_the_sequence_numbers_aborts_the_transaction(world):
+    await world.create([1])
+    async with Producer(world.bootstrap, transactional_id="x") as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"before the gap")
+        # To the broker, this looks as if it had lost an acknowledged record.
+        producer._pipeline.accumulator.topics["t"].queues[0]._next_sequence += 1
+        with pytest.raises(TransactionAborted, match="OUT_OF_ORDER_SEQUENCE_NUMBER"):
+            await producer.send("t", b"after the gap")
+        with pytest.raises(TransactionAborted):
+            producer.post("t", b"too late")
+        with pytest.raises(TransactionAborted):
+            await producer.commit_transaction()
+        async with producer.transaction():
+            producer.post("t", b"next")
+    assert await world.stored() == [b"next"]
+
+
+@pytest.mark.parametrize(
+    "codes",
+    [
+        [ErrorCode.REQUEST_TIMED_OUT, ErrorCode.INVALID_PRODUCER_ID_MAPPING],
+        [ErrorCode.UNKNOWN_SERVER_ERROR],
+    ],
+)
+@simulated(1)
+async def test_a_commit_that_may_have_succeeded_is_not_reported_as_aborted(
+    world, monkeypatch, codes
+):
+    await world.create([1])
+    intercept(monkeypatch, EndTxnResponse, *map(refuse, codes))
+    async with Producer(world.bootstrap, transactional_id="x") as producer:
+        with pytest.raises(TransactionOutcomeUnknown, match=codes[-1].name):
+            async with producer.transaction():
+                producer.post("t", b"committed")
+    assert await world.stored() == [b"committed"]
+
+
+@simulated(1)
+async def test_output_is_not_committed_after_its_input_was_revoked(world):
+    await world.create([1])
+    options = {"group": "g", "start": "earliest", "auto_commit_ms": None}
+    async with (
+        Producer(world.bootstrap, transactional_id="x") as producer,
+        Consumer(world.bootstrap, "t", **options) as consumer,
+    ):
+        async with producer.transaction():
+            producer.post("t", b"input")
+        assert (await consumer.next_batch()).values() == [b"input"]
+        await producer.begin_transaction()
+        await producer.send("t", b"output")
+        await consumer.unsubscribe()
+        with pytest.raises(BrokerError, match="revoked"):
+            await producer.send_offsets(consumer)
+        with pytest.raises(TransactionAborted):
+            await producer.commit_transaction()
+    assert await world.stored() == [b"input"]
+
+
+@simulated(1)
+async def test_input_is_read_again_if_sending_its_offsets_is_cancelled(world, monkeypatch):
+    await world.create([1])
+    options = {"group": "g", "start": "earliest", "auto_commit_ms": None}
+    async with (
+        Producer(world.bootstrap, transactional_id="x") as producer,
+        Consumer(world.bootstrap, "t", **options) as consumer,
+    ):
+        async with producer.transaction():
+            producer.post("t", b"input")
+        assert (await consumer.next_batch()).values() == [b"input"]
+        intercept(monkeypatch, TxnOffsetCommitResponse, lambda _: asyncio.sleep(1))
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(0.5), producer.transaction(consumer):
+                producer.post("t", b"output")
+        assert (await consumer.next_batch(2000)).values() == [b"input"]
+    assert await world.stored() == [b"input"]
