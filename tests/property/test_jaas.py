@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, seed
 from hypothesis import strategies as st
 
-from minikafka.server.security.sasl.jaas import JaasEntry, JaasError, read_entry, read_sections
+from minikafka.server.settings.jaas import JaasEntry, JaasError, read_entry, read_sections
 
 TEXTS = st.text(st.sampled_from("ab \t\n\r\\\"'/*;={}$07é"), max_size=8)
 WORDS = st.text(st.sampled_from("ab.-_$*7é"), min_size=1, max_size=6)

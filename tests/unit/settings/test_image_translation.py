@@ -5,11 +5,11 @@ import errno
 import pytest
 
 from minikafka.properties import format_properties
-from minikafka.server.security.sasl.jaas import read_entry
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.environment import has_variables
 from minikafka.server.settings.environment.translation import Sources, translate
+from minikafka.server.settings.jaas import read_entry
 from minikafka.server.settings.properties import parse_properties
 
 IMAGE = {"MINIKAFKA_IMAGE": "1"}
@@ -273,6 +273,8 @@ def test_default_controller_user_keeps_its_client_password():
     [
         {"KAFKA_OPTS": "-Djava.security.auth.login.config=/jaas"},
         {"KAFKA_LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG": 'M required user_admin="own";'},
+        {"KAFKA_OPTS": "-Djava.security.auth.login.config==file:///jaas"},
+        {"KAFKA_SASL_JAAS_CONFIG": 'M required password="bitnami;2" /* ; */ username=admin;'},
         {"KAFKA_MINIKAFKA_SCRAM_USERS": "admin=own"},
         {"KAFKA_CLIENT_PASSWORD": "own"},
     ],

@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING, Any, Final
 from minikafka.protocol.scram import SCRAM_BY_NAME
 from minikafka.runtime.system import path_of_file_url
 from minikafka.server.security.errors import SecurityConfigError
-from minikafka.server.security.sasl.jaas import JaasEntry, JaasError, read_entry, read_sections
 from minikafka.server.settings.broker import find_setting
 from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.jaas import JaasEntry, JaasError, read_entry, read_sections
 from minikafka.server.settings.keys.sasl import (
     JAAS_FILE,
     JAVA_PACKAGE,
     KNOWN_CLASSES,
+    jaas_location,
     require_known_class,
 )
 from minikafka.server.settings.kinds import parse_list
@@ -39,10 +40,7 @@ class JaasFile:
 
     def __init__(self, system_properties: Mapping[str, str]) -> None:
         self._system_properties = system_properties
-        # Java also accepts a URL, and a second "=" that makes it ignore all other configurations.
-        given = system_properties.get(JAAS_FILE, "")
-        path = given.removeprefix("=").removeprefix("file://").removeprefix("file:")
-        self.path = path_of_file_url(path)
+        self.path = path_of_file_url(jaas_location(system_properties))
         self._sections: dict[str, list[JaasEntry]] | None = None if self.path else {}
 
     def section(self, name: str) -> list[JaasEntry]:

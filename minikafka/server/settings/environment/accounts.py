@@ -10,9 +10,10 @@ from minikafka.server.settings.environment.bitnami import (
     mounted_directory,
 )
 from minikafka.server.settings.environment.draft import Draft, VariableError
+from minikafka.server.settings.jaas import JaasError, read_entry, read_sections
 from minikafka.server.settings.jaas_text import jaas_entry
 from minikafka.server.settings.keys.listeners import parse_protocol_map
-from minikafka.server.settings.keys.sasl import JAAS_FILE
+from minikafka.server.settings.keys.sasl import JAAS_FILE, jaas_location
 
 _DEFAULT_PASSWORD: Final = "bitnami"
 #: The mechanisms that use a password, in ascending order of strength.
@@ -54,7 +55,8 @@ class Accounts:
         directories = (mounted_directory(draft), CONFIG) if self._names else ()
         if path := draft.first_file(*(f"{each}/kafka_jaas.conf" for each in directories)):
             system_properties.setdefault(JAAS_FILE, path)
-        self._jaas_path = system_properties.get(JAAS_FILE, "")
+        self._system_properties = system_properties
+        self._jaas_path = jaas_location(system_properties)
         self._has_file = JAAS_FILE in system_properties
         self._is_mounted = path is not None
         self._has_jaas = self._has_file or any(
@@ -130,9 +132,7 @@ class Accounts:
         texts = {key: text for key, text in draft.given.items() if key.endswith("sasl.jaas.config")}
         if draft.files.exists(self._jaas_path):
             texts[self._jaas_path] = draft.files.read(self._jaas_path)
-        entry = rf"""\buser_{name}["']?|\busername\s*=\s*["']?{name}["']?\s+password"""
-        in_jaas = rf"""({entry})\s*=(?!\s*["']?{_DEFAULT_PASSWORD}["'\s;])"""
-        places = [place for place, text in texts.items() if re.search(in_jaas, text)]
+        places = [place for place, text in texts.items() if self._has_password(user, place, text)]
         if re.search(
             rf"(?m)^\s*{name}\s*=(?!{_DEFAULT_PASSWORD}$)",
             draft.given.get("minikafka.scram.users", ""),
@@ -150,6 +150,20 @@ class Accounts:
                 f"must be set, or the user {user} would get the publicly known default password of "
                 f"Bitnami's image instead of the one in {places[0]}",
             )
+
+    def _has_password(self, user: str, place: str, jaas: str) -> bool:
+        """Return whether a JAAS file or setting gives a user another password than the default."""
+        try:
+            if place == self._jaas_path:
+                sections = read_sections(jaas, self._system_properties).values()
+                entries = [entry for section in sections for entry in section]
+            else:
+                entries = [read_entry(jaas)]
+        except JaasError:
+            return user in jaas  # A syntax error must not bring the default password back.
+        found = {each.get(f"user_{user}") for _, each in entries}
+        found |= {each.get("password") for _, each in entries if each.get("username") == user}
+        return bool(found - {None, _DEFAULT_PASSWORD})
 
     def _broker_listener(self, name: str, clients: list[Account]) -> None:
         values = self._draft.values

@@ -86,6 +86,13 @@ def system_properties(environ: Mapping[str, str]) -> dict[str, str]:
     return {name: value.strip("\"'") for name, _, value in pairs}
 
 
+def jaas_location(properties: Mapping[str, str]) -> str:
+    """Return the path of the JAAS file that the JVM's system properties name, or else ""."""
+    # Java also accepts a URL, and a second "=" that makes it ignore all other configurations.
+    given = properties.get(JAAS_FILE, "")
+    return given.removeprefix("=").removeprefix("file://").removeprefix("file:")
+
+
 def require_allowed_urls(values: Mapping[str, str], properties: Mapping[str, str]) -> None:
     """Raise SettingError if the settings use an OAuth provider's URL that is not listed in the
     system property `org.apache.kafka.sasl.oauthbearer.allowed.urls` in `KAFKA_OPTS`.
