@@ -61,6 +61,7 @@ def launch(variables, words="", files=()):
         (UI | {"AUTH_TYPE": "DISABLED", f"{CLUSTER}READONLY": "false"}, "", STARTS_CONSOLE),
         (UI | {"JAVA_OPTS": "-Xmx1g -Djava.security.egd=file:/dev/urandom"}, "", STARTS_CONSOLE),
         (UI | {"kafka.clusters[0].readOnly": "true"}, "", f"{STARTS_CONSOLE} --read-only"),
+        ({f"{CLUSTER}BOOTSTRAPSERVERS": "tcp://a:9092"}, "", STARTS_CONSOLE),
         (REGISTRY | UI | BROKER, "console", STARTS_CONSOLE),
     ],
 )
@@ -93,6 +94,8 @@ def test_variables_without_effect_are_named():
         (REGISTRY, "SCHEMA_REGISTRY_RESOURCE_EXTENSION_CLASS", "example.Guard"),
         (REGISTRY, "SCHEMA_REGISTRY_MODE_MUTABILITY", "false"),
         (REGISTRY, "SCHEMA_REGISTRY_OPTS", "-Djava.security.auth.login.config=/secret"),
+        (REGISTRY, "SCHEMA_REGISTRY_CSRF_PREVENTION_ENABLE", "true"),
+        (UI, "JAVA_OPTIONS", "-Dauth.type=LDAP"),
         (UI, "AUTH_TYPE", "LOGIN_FORM"),
         (UI, "SPRING_SECURITY_USER_PASSWORD", "secret"),
         (UI, "SPRING_CONFIG_ADDITIONAL-LOCATION", "/roles.yaml"),
@@ -115,7 +118,7 @@ def test_settings_file_of_kafka_ui_is_refused():
 
 
 def test_prefix_of_an_address_sets_the_protocol():
-    found = launch({f"{STORE}BOOTSTRAP_SERVERS": "SSL://a:1,SSL://b:1"})
+    found = launch({f"{STORE}BOOTSTRAP_SERVERS": "SSL://a:1,b:1"})
     assert found.client_settings == {"security.protocol": "SSL", "bootstrap.servers": "a:1,b:1"}
 
 
@@ -137,3 +140,9 @@ def test_console_gets_the_security_settings_for_kafka_and_the_registry():
         "schema.registry.ssl.truststore.location": "/store.jks",
         "basic.auth.user.info": "app:secret",
     }
+
+
+@pytest.mark.parametrize("name", ["DYNAMIC_CONFIG_ENABLED", "SPRING_CONFIG_LOCATION"])
+def test_console_without_a_cluster_is_refused_with_the_command_to_use(name):
+    with pytest.raises(UsageError, match="minikafka console -b"):
+        launch({name: "true"})

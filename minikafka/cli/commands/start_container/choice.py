@@ -11,7 +11,7 @@ from minikafka.cli.exits import UsageError
 #: The variables that reveal each program. `SCHEMA_REGISTRY_URL` does not, because clients use it.
 _SIGNS: Final = {
     "registry": r"SCHEMA_REGISTRY_(KAFKASTORE_|KAFKA_BROKERS$|LISTENERS$|HOST_NAME$)",
-    "console": r"KAFKA_CLUSTERS_\d|DYNAMIC_CONFIG_ENABLED$|SPRING_CONFIG_ADDITIONAL",
+    "console": r"KAFKA_CLUSTERS_\d|DYNAMIC_CONFIG_ENABLED$|SPRING_CONFIG_(ADDITIONAL|LOCATION)",
     "AKHQ": r"AKHQ_CONFIGURATION$",
     "Control Center": r"CONTROL_CENTER_BOOTSTRAP_SERVERS$",
     "Kafdrop": r"KAFKA_BROKERCONNECT$",

@@ -41,7 +41,9 @@ def console_launch(variables: Variables, exists: Callable[[str], bool]) -> Launc
         raise UsageError(f"the console does not read kafka-ui's settings in {file}. {_ADVICE}")
     name = f"{_CLUSTER}BOOTSTRAPSERVERS"
     servers = variables.take(name, f"{_CLUSTER}BOOTSTRAP_SERVERS")
-    settings = connection(name, servers, variables.take_client_security(f"{_CLUSTER}PROPERTIES_"))
+    settings = connection(
+        name, servers, variables.take_client_security(f"{_CLUSTER}PROPERTIES_"), _ADVICE
+    )
     settings |= _registry_settings(variables)
     settings = _trust_store(variables, settings) | settings
     host, port = variables.take("SERVER_ADDRESS"), variables.take("SERVER_PORT")

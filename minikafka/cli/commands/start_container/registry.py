@@ -25,7 +25,7 @@ def registry_launch(variables: Variables) -> Launch:
     """Return how to start the registry. Raises `UsageError` if it cannot replace Confluent's."""
     name = f"{_STORE}BOOTSTRAP_SERVERS"
     servers = variables.take(name, "SCHEMA_REGISTRY_KAFKA_BROKERS")  # The second is Bitnami's.
-    settings = connection(name, servers, variables.take_client_security(_STORE))
+    settings = connection(name, servers, variables.take_client_security(_STORE), _ADVICE)
     host, port = _address(variables)
     command = ["minikafka", "registry", f"--host={host}", f"--port={port}"]
     if topic := variables.take(f"{_STORE}TOPIC"):

@@ -6,10 +6,11 @@ from typing import Final, NamedTuple
 
 from minikafka.cli.exits import UsageError
 
-_SERVICE_LINK: Final = r"_SERVICE_(HOST$|PORT)|_PORT_\d+_(TCP|UDP)"
+_SERVICE_LINK: Final = r"\w+_(SERVICE_(HOST=|PORT)|PORT_\d+_(TCP|UDP)|PORT=(tcp|udp)://)"
 _SECURITY: Final = (
     r"ACL|AUDIT|AUTH|CERT|CREDENTIAL|ENCRYPT|EXTENSION|INITIALIZ|JAAS|KERBEROS|KEY_?STORE|LDAP|MASK"
     r"|PASSWORD|RBAC|READ_?ONLY|SASL|SECRET|SECUR|SSL|TLS|TOKEN|TRUST_?STORE|USER_?(NAME|INFO)"
+    r"|CSRF|DOS_FILTER|SNI_|RESPONSE_HTTP_HEADERS"
 )
 _OFF: Final = ("", "0", "disabled", "false", "no", "none", "off", "plaintext")
 #: The variables that forbid an operation when they are off.
@@ -19,6 +20,7 @@ _FURTHER_SETTINGS: Final = r"SPRING_(CONFIG_|APPLICATION_JSON)"
 _HARMLESS_PROPERTIES: Final = ("COM_SUN_MANAGEMENT_", "JAVA_SECURITY_EGD")
 JVM_VARIABLES: Final = (
     "JAVA_OPTS",
+    "JAVA_OPTIONS",
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",
     "KAFKA_OPTS",
@@ -44,7 +46,7 @@ class Variables:
         self._unused = {
             _normalized(name): text
             for name, text in sorted(environ.items(), reverse=True)
-            if not (re.search(_SERVICE_LINK, name) or text.startswith(("tcp://", "udp://")))
+            if not re.match(_SERVICE_LINK, f"{name}={text}")
         }
 
     def find(self, pattern: str) -> list[str]:
@@ -106,13 +108,15 @@ def _asks_for_security(name: str, text: str) -> bool:
     return bool(is_sensitive) and _is_on(text) and not name.startswith(_HARMLESS_PROPERTIES)
 
 
-def connection(variable: str, servers: str, settings: dict[str, str]) -> dict[str, str]:
+def connection(
+    variable: str, servers: str, settings: dict[str, str], advice: str
+) -> dict[str, str]:
     """Add the brokers' addresses to client settings. A prefix such as `SSL://` sets the protocol.
 
     Raises `UsageError` if `servers`, the value of `variable`, has no address for the protocol.
     """
     entries = [each.strip().rpartition("://") for each in servers.split(",") if each.strip()]
-    named = {prefix.upper() for prefix, _, _ in entries}
+    named = {prefix.upper() for prefix, _, _ in entries if prefix}
     secure = named & {"SSL", "SASL_PLAINTEXT", "SASL_SSL"}
     if secure:
         protocol = settings.get("security.protocol", "").upper()
@@ -121,5 +125,7 @@ def connection(variable: str, servers: str, settings: dict[str, str]) -> dict[st
         settings = settings | {"security.protocol": protocol}
     if not entries:
         suitable = " that suits the security protocol" if secure else ""
-        raise UsageError(f"set {variable} to a broker's address{suitable}, such as kafka:9092")
+        raise UsageError(
+            f"{variable} has no broker's address{suitable}, such as kafka:9092. {advice}"
+        )
     return settings | {"bootstrap.servers": ",".join(address for _, _, address in entries)}
