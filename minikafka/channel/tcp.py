@@ -1,6 +1,7 @@
 """Resolves host names and opens TCP connections, for clients, tools and nodes alike."""
 
 import asyncio
+import errno
 import socket
 from collections.abc import Callable
 from contextlib import suppress
@@ -25,7 +26,18 @@ async def resolve(host: str, port: int) -> list[str]:
     ips = (f"{at[0]}%{at[3]}" if len(at) == 4 and at[3] else str(at[0]) for *_, at in found)
     # As in Java, 127.0.0.1 comes before ::1. Local brokers often listen only there, and Windows
     # needs two seconds to report that ::1 has refused a connection.
-    return sorted(dict.fromkeys(ips), key=lambda ip: ip == "::1")
+    ordered = sorted(dict.fromkeys(ips), key=lambda ip: ip == "::1")
+    # Containers without IPv6 still list ::1 for localhost. Its error would hide a refusal.
+    return ordered[:-1] if "::1" in ordered[1:] and _lacks_ipv6_loopback() else ordered
+
+
+def _lacks_ipv6_loopback() -> bool:
+    try:
+        with socket.socket(socket.AF_INET6) as probe:
+            probe.bind(("::1", 0))
+    except OSError as error:
+        return error.errno in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
+    return False
 
 
 async def connect_tcp(

@@ -1,5 +1,6 @@
 """Finds this machine's full host name, without letting a slow name server delay the caller."""
 
+import asyncio
 import socket
 import threading
 from contextlib import suppress
@@ -7,6 +8,7 @@ from functools import cache
 from typing import Final
 
 _WAIT_S: Final = 0.25
+_CHECK_S: Final = 0.1
 
 
 class HostName:
@@ -25,6 +27,15 @@ class HostName:
     @property
     def is_final(self) -> bool:
         return not self._thread.is_alive()
+
+    def wait(self) -> None:
+        """Block until the lookup has ended."""
+        self._thread.join()
+
+    async def settled(self) -> None:
+        """Wait until the lookup has ended, without blocking the event loop."""
+        while not self.is_final:  # noqa: ASYNC110  # The lookup's thread has no event loop.
+            await asyncio.sleep(_CHECK_S)
 
     def _look_up(self) -> None:
         with suppress(OSError, UnicodeError):  # A name that cannot be resolved stays as it is.

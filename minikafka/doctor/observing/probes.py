@@ -289,9 +289,10 @@ async def _speaks_tls(address: Address, timeout_s: float) -> bool:
 async def _speaks_http(address: Address, timeout_s: float) -> bool:
     try:
         async with asyncio.timeout(timeout_s):
-            reader, writer = await asyncio.open_connection(*address)
-            with closing(writer):
-                writer.write(b"OPTIONS * HTTP/1.0\r\n\r\n")
+            reader = asyncio.StreamReader()
+            transport, _ = await connect_tcp(lambda: asyncio.StreamReaderProtocol(reader), *address)
+            with closing(transport):
+                transport.write(b"OPTIONS * HTTP/1.0\r\n\r\n")
                 return await reader.readexactly(5) == b"HTTP/"
     except (OSError, EOFError):
         return False

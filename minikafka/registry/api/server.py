@@ -17,6 +17,7 @@ from typing import Final, NoReturn, Self
 
 from aiohttp import web
 
+from minikafka.protocol.hosts import java_address
 from minikafka.registry.api.access import Access
 from minikafka.registry.api.bodies import BODY_MAX_BYTES
 from minikafka.registry.api.call import Call
@@ -178,4 +179,5 @@ def _response(request: web.Request, result: object, status: int = 200) -> web.Re
 
 
 def _summary(request: web.Request) -> str:
-    return shortened(f"{request.method} {request.raw_path} from {request.remote}")
+    peer = java_address(request.remote or "?")
+    return shortened(f"{request.method} {request.raw_path} from {peer}")

@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from minikafka.runtime.entropy import random_uuid
+from minikafka.runtime.host_name import own_host_name
 from minikafka.server.api.served_apis import SERVED_BY_CONTROLLER
 from minikafka.server.controller_runtime.liveness import BrokerLiveness
 from minikafka.server.controller_runtime.quorum_controller import QuorumController
@@ -15,10 +16,12 @@ from minikafka.server.controller_runtime.registration import stay_registered
 from minikafka.server.dispatch.dispatcher import Dispatcher
 from minikafka.server.dispatch.unauthenticated import illegal_sasl_state_response
 from minikafka.server.network.listeners import Listeners
+from minikafka.server.raft_runtime.storage import advertises_host_name
 from minikafka.server.raft_runtime.waiting import ELECTION_S
 
 if TYPE_CHECKING:
     from random import Random
+    from uuid import UUID
 
     from minikafka.runtime.disk import Disk
     from minikafka.runtime.tasks import Scope
@@ -71,15 +74,21 @@ class ControllerServer:
         The controller registers itself in the background once the quorum has a leader.
         """
         await self.listeners.bind_ports(self._settings.controller_listeners())
-        endpoints = self.listeners.of_controller()
+        is_pending = advertises_host_name(self._settings) and not own_host_name().is_final
+        # A provisional host name must not replace this voter's stored endpoints.
+        endpoints = [] if is_pending else self.listeners.of_controller()
         await self._quorum.start([endpoint[:3] for endpoint in endpoints])
         self._liveness.begin(self._quorum.image)
         refuse = partial(illegal_sasl_state_response, services, SERVED_BY_CONTROLLER)
         await self.listeners.accept(Dispatcher(services, SERVED_BY_CONTROLLER).serve, refuse)
-        registration = stay_registered(
-            channel, self._quorum, self._settings.node_id, random_uuid(random), endpoints
-        )
-        self._scope.spawn(registration, "register this controller")
+        self._scope.spawn(self._register(channel, random_uuid(random)), "register this controller")
+
+    async def _register(self, channel: NodeToControllerChannel, incarnation_id: UUID) -> None:
+        if advertises_host_name(self._settings):
+            await own_host_name().settled()
+        quorum, endpoints = self._quorum, self.listeners.of_controller()
+        quorum.node.set_own_endpoints([endpoint[:3] for endpoint in endpoints])
+        await stay_registered(channel, quorum, self._settings.node_id, incarnation_id, endpoints)
 
 
 async def wait_for_leader(quorum: RaftManager) -> None:

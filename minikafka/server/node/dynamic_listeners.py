@@ -11,6 +11,8 @@ import asyncio
 import logging
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.hosts import WILDCARD_HOSTS
+from minikafka.runtime.host_name import own_host_name
 from minikafka.server.security.errors import SecurityConfigError
 
 if TYPE_CHECKING:
@@ -22,8 +24,6 @@ if TYPE_CHECKING:
     from minikafka.server.settings.keys.listeners import Listener
 
 logger = logging.getLogger("minikafka.broker")
-
-_HOST_NAME_CHECK_S = 0.1
 
 
 class DynamicListeners:
@@ -49,8 +49,7 @@ class DynamicListeners:
 
     async def follow_host_name(self, host_name: HostName) -> None:
         """Register the broker again if a slow lookup of its host name changes its endpoints."""
-        while not host_name.is_final:  # noqa: ASYNC110  # The lookup's thread has no event loop.
-            await asyncio.sleep(_HOST_NAME_CHECK_S)
+        await host_name.settled()
         await self.settled()
         if self._task is None:
             self._wanted = dict(self._listeners.configured)
@@ -108,4 +107,6 @@ class DynamicListeners:
                 await listeners.open(former)
             return []
         logger.info("listening on %s", listener.address)
+        if listener.host in WILDCARD_HOSTS and not own_host_name().is_final:
+            self._scope.spawn(self.follow_host_name(own_host_name()), "find host name")
         return ports

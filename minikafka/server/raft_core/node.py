@@ -183,6 +183,10 @@ class RaftNode:
 
     # --- steps
 
+    def set_own_endpoints(self, endpoints: Sequence[VoterEndpoint]) -> None:
+        """Set the endpoints that this voter reports to the leader, or records when elected."""
+        self._quorum.own_endpoints = tuple(endpoints)
+
     def step(self, event: Event, now_ms: int) -> Effects:
         """Process one Raft event and any expired timers. Return the disk writes, messages and
         notifications that the caller must carry out. `now_ms` is a monotonic time.

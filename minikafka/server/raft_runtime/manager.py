@@ -137,9 +137,7 @@ class RaftManager:
 
     @property
     def node(self) -> RaftNode:
-        """This node's Raft state machine. Callers may read its state but must not pass events to
-        it.
-        """
+        """This node's Raft state machine. Callers must not pass events to it."""
         return self._node
 
     @property

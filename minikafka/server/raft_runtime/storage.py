@@ -25,9 +25,11 @@ import socket
 from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.protocol.errors import ProtocolError
+from minikafka.protocol.hosts import WILDCARD_HOSTS
 from minikafka.protocol.metadata_records import decode_record, encode_record
 from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.entropy import random_uuid
+from minikafka.runtime.host_name import own_host_name
 from minikafka.server.controller_core.activation import bootstrap_feature_records
 from minikafka.server.log.checkpoints import MetaProperties, uuid_text
 from minikafka.server.log.directory import LOCK_FILE, LogDirectory
@@ -37,7 +39,7 @@ from minikafka.server.network.listeners import reachable_host
 from minikafka.server.raft_core.snapshots import BOOTSTRAP_FILE, Snapshot, snapshot_name
 from minikafka.server.raft_core.voters import Voter, VoterSet
 from minikafka.server.raft_runtime.inspection import inspect_stored
-from minikafka.server.settings.keys.listeners import parse_host_and_port
+from minikafka.server.settings.keys.listeners import Listener, parse_host_and_port
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -294,7 +296,7 @@ def _first_metadata(
         return None
     voters = None
     if not settings.controller_quorum_voters:
-        voters = VoterSet([own_voter(settings, directory_id)])
+        voters = VoterSet([own_voter(settings, directory_id, may_wait=False)])
     return FirstMetadata(bootstrap_feature_records(), voters, wall_ms)
 
 
@@ -345,17 +347,27 @@ def _write_metadata_files(disk: Disk, path: str, first: FirstMetadata) -> None:
     disk.replace_atomically_now(file, voters.encode(epoch=0, wall_ms=first.wall_ms))
 
 
-def own_voter(settings: BrokerSettings, directory_id: UUID) -> Voter:
+def own_voter(settings: BrokerSettings, directory_id: UUID, *, may_wait: bool = True) -> Voter:
     """Return this node's entry for the initial voter set of a dynamic quorum. The entry lists the
-    node's advertised controller listeners.
+    node's advertised controller listeners. If `may_wait`, a slow host name lookup blocks the call.
     """
-    advertised = {listener.name: listener for listener in settings.advertised_listeners}
-    listeners = [advertised.get(each.name, each) for each in settings.controller_listeners()]
+    if may_wait and advertises_host_name(settings):
+        own_host_name().wait()
     endpoints = [
         (listener.name, reachable_host(listener.host), max(listener.port, 0))
-        for listener in listeners
+        for listener in _advertised_controller_listeners(settings)
     ]
     return Voter(settings.node_id, directory_id, endpoints, (0, DYNAMIC_KRAFT_VERSION))
+
+
+def advertises_host_name(settings: BrokerSettings) -> bool:
+    """Return whether a controller listener is advertised under this machine's name."""
+    return any(each.host in WILDCARD_HOSTS for each in _advertised_controller_listeners(settings))
+
+
+def _advertised_controller_listeners(settings: BrokerSettings) -> list[Listener]:
+    advertised = {listener.name: listener for listener in settings.advertised_listeners}
+    return [advertised.get(each.name, each) for each in settings.controller_listeners()]
 
 
 def _require_metadata_log(disk: Disk, metadata_directory: str) -> None:

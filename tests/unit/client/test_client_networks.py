@@ -1,6 +1,7 @@
 """Tests quotas, size limits, idle connections, resets, and hosts with several addresses."""
 
 import asyncio
+import errno
 import socket
 import struct
 from collections.abc import AsyncIterator, Callable
@@ -16,6 +17,7 @@ from harness.scripted import TOPIC, ScriptedCluster
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
 from minikafka.channel.errors import ConnectionLost
+from minikafka.channel.tcp import resolve
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.codec import decoder, encode
 from minikafka.protocol.errors import ErrorCode
@@ -254,6 +256,15 @@ async def test_clients_and_nodes_try_ipv4_loopback_first(scripted, monkeypatch):
         silent.setblocking(False)
         with pytest.raises(BlockingIOError):
             silent.accept()
+
+
+async def test_ipv6_loopback_is_not_tried_on_a_machine_that_lacks_it(monkeypatch):
+    def bind(self, address):
+        raise OSError(errno.EADDRNOTAVAIL, "Cannot assign requested address")
+
+    resolve_to(monkeypatch, "::1", "127.0.0.1")
+    monkeypatch.setattr(socket.socket, "bind", bind)
+    assert await resolve("localhost", 1) == ["127.0.0.1"]
 
 
 async def test_port_without_a_host_means_this_machine(scripted):

@@ -3,15 +3,18 @@
 import asyncio
 import errno
 import socket
-import threading
+from concurrent.futures import Future
 from contextlib import closing
+from unittest.mock import MagicMock
 
 import pytest
 from harness.broker import free_port
+from harness.controller_node import Node
 from harness.ipv6 import needs_ipv6
 from unit.node.test_dynamic_listeners import running
 
 from minikafka.runtime.host_name import own_host_name
+from minikafka.server.controller_runtime.server import ControllerServer
 
 FULL = "kafka-0.kafka.default.svc.cluster.local"
 PROTOCOLS = "PLAINTEXT:PLAINTEXT,NEW:PLAINTEXT,CONTROLLER:PLAINTEXT"
@@ -76,31 +79,69 @@ async def test_wildcard_works_on_a_machine_without_ipv6(make_node, monkeypatch, 
         assert await listener_at(broker, "127.0.0.1", port) == "PLAINTEXT"
 
 
+@pytest.fixture
+def canonical_name(monkeypatch):
+    """A future for the answer to the lookup of this machine's name. None makes the lookup fail."""
+    answer, look_up = Future(), socket.getaddrinfo
+
+    def getaddrinfo(host, *others, **named):
+        if host != "kafka-0":
+            return look_up(host, *others, **named)
+        if answer.result(60) is None:
+            raise socket.gaierror(socket.EAI_NONAME, "unknown")
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, answer.result(), ("127.0.0.1", 0))]
+
+    monkeypatch.setattr(socket, "gethostname", lambda: "kafka-0")
+    monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
+    own_host_name.cache_clear()
+    yield answer
+    own_host_name.cache_clear()
+
+
+async def published(node, condition):
+    holds = asyncio.Event()
+    node.quorum.on_publish(lambda image, delta: condition(image) and holds.set())
+    await asyncio.wait_for(holds.wait(), 30)
+
+
 @pytest.mark.parametrize(
     ("canonical", "expected"),
     [(FULL, FULL), ("localhost.localdomain", "kafka-0"), (None, "kafka-0")],
 )
 async def test_full_host_name_is_registered_although_the_start_does_not_wait_for_it(
-    make_node, monkeypatch, request, canonical, expected
+    make_node, canonical_name, canonical, expected
 ):
-    answered, look_up = threading.Event(), socket.getaddrinfo
-
-    def getaddrinfo(host, *others, **named):
-        if host != "kafka-0":
-            return look_up(host, *others, **named)
-        answered.wait(60)
-        if canonical is None:
-            raise socket.gaierror(socket.EAI_NONAME, "unknown")
-        return [(socket.AF_INET, socket.SOCK_STREAM, 0, canonical, ("127.0.0.1", 0))]
-
     node = await make_node()
-    monkeypatch.setattr(socket, "gethostname", lambda: "kafka-0")
-    monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
-    own_host_name.cache_clear()
-    request.addfinalizer(own_host_name.cache_clear)
     async with running(node, listeners="PLAINTEXT://:0") as broker:
         assert node.quorum.image.brokers[2].endpoints[0].host == "kafka-0"
-        answered.set()
+        canonical_name.set_result(canonical)
         await broker.dynamic.follow_host_name(own_host_name())
         await broker.dynamic.settled()
         assert node.quorum.image.brokers[2].endpoints[0].host == expected
+
+
+async def test_listener_that_is_added_later_gets_the_full_host_name(make_node, canonical_name):
+    node = await make_node()
+    async with running(node) as broker:
+        await broker.change("PLAINTEXT://127.0.0.1:0", "NEW://:0")
+        canonical_name.set_result(FULL)
+        await published(node, lambda image: image.brokers[2].endpoint("NEW").host == FULL)
+
+
+async def test_controller_never_publishes_its_provisional_host_name(tmp_path, canonical_name):
+    settings = {"controller_quorum_bootstrap_servers": "localhost:0"}
+    settings["listeners"] = "PLAINTEXT://localhost:9092,CONTROLLER://{}:0"
+    former = Node(tmp_path, **{key: text.format(FULL) for key, text in settings.items()})
+    await (await former.start()).stop()
+    node = Node(tmp_path, **{key: text.format("") for key, text in settings.items()})
+    parts = {name: getattr(node, name) for name in ("settings", "security", "storage", "disk")}
+    server = ControllerServer(node.controller, node.quorum, scope=node.scope, **parts)
+    try:
+        await server.start(MagicMock(), server.controller, node.random)
+        assert [voter.endpoints[0][1] for voter in node.quorum.node.voters] == [FULL]
+        canonical_name.set_result(FULL)
+        await published(node, lambda image: image.controllers)
+        assert node.quorum.image.controllers[1].endpoints[0].host == FULL
+    finally:
+        server.listeners.close()
+        await node.stop()
