@@ -37,7 +37,8 @@ async def test_only_keyless_records_leave_a_partition_without_a_leader(world):
         assert {(await each).partition for each in keyless} == {1}
         failing.start()
         assert [(await each).partition for each in placed] == [0, 0]
-    assert sorted(await world.stored()) == [*values, b"key", b"pin"]
+    stored = await world.stored()
+    assert (stored[:2], sorted(stored[2:])) == ([b"key", b"pin"], values)
 
 
 @simulated(1)
