@@ -183,6 +183,7 @@ connected. Other brokers advertise the machine's full host name, as does a TLS l
 whose host is empty in
 `advertised.listeners`. If looking that name up takes over 250 ms, the broker uses \
 the short name in the meantime.
+The leader of a dynamic quorum then keeps its stored address until the next election.
 
 ## Signals and exit statuses
 

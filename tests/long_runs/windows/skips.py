@@ -1,7 +1,4 @@
-"""A pytest plugin that skips the tests that cannot run under Wine.
-
-docs/operating/windows.md lists them.
-"""
+"""A pytest plugin that skips the tests that cannot run under Wine."""
 
 from fnmatch import fnmatchcase
 
