@@ -273,18 +273,10 @@ class RaftNode:
             assert isinstance(response, FetchSnapshotResponse)
             self._follower.handle_fetch_snapshot_response(event.node_id, request, response)
         elif isinstance(request, (BeginQuorumEpochRequest, EndQuorumEpochRequest)):
-            self._learn_higher_epoch(response)
+            _learn_higher_epoch(self._quorum, response)
         elif isinstance(request, UpdateRaftVoterRequest):
             assert isinstance(response, UpdateRaftVoterResponse)
             self._own_voter.handle_update_response(request, response)
-
-    def _learn_higher_epoch(self, response: object) -> None:
-        """Move to a higher epoch if a BeginQuorumEpoch or EndQuorumEpoch response reports one."""
-        topics = getattr(response, "topics", None)
-        if topics and topics[0].partitions:
-            data = topics[0].partitions[0]
-            if data.leader_epoch > self._quorum.epoch:
-                self._quorum.maybe_transition(data.leader_id, data.leader_epoch)
 
     def _handle_request_failure(self, event: RequestFailed) -> None:
         if isinstance(event.request, VoteRequest):
@@ -312,3 +304,12 @@ class RaftNode:
         else:
             at_ms = min(state.deadline_ms, self._follower.next_request_ms())
         return None if at_ms >= NEVER else at_ms
+
+
+def _learn_higher_epoch(quorum: QuorumState, response: object) -> None:
+    """Move to a higher epoch if a BeginQuorumEpoch or EndQuorumEpoch response reports one."""
+    topics = getattr(response, "topics", None)
+    if topics and topics[0].partitions:
+        data = topics[0].partitions[0]
+        if data.leader_epoch > quorum.epoch:
+            quorum.maybe_transition(data.leader_id, data.leader_epoch)
