@@ -3,9 +3,12 @@
 They take minutes, so `make mixed` runs them and `make interop` does not.
 """
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from harness import apache
+from harness.broker import RunningBroker
 
 HERE = Path(__file__).parent
 
@@ -14,3 +17,11 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.path.is_relative_to(HERE):
             item.add_marker(pytest.mark.mixed)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def short_lived_jvms() -> Iterator[None]:
+    """Start Kafka's nodes without the optimizing compiler, which costs more than it saves here."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(RunningBroker, "jvm_flags", apache.TOOL_FLAGS)
+        yield
