@@ -8,12 +8,14 @@ from uuid import UUID
 
 import fastavro
 import pytest
+from google.protobuf.struct_pb2 import ListValue
 from harness.protobuf_schemas import add_shop_schema
 from harness.registry_stand_in import standing_in
 
 from minikafka.operations.schema_codecs import Codec, SchemaCodecs
 from minikafka.operations.schema_codecs.avro import AvroFormat
 from minikafka.operations.schema_codecs.documents import Document
+from minikafka.operations.schema_codecs.protobuf_repair import repaired
 from minikafka_client.schema_registry import Schema
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
@@ -199,3 +201,11 @@ def test_avros_json_encoding_is_read_as_fastavro_writes_it(kind, value):
 def test_avro_accepts_other_spellings_of_a_value(kind, given, shown):
     encoded = avro(kind).encode(Document(f'{{"f": {given}}}'))
     assert (avro(kind).decode(encoded.data).text, encoded.warning) == (f'{{"f": {shown}}}', "")
+
+
+def test_protobuf_repair_limits_the_fields_of_all_depths_together() -> None:
+    value = b"\x20\1" * 60 + b"\x1a\1\xff"  # Sixty booleans precede a string with invalid UTF-8.
+    element = bytes([0x0A, len(value)]) + value
+    assert ListValue.FromString(repaired(ListValue.DESCRIPTOR, element, []))[0] == "\ufffd"
+    with pytest.raises(OverflowError, match="too many fields"):
+        repaired(ListValue.DESCRIPTOR, element * 1000, [])
