@@ -84,12 +84,14 @@ async def pass_through(node: BrokerNode, value: bytes) -> None:
 
 async def upgrade(node: BrokerNode) -> None:
     """Upgrade all features, and check that the nodes register what the old level could not hold."""
+    epochs = {key: broker.epoch for key, broker in quorum(node).image.brokers.items()}
     async with Admin(node.address) as admin:
         await admin.update_features(dict(BOOTSTRAP_LEVELS))
     await asyncio.sleep(1.5)
     await pass_through(node, b"upgraded")
     image = quorum(node).image
     assert image.metadata_version == NEWEST
+    assert {key: each.epoch for key, each in image.brokers.items() if not each.fenced} == epochs
     assert len(image.controllers) == len(quorum(node).node.voters)
     for _, _, partition in image.partitions():
         registered = [image.brokers[each].log_dirs for each in partition.replicas]

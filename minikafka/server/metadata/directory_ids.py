@@ -12,7 +12,9 @@ whose directory an unclean election has cleared.
 UNASSIGNED = UUID(int=1)
 """The directory id of a replica whose broker has not yet reported which directory holds it.
 
-Only Kafka's controller writes this id. Earlier versions of minikafka wrote it in place of `LOST`.
+Earlier versions of minikafka use this id in place of `LOST`, and treat `LOST` as online. So that
+rolling upgrades work, a broker first reports a lost log with this id, which the controller stores
+as `LOST`. Kafka's controller leaves the replica electable, and the broker then reports `LOST`.
 """
 LOST = UUID(int=2)
 """The directory id of a replica whose log is in none of its broker's directories."""

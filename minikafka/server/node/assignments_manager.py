@@ -20,7 +20,7 @@ from minikafka.protocol.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequestPartitionData,
     AssignReplicasToDirsRequestTopicData,
 )
-from minikafka.server.metadata.directory_ids import LOST
+from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED
 from minikafka.server.metadata.record_versions import has_directories
 
 if TYPE_CHECKING:
@@ -115,8 +115,8 @@ class AssignmentsManager:
 
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
         """Return the id of the log directory that holds a replica if the cluster metadata records a
-        different directory. Return `LOST` if the replica's log has been lost, and None if there is
-        nothing to report to the controller.
+        different directory. Return `UNASSIGNED` and then `LOST` if the replica's log has been lost
+        (see `UNASSIGNED`), and None if there is nothing to report to the controller.
         """
         found = self._image.partition(topic, index)
         if found is None or self._node_id not in found.replicas or not self._is_supported:
@@ -128,7 +128,8 @@ class AssignmentsManager:
         if future is not None and future.is_reported:
             directory = future.directory
         if directory is None:
-            return LOST if logs.absent.is_lost((topic, index), found) else None
+            lost = LOST if recorded == UNASSIGNED else UNASSIGNED
+            return lost if logs.absent.is_lost((topic, index), found) else None
         return None if directory.meta.directory_id == recorded else directory.meta.directory_id
 
     def _next_directories(self) -> list[AssignReplicasToDirsRequestDirectoryData]:

@@ -187,6 +187,8 @@ async def test_log_that_an_earlier_release_marked_as_lost_stays_lost(second_miss
     await second_missing.restart(clean=True)
     assert end_of(second_missing, "lone") is None
     assert is_lost(second_missing, "lone")
+    second_missing.change("lone", leader=-1)
+    assert not is_lost(second_missing, "lone"), "an earlier controller would elect a LOST replica"
 
 
 async def test_unfinished_copy_of_a_missing_log_is_kept_until_it_can_be_replicated(

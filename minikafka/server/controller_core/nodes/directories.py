@@ -25,7 +25,7 @@ from minikafka.server.controller_core.replicas.partition_change import (
     PartitionTarget,
     change_partition,
 )
-from minikafka.server.metadata.directory_ids import LOST, MIGRATING, is_online_directory
+from minikafka.server.metadata.directory_ids import LOST, MIGRATING, UNASSIGNED, is_online_directory
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -53,13 +53,14 @@ def assign_replicas_to_dirs(
     records: dict[tuple[UUID, int], MetadataRecord] = {}
     directories = []
     for requested in request.directories:
+        directory = LOST if requested.id == UNASSIGNED else requested.id
         topics = []
         for topic in requested.topics:
             results = []
             for index in (partition.partition_index for partition in topic.partitions):
                 result = AssignReplicasToDirsResponsePartitionData(partition_index=index)
                 try:
-                    record = _assigned(state, broker, topic.topic_id, index, requested.id)
+                    record = _assigned(state, broker, topic.topic_id, index, directory)
                 except KafkaError as error:
                     result.error_code = error.code
                 else:

@@ -132,7 +132,8 @@ class AbsentLogs:
         if assigned in self._online():
             return True
         if assigned == UNASSIGNED:
-            return self.is_complete and self._is_electable(partition)
+            # Without a leader, the replica may be in the ISR only because that cannot be empty.
+            return partition.leader != -1 and self._is_electable(partition)
         return (
             is_real_directory(assigned)
             and self.is_complete

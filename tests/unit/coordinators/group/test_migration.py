@@ -290,3 +290,13 @@ def test_subscription_is_read_only_once_the_member_has_an_id(bench: Any) -> None
     assert first.error_code == ErrorCode.MEMBER_ID_REQUIRED
     second = join(first.member_id)
     assert (second.error_code, second.member_id) == (ErrorCode.INCONSISTENT_GROUP_PROTOCOL, "")
+
+
+@pytest.mark.parametrize(
+    "assignment", [b"", b"\0\1" + encode(ConsumerProtocolAssignment(user_data=b""), 1)]
+)
+def test_empty_assignment_or_user_data_allows_the_upgrade(bench: Any, assignment: bytes) -> None:
+    old = stable_classic(bench)
+    bench.shard.state.groups["g"].members[old.member_id].assignment = assignment
+    ConsumerMember(bench, "n").beat()
+    assert kind(bench)[0] == "consumer"
