@@ -111,18 +111,6 @@ class ShareGroup(ModernGroup[ModernMember]):
         subscribed = sorted(topics.ids(self.all_subscribed_topics()).values())
         return {each: sorted(initialized[each]) for each in subscribed if each in initialized}
 
-    def has_unassigned_partitions(self, topics: TopicsView) -> bool:
-        """Return whether the current epoch's target assignment lacks a partition that has been
-        initialized since. The result is False while that assignment has yet to be computed.
-        """
-        if self.epoch > self.assignment_epoch:
-            return False
-        missing = {each: set(indexes) for each, indexes in self.assignable(topics).items()}
-        for target in self.targets.values():
-            for topic_id in target.keys() & missing.keys():
-                missing[topic_id].difference_update(target[topic_id])
-        return any(missing.values())
-
     def claims(self, member: ModernMember, source: UUID, index: int) -> Iterable[Hashable]:
         """Return no exclusive resources, because several members of a share group may read the same
         partition.

@@ -131,7 +131,7 @@ def _update_member(
     is_unchecked = draft.group.checked_version != state.topics.version
     begins_epoch = (
         resubscribes
-        or (is_unchecked and draft.group.has_unassigned_partitions(state.topics))
+        or (is_unchecked and _has_unassigned_partitions(state, draft.group))
         or membership.have_topics_changed(state, draft.group)
     )
     if begins_epoch:
@@ -147,6 +147,19 @@ def _update_member(
     if begins_epoch or is_unchecked:
         partition_states.request_initialization(state, draft, draft.group.all_subscribed_topics())
     return draft.group.members[member_id]
+
+
+def _has_unassigned_partitions(state: GroupsState, group: ShareGroup) -> bool:
+    """Return whether the current epoch's target assignment lacks a partition that has been
+    initialized since. The result is False while that assignment has yet to be computed.
+    """
+    if group.epoch > group.assignment_epoch:
+        return False
+    missing = {each: set(indexes) for each, indexes in group.assignable(state.topics).items()}
+    for target in group.targets.values():
+        for topic_id in target.keys() & missing.keys():
+            missing[topic_id].difference_update(target[topic_id])
+    return any(missing.values())
 
 
 def _assign(state: GroupsState, draft: GroupDraft[ShareGroup], now: CurrentTime) -> None:
