@@ -81,6 +81,9 @@ class PackedTopics(Sequence[FetchTopic]):
         by_topic = dict(self.runs)
         if len(by_topic) == len(self.runs):
             return by_topic
+        (first, head), (last, tail) = self.runs[0], self.runs[-1]
+        if first == last and len(by_topic) == len(self.runs) - 1:  # librdkafka rotates its list.
+            return by_topic | {first: head + tail}
         parts: dict[bytes, list[bytes]] = {name: [] for name in by_topic}
         for name, entries in self.runs:
             parts[name].append(entries)

@@ -369,9 +369,9 @@ def test_an_error_found_while_reading_does_not_wait(topic: Topic) -> None:
 def test_unknown_partitions_come_last_in_the_response(topic: Topic) -> None:
     unknown = Topic(topic.peer, "unknown").fetch_topic({0: 0})
     known = topic.fetch_topic({7: 0, 0: 0})
-    first, second = topic.peer.call(fetch_request(unknown, known), 12).responses
-    assert (first.topic, second.topic) == (topic.name, "unknown")
-    assert [p.partition_index for p in first.partitions] == [0, 7]
+    topics = topic.peer.call(fetch_request(unknown, known), 12).responses
+    found = [(each.topic, p.partition_index) for each in topics for p in each.partitions]
+    assert found == [(topic.name, 0), ("unknown", 0), (topic.name, 7)]
 
 
 @pytest.mark.parametrize("version", [12, 13])
@@ -397,3 +397,11 @@ def test_partitions_keep_their_order_across_topics(peer: Peer) -> None:
             (topic.topic, each.partition_index) for topic in topics for each in topic.partitions
         ]
         assert found == [(one.name, 1), (two.name, 0), *((one.name, n) for n in range(2, 20))]
+
+
+def test_incremental_response_lists_each_topic_once(peer: Peer) -> None:
+    one, two = Topic.create(peer, "once-one", 2), Topic.create(peer, "once-two", 2)
+    session_id = peer.call(fetch_request(two.fetch_topic({1: 0}), session_epoch=0), 12).session_id
+    added = one.fetch_topic({0: 0}), two.fetch_topic({0: 0}), one.fetch_topic({1: 0})
+    response = peer.call(fetch_request(*added, session_id=session_id, session_epoch=1), 12)
+    assert sorted(each.topic for each in response.responses) == [one.name, two.name]

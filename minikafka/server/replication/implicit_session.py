@@ -11,9 +11,9 @@ drop it between any two requests.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container
 from functools import partial
-from itertools import chain, filterfalse
+from itertools import filterfalse
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
@@ -156,16 +156,14 @@ class ImplicitSession(FetchedPartitions):
 
     def in_request_order(self, names: Container[bytes]) -> list[PartitionFetch]:
         """Return the partitions of the topics in `names`, in the order of the request."""
-        return [*chain.from_iterable(fetches for _, fetches in self.runs(names))]
-
-    def runs(self, names: Container[bytes]) -> Iterator[tuple[bytes, list[PartitionFetch]]]:
-        """Yield the name and partitions of each of the request's entries for a topic in `names`."""
+        fetches: list[PartitionFetch] = []
         taken: dict[bytes, int] = {}
         for name, entries in self.request.runs:
             if name in names:
                 first = taken.get(name, 0)
                 end = taken[name] = first + self.request.codec.count_of(entries)
-                yield name, self.topics[name].fetches[first:end]
+                fetches += self.topics[name].fetches[first:end]
+        return fetches
 
     def to_read(self, is_incremental: bool) -> list[PartitionFetch]:
         """Return the dirty partitions in the order of the request, because the client chooses that

@@ -170,7 +170,7 @@ def _start(
         elif isinstance(context, MeteredContext) and not context.may_send(_size_bytes(results)):
             response = _throttled_response(context, partitions, results, is_incremental)
         else:
-            response = fetch_response(context, partitions, results)
+            response = fetch_response(context, partitions, results, is_incremental)
             if encoded_topics:
                 response.responses = EncodedArray([*response.responses, *encoded_topics])
         context.send_response(response)

@@ -39,7 +39,10 @@ _quiet_response = attrgetter("quiet_response")
 
 
 def fetch_response(
-    context: RequestContext, partitions: FetchedPartitions, results: FetchResults
+    context: RequestContext,
+    partitions: FetchedPartitions,
+    results: FetchResults,
+    is_incremental: bool = False,
 ) -> FetchResponse:
     """Build a Fetch response from the read result or error of each partition, and update the
     partitions' traffic metrics.
@@ -65,32 +68,36 @@ def fetch_response(
     if isinstance(partitions, ImplicitSession):
         response.responses = _with_quiet_partitions(partitions, answers, context.version)
     else:
-        response.responses = by_topic(answers.items(), list)
+        response.responses = by_topic(answers.items(), list, in_order=not is_incremental)
     return response
 
 
 def by_topic(
-    answers: Iterable[tuple[PartitionFetch, Any]], new_array: Callable[[], Any]
+    answers: Iterable[tuple[PartitionFetch, Any]],
+    new_array: Callable[[], Any],
+    *,
+    in_order: bool = True,
 ) -> list[FetchableTopicResponse]:
-    """Group consecutive per-partition results of a Fetch response by topic.
+    """Group the per-partition results of a Fetch response by topic.
 
-    As in Kafka, the order of the partitions is kept, so a topic can be listed more than once.
+    If `in_order` is true, the partitions keep their order as in Kafka, so a topic can be listed
+    more than once. An incremental fetch has no order to keep, and lists each topic once.
 
     `new_array` creates each topic's list of partitions. Each result is a `PartitionData`. If
     `new_array` is `EncodedArray`, a result may also be already encoded as bytes.
     """
     topics: list[FetchableTopicResponse] = []
-    last_key: object = None
+    open_topics: dict[object, list[Any]] = {}
     for fetch, data in answers:
         key = fetch.topic_id.int or fetch.topic
-        if key != last_key:
-            last_key = key
+        if key not in open_topics:
+            if in_order:
+                open_topics.clear()
+            array = open_topics[key] = new_array()
             topics.append(
-                FetchableTopicResponse(
-                    topic=fetch.topic, topic_id=fetch.topic_id, partitions=new_array()
-                )
+                FetchableTopicResponse(topic=fetch.topic, topic_id=fetch.topic_id, partitions=array)
             )
-        topics[-1].partitions.append(data)
+        open_topics[key].append(data)
     return topics
 
 
@@ -134,18 +141,29 @@ def _with_quiet_partitions(
 def _split_topics(
     session: ImplicitSession, answers: dict[PartitionFetch, PartitionData]
 ) -> Iterator[FetchableTopicResponse | bytes]:
-    """Yield the topic entries for a request that lists a topic more than once, in its order."""
-    for name, fetches in session.runs(session.topics):
-        topic = session.topics[name]
+    """Yield the topic entries for a request that lists a topic more than once, in its order.
+
+    Most of librdkafka's requests do, because it rotates its list of partitions.
+    """
+    codec, topics = session.request.codec, session.topics
+    taken: dict[bytes, int] = {}
+    for name, entries in session.request.runs:
+        topic = topics[name]
+        if topic.response and entries == topic.entries:
+            yield topic.response
+            continue
+        start = taken.get(name, 0)
+        end = taken[name] = start + codec.count_of(entries)
+        fetches = topic.fetches[start:end]
         if not answers.keys().isdisjoint(fetches):
             first, partitions = fetches[0], _responses(fetches, answers)
             yield FetchableTopicResponse(
                 topic=first.topic, topic_id=first.topic_id, partitions=partitions
             )
         elif len(fetches) == len(topic.fetches):
-            yield topic.response or _encode(topic)
+            yield _encode(topic)
         else:
-            before, after = session.request.codec.around_partitions(name, len(fetches))
+            before, after = codec.around_partitions(name, len(fetches))
             yield b"".join((before, *map(_quiet_response, fetches), after))
 
 
