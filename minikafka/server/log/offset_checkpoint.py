@@ -52,17 +52,19 @@ class OffsetCheckpoint:
         return self._template % tuple(offsets.values())
 
     def exceeds(self, partition: TopicPartition, offset: int) -> bool:
-        return self.offsets.get(partition, 0) > offset
+        """Return whether the file holds, or is about to hold, a higher offset for `partition`."""
+        return max(self.offsets.get(partition, 0), self.durable.get(partition, 0)) > offset
 
     async def lower(self, partition: TopicPartition, offset: int) -> None:
         """Lower the checkpointed offset of `partition` to `offset` if it is currently higher."""
         if self.exceeds(partition, offset):
-            await self.write(self.offsets | {partition: offset})
+            lowered = min(offset, self.offsets.get(partition, 0))
+            await self.write(self.offsets | {partition: lowered})
 
     def lower_now(self, partition: TopicPartition, offset: int) -> None:
         """Do the same as `lower`, but block until the file is durable."""
         if self.exceeds(partition, offset):
-            self.offsets[partition] = offset
+            self.offsets[partition] = min(offset, self.offsets.get(partition, 0))
             self._write_now()
 
     def forget(self, partition: TopicPartition) -> None:

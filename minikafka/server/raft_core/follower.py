@@ -58,6 +58,7 @@ class Follower:
         self._next_request_ms = 0
         self._fetching_snapshot: tuple[int, int] | None = None
         self._snapshot_position = 0
+        self._download_epoch = -1
         self._is_installing_snapshot = False
 
     # --- requests
@@ -91,6 +92,8 @@ class Follower:
         if destination is None:
             self._retry_later()
             return
+        if self._download_epoch != quorum.epoch:
+            self._fetching_snapshot = None  # Another leader's file may differ despite the same id.
         if self._fetching_snapshot is not None:
             message: Message = fetch_snapshot_request(
                 quorum.cluster_id,
@@ -211,7 +214,7 @@ class Follower:
         quorum = self._quorum
         if data.snapshot_id is not None and data.snapshot_id.end_offset >= 0:
             self._fetching_snapshot = data.snapshot_id.end_offset, data.snapshot_id.epoch
-            self._snapshot_position = 0
+            self._snapshot_position, self._download_epoch = 0, quorum.epoch
             return False
         if data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0:
             self._truncate_to_divergence(

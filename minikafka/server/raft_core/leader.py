@@ -158,10 +158,6 @@ class Leader:
         sender's epoch is wrong, the error response names the current leader, if one is known.
         """
         quorum = self._quorum
-        if request.cluster_id is not None and quorum.cluster_id not in (None, request.cluster_id):
-            error_response = FetchResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID)
-            quorum.effects.respond(token, error_response)
-            return
         assert is_for_metadata(request), (
             "the request handler must reject fetches that are not for the metadata log"
         )

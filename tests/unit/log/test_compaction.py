@@ -468,3 +468,23 @@ async def test_first_dirty_offset_survives_a_restart(bench: Bench, tmp_path: Pat
     assert again.first_dirty(bench.log) == 0
     (tmp_path / "cleaner-offset-checkpoint").write_text("0\nmany\n")
     assert CleanerOffsets(bench.disk, *directory).first_dirty(bench.log) == 0
+
+
+async def test_commit_marker_expires_only_after_its_records(bench: Bench) -> None:
+    log = bench.log
+    put(log, ("a", "1"), producer=(7, 0, 0), transactional=True)
+    end_transaction(log, 7, 0, committed=True)
+    put(log, ("a", "2"), producer=(7, 0, 1), transactional=True)
+    end_transaction(log, 7, 0, committed=True)
+    for days in (0, 2, 4):
+        await bench.clean(wall_ms=NOW_MS + days * DAY_MS)
+    assert texts(log) == ["2 a=2"]
+    assert shape(log) == [(2, 2, 1), (3, 3, 1)]
+
+
+async def test_marker_that_fenced_a_producer_stays_as_an_empty_batch(bench: Bench) -> None:
+    end_transaction(bench.log, 7, 1, committed=False)
+    put(bench.log, ("a", "1"))
+    for days in (0, 2, 4):
+        await bench.clean(wall_ms=NOW_MS + days * DAY_MS)
+    assert shape(bench.log) == [(0, 0, 0), (1, 1, 1)]

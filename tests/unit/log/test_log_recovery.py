@@ -428,3 +428,51 @@ def test_old_message_formats_are_rejected_and_not_truncated(directory: Path, ver
     with pytest.raises(CorruptLogError, match=f"message format v{version}"):
         open_log(directory)
     assert path.read_bytes() == message
+
+
+def log_with_wrong_header(directory: Path, offset: int, position: int, value: int) -> bytes:
+    """Write five batches in epoch 2, change one byte of one, and return the original bytes."""
+    log = open_log(directory)
+    for number in range(5):
+        append(log, batch(), epoch=2)
+        if number == 3:
+            log.roll(NOW_MS)
+    intact = stored(log)
+    log.close()
+    with (directory / f"{0:020d}.log").open("r+b") as file:
+        file.seek(offset * len(batch()) + position)
+        file.write(bytes([value]))
+    return intact
+
+
+# The CRC covers neither the base offset, which ends at byte 7, nor the leader epoch (byte 15).
+WRONG_HEADERS = [(2, 7, 1), (2, 7, 9), (2, 15, 1), (2, 15, 9), (3, 15, 9)]
+
+
+@pytest.mark.parametrize(("offset", "position", "value"), WRONG_HEADERS)
+def test_recovery_truncates_at_a_wrong_offset_or_epoch(directory, offset, position, value):
+    intact = log_with_wrong_header(directory, offset, position, value)
+    assert stored(open_log(directory)) == intact[: offset * len(batch())]
+
+
+@pytest.mark.parametrize(("offset", "position", "value"), WRONG_HEADERS)
+def test_batch_with_a_wrong_offset_or_epoch_is_not_served(directory, offset, position, value):
+    log_with_wrong_header(directory, offset, position, value)
+    log = open_log(directory, clean=True)
+    with pytest.raises(CorruptLogError):
+        stored(log)
+
+
+def test_lost_abort_that_spans_segments_is_restored_without_a_snapshot(directory):
+    log = open_log(directory)
+    append(log, batch(producer=(7, 0, 0), transactional=True))
+    log.roll(NOW_MS)
+    append(log, batch(producer=(8, 0, 0), transactional=True))
+    append(log, marker(8, 0, committed=False))
+    append(log, marker(7, 0, committed=False))
+    log.close()
+    (directory / f"{1:020d}.snapshot").unlink()
+    index = directory / f"{1:020d}.txnindex"
+    index.write_bytes(index.read_bytes()[: index.stat().st_size // 2])
+    found = open_log(directory, clean=True).reader.aborted_transactions(0, 4)
+    assert [entry[:3] for entry in found] == [(8, 1, 2), (7, 0, 3)]

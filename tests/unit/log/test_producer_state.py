@@ -218,3 +218,15 @@ def test_a_damaged_snapshot_is_recognised() -> None:
         with pytest.raises(ValueError):
             decode_snapshot(bytes(data[:length]))
     assert encode_snapshot([]) == bytes.fromhex("000148674bc700000000")
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_batch_cannot_overtake_an_earlier_one_that_awaits_verification(version: int) -> None:
+    feed = Feed()
+    first, second = (header(sequence, epoch=1, flags=TRANSACTIONAL_BIT) for sequence in (0, 1))
+    guard = feed.verify(second, version=version)
+    feed.verify(first, version=version)
+    with pytest.raises(KafkaError) as raised:
+        feed.states.check_transaction(second, guard)
+    assert raised.value.code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+    assert [feed.send(first), feed.send(second)] == [100, 101]

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from unit.log.making import batch
+from unit.log.making import batch, stored
 from unit.replication.conftest import BrokerReplicas
 
 from minikafka.records.batch import read_header
@@ -161,3 +161,53 @@ async def test_crash_at_any_point_leaves_one_complete_replica(power: bool) -> No
         if not has_crashed:
             break
     assert 0 < moved < operation
+
+
+@pytest.fixture
+async def copied(sim_disk, scope):
+    """A broker that has copied three records to directory 1, and waits for the controller."""
+    broker = BrokerReplicas(Path("/sim"), 2, sim_disk.mount())
+    broker.create("t", directories=broker.directory_ids[:1])
+    for _ in range(3):
+        append(broker)
+    reported = asyncio.Event()
+    broker.replicas.on_misplaced = lambda *_: reported.set()
+    broker.replicas.alter_log_dirs.start(scope)
+    move(broker, 1)
+    await reported.wait()
+    yield broker
+    await broker.close()
+
+
+async def finish_move(broker):
+    """Let the move continue, and check that it does not change the partition's records."""
+    partition = broker.replicas.partition("t", 0)
+    before = stored(partition.log)
+    broker.change("t", directories=broker.directory_ids[1:])
+    await until_moved(broker)
+    assert stored(partition.log) == before
+
+
+async def test_move_does_not_restore_truncated_records(copied):
+    copied.replicas.partition("t", 0).log.truncate_to(1)
+    append(copied, 2)
+    await finish_move(copied)
+    assert directory_of(copied) == 1
+
+
+async def test_move_continues_after_a_deletion_has_overtaken_it(copied):
+    append(copied, 5)
+    copied.replicas.partition("t", 0).delete_records(6)
+    await finish_move(copied)
+    assert (directory_of(copied), values(copied)) == (1, 2)
+
+
+@pytest.mark.parametrize("operation", ["append", "rename", "scan"])
+async def test_failed_move_keeps_the_original_log(copied, sim_disk, operation):
+    append(copied)
+    sim_disk.fail(operation, "/sim/data-1/t-0")
+    await finish_move(copied)
+    assert copied.replicas.alter_log_dirs.future("t", 0) is None
+    append(copied)
+    await copied.restart(clean=False)
+    assert (directory_of(copied), values(copied)) == (0, 5)

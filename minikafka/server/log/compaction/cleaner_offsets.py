@@ -46,7 +46,9 @@ class CleanerOffsets:
         Call this before compacting the log, or before replicating from a leader that has compacted
         it.
         """
-        if (log.topic, log.partition) not in self._checkpoint.offsets:
+        key, checkpoint = (log.topic, log.partition), self._checkpoint
+        # The two differ while a write is in progress, and after one has failed.
+        if key not in checkpoint.offsets or key not in checkpoint.durable:
             await self.advance(log, self.first_dirty(log))
         log.may_have_gaps = True
 

@@ -244,15 +244,13 @@ class ProducerStates:
     def update(
         self, header: BatchHeader, base_offset: int, marker: EndTransactionMarker | None = None
     ) -> CompletedTransaction | None:
-        """Update the producer state after a batch was appended at `base_offset`.
+        """Update the state after a batch with a producer id was appended at `base_offset`.
 
         If the batch ended a transaction, return that transaction. Otherwise, return None. `marker`
         is the transaction marker in a control batch. A control batch without a marker does not
         change the producer's state.
         """
         producer_id = header.producer_id
-        if producer_id < 0:
-            return None
         if self._frozen:
             self._copy_before_update(producer_id)
         attributes = header.attributes

@@ -133,8 +133,8 @@ class ReplicaFetcher:
         If no partition can be fetched now or the leader's address is unknown, wait instead. Raises
         `ChannelError` on network errors.
         """
-        await self._prepare()
         self._resume()
+        await self._prepare()
         self._throttle()
         resumed_s = self._until_resumed_s()
         if not self._session.partitions:
@@ -189,16 +189,16 @@ class ReplicaFetcher:
             log = partition.log
             try:
                 if not fetch_state.has_truncated_unknown:
-                    fetch_state.has_truncated_unknown = True
                     if log.leader_epochs.latest == NO_EPOCH and log.log_end_offset:
                         # Without leader epochs, the leader cannot detect a divergence.
                         await truncate(self._context, fetch_state, partition.high_watermark)
+                    fetch_state.has_truncated_unknown = True
                 partition.flush_if_due()
                 if partition.flush_to > log.recovery_point:
                     await log.flush()
                 if fetch_state.has_new_start:
-                    fetch_state.has_new_start = False
                     await self._context.log_manager.keep_log_starts([partition])
+                    fetch_state.has_new_start = False
             except OSError as error:
                 # Ignore the error if the log has moved to another directory.
                 if partition.log is log:
@@ -210,7 +210,7 @@ class ReplicaFetcher:
                     self._session.add(fetch_state)
 
     def _resume(self) -> None:
-        """Add partitions back to the fetch session once their error backoff, throttle delay or
+        """Queue partitions for the next fetch once their error backoff, throttle delay or
         wait for the disk has ended.
         """
         now_ms = loop_time_ms()
@@ -221,8 +221,8 @@ class ReplicaFetcher:
                     continue
                 fetch_state.disk_turn, fetch_state.resume_ms = None, now_ms
             if fetch_state.resume_ms <= now_ms:
-                del self._paused[key]
-                self._session.add(fetch_state)
+                # A full disk may have interrupted a truncation or a flush.
+                self._unprepared[key] = self._paused.pop(key)
 
     def _throttle(self) -> None:
         """Pause the throttled partitions that are not in sync, if the replication quota is
