@@ -217,9 +217,6 @@ class ImplicitSessionCache:
         self._followed: set[Connection] = set()
         self.weight = 0
 
-    def __len__(self) -> int:
-        return len(self._by_connection)
-
     def session_for(
         self, connection: Connection, request: PackedTopics, params: FetchParams, now_ms: int
     ) -> ImplicitSession | None:
