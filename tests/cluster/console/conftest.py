@@ -1,6 +1,7 @@
 """Fixtures for a console on the shared broker, which is Apache Kafka in `make console`.
 
-"Fault n" in a test's name refers to the n-th fault of other consoles that ADR 47 lists.
+The tests with "fault n" in their names, here and in `tests/browser`, cover twenty bugs that are
+reported again and again for kafka-ui, AKHQ, Redpanda Console and Kafdrop.
 """
 
 import re
