@@ -36,6 +36,8 @@ def run_methods(signatures: Iterable[str], folder: Path, *, lanes: int, on_kafka
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
         java = jars.java_command(
             f"-javaagent:{jars.AGENT}",
+            # Otherwise Mockito attaches by process id, which is not unique across namespaces.
+            f"-javaagent:{next(jars.LIBS.glob('mockito-core-*.jar'))}",
             f"-Dupstream.kafka={on_kafka}",
             f"-Djava.io.tmpdir={scratch}",
             f"-Dlog4j2.configurationFile={jars.SOURCES}/log4j2.properties",
