@@ -12,6 +12,7 @@ from long_runs.upstream.verdict import (
 
 METHOD = "kafka.api.QuotaTest#testRate"
 NEEDS_JMX = Expectation("not applicable", "It reads JMX.", ["QuotaTest#testRate"], error="JMX")
+DISABLED = Expectation("skipped", "It is disabled.", ["QuotaTest#testRate"], error="@Disabled")
 WORDING = Expectation("wording", "The text differs.", ["QuotaTest#testRate"])
 
 
@@ -27,7 +28,9 @@ def verdict_of(cases, *expectations):
     ("result", "expectations", "kind"),
     [
         (case("passed"), [], "passed"),
-        (case("skipped"), [], "skipped"),
+        (case("skipped"), [], "unexpected"),
+        (case("skipped", "@Disabled"), [DISABLED], "skipped"),
+        (case("crashed", "JMX"), [NEEDS_JMX], "unexpected"),
         (case("failed", "needs [JMX]"), [], "unexpected"),
         (case("failed", "needs [JMX]"), [WORDING, NEEDS_JMX], "not applicable"),
         (case("failed", "timed out"), [NEEDS_JMX], "unexpected"),
@@ -69,6 +72,16 @@ def test_the_latest_complete_run_of_a_method_counts(tmp_path):
     lines = ["\t".join(case(status)) for status in statuses.split()]
     (tmp_path / "results.tsv").write_text("\n".join([*lines, "done\tkafka.a"]))
     assert read_results(tmp_path) == {METHOD: [case("passed")]}
+
+
+@pytest.mark.parametrize(("number", "status"), [(0, "crashed"), (1, "crashed"), (2, "passed")])
+def test_a_traceback_of_one_of_its_nodes_fails_a_case(tmp_path, number, status):
+    lines = ["\t".join(case(each)) for each in ("started", "passed", "done")]
+    (tmp_path / "results.tsv").write_text("\n".join(lines))
+    logs = tmp_path / f"logs/{METHOD}-{number}"
+    logs.mkdir(parents=True)
+    (logs / "3000.log").write_text("ERROR FETCH v17 failed\n  Traceback (most recent call last):\n")
+    assert [each.status for each in read_results(tmp_path)[METHOD]] == [status]
 
 
 def test_mistakes_in_the_list_are_found():

@@ -36,7 +36,11 @@ def default_folder(on_kafka: bool) -> Path:
     if on_kafka:
         return jars.BUILD / "apache-kafka"
     commit = subprocess.check_output(["git", "rev-parse", "--short", "HEAD"], text=True).strip()
-    changes = subprocess.check_output(["git", "diff", "HEAD", "--", ":/minikafka"])
+    code = ["--", ":/minikafka", ":/clients", str(EXPECTED.parent), f":(exclude){EXPECTED}"]
+    changes = subprocess.check_output(["git", "diff", "HEAD", *code])
+    untracked = ["git", "ls-files", "--others", "--exclude-standard", *code]
+    for name in subprocess.check_output(untracked, text=True).splitlines():
+        changes += Path(name).read_bytes()
     return jars.BUILD / (f"{commit}-{zlib.crc32(changes):08x}" if changes else commit)
 
 
@@ -62,10 +66,13 @@ def main() -> int:
         remaining = evaluate(methods, earlier, expectations).not_run
         say(f"Running {len(remaining)} methods. Results and logs appear in {folder}.")
         run(remaining, options.lanes)
-        failed = evaluate(methods, read_results(folder), expectations).unexpected
+        unexpected = evaluate(methods, read_results(folder), expectations).unexpected
+        # Load does not excuse a traceback, and another attempt would overwrite its log.
+        crashed = {case.method for case in unexpected if case.status == "crashed"}
+        failed = [case for case in unexpected if case.method not in crashed]
         if failed and not options.no_retry:
             # Many of Kafka's tests assume an idle machine.
-            say("\n".join(f"Repeating alone: {case.name}" for case in failed))
+            say("\n".join(f"Repeating alone: {case.name}: {case.detail[:400]}" for case in failed))
             run(sorted({case.method for case in failed}), lanes=1)
     verdict = evaluate(methods, read_results(folder), expectations)
     say(verdict.report())

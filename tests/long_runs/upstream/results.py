@@ -7,8 +7,8 @@ from typing import NamedTuple
 class Case(NamedTuple):
     """The result of a test method with one set of parameters.
 
-    `status` is "passed", "failed", "skipped" (by the test itself) or "wording", which means that
-    every assertion held except comparisons of two messages.
+    `status` is "passed", "failed", "skipped" (by the test itself), "wording" (every assertion held
+    except comparisons of two messages) or "crashed" (a node logged a traceback).
     """
 
     status: str
@@ -41,4 +41,14 @@ def read_results(folder: Path) -> dict[str, list[Case]]:
                 complete[case.method] = running.pop(case.method)
             else:
                 running[case.method].append(case)
-    return complete
+    return {name: [_with_logs(case, folder) for case in cases] for name, cases in complete.items()}
+
+
+def _with_logs(case: Case, folder: Path) -> Case:
+    """Check the logs of the nodes, because a client's retries can hide an error from the test."""
+    # Number 0 holds the logs of a cluster that the class starts before its first case.
+    for name in (case.name, f"{case.method}-0"):
+        for log in (folder / "logs" / name).glob("[0-9]*.log"):
+            if b"Traceback (most recent call last)" in log.read_bytes():
+                return case._replace(status="crashed", detail=f"{log} contains a traceback")
+    return case

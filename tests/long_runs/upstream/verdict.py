@@ -12,7 +12,7 @@ from long_runs.upstream.results import Case
 
 EXPECTED = Path(__file__).with_name("expected.toml")
 _APPLICABLE = ("passed", "wording", "deliberate", "fails on Kafka too", "unexpected")
-_KINDS = ("wording", "deliberate", "fails on Kafka too", "not applicable", "left out")
+_KINDS = ("wording", "deliberate", "fails on Kafka too", "not applicable", "skipped", "left out")
 
 
 @dataclass(frozen=True)
@@ -32,6 +32,8 @@ class Expectation:
         return any(_matches(name, pattern) for name in names for pattern in self.cases)
 
     def explains(self, case: Case) -> bool:
+        if case.status == "crashed":
+            return False
         if self.error:
             return re.search(self.error, case.detail) is not None
         return self.kind == case.status == "wording"
@@ -74,7 +76,7 @@ class Verdict:
 
     def add(self, case: Case, expectations: Iterable[Expectation]) -> None:
         listed = [each for each in expectations if each.lists(case.method, case.name)]
-        if case.status in ("passed", "skipped"):
+        if case.status == "passed":
             kind = case.status
         else:
             kind = next((each.kind for each in listed if each.explains(case)), "unexpected")
