@@ -17,10 +17,13 @@ from minikafka.protocol.messages.describe_log_dirs import (
     DescribableLogDirTopic,
     DescribeLogDirsRequest,
 )
+from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
 from minikafka.server.log.checkpoints import MetaProperties
 from minikafka.server.log.directory import LogDirectory
+from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
+from minikafka.server.settings.dynamic import settings_in_effect
 
 DIRECTORY_ID = UUID(int=4711)
 
@@ -145,3 +148,16 @@ async def test_last_directory_for_a_replica_is_used(two_directories: Any) -> Non
         (0, ErrorCode.NONE),
         (1, ErrorCode.LOG_DIR_NOT_FOUND),
     ]
+
+
+async def test_cordon_is_described_before_the_controller_records_it(two_directories: Any) -> None:
+    two_directories.replay(
+        FeatureLevelRecord(name="metadata.version", feature_level=FEATURE_4_3_IV0)
+    )
+    request = DescribeLogDirsRequest(topics=None)
+    for paths in (two_directories.paths[0], ""):
+        found = settings_in_effect(
+            two_directories.services.settings, {}, {"cordoned.log.dirs": paths}
+        )
+        two_directories.replicas.log_manager.reconfigure(found.settings)
+        assert (await two_directories.ask(request, 5)).results[0].is_cordoned == bool(paths)
