@@ -4,9 +4,9 @@ Most of the startup time is spent on imports. The imports are inside the functio
 during startup exits without a traceback.
 """
 
-import os
-import signal
 import sys
+
+from minikafka.runtime.early_sigterm import exit_on_sigterm, hold_sigterm
 
 INTERRUPTED = 130
 
@@ -14,8 +14,10 @@ INTERRUPTED = 130
 def minikafka() -> int:
     """Run the `minikafka` command and return its exit status."""
     try:
-        if os.getpid() == 1:
-            _keep_early_sigterm()
+        if sys.argv[1:2] == ["start-container"]:
+            hold_sigterm()
+        elif sys.argv[1:2] in (["console"], ["registry"]):
+            exit_on_sigterm()
         from minikafka.cli.main import main
 
         return main()
@@ -31,14 +33,3 @@ def minikafka_broker() -> int:
         return main()
     except KeyboardInterrupt:
         return INTERRUPTED
-
-
-def _keep_early_sigterm() -> None:
-    """Let a starting container stop. Process 1 loses signals that it does not handle or block."""
-    if sys.platform == "linux":
-        if sys.argv[1:2] == ["start-container"]:
-            # Unlike a handler, a blocked signal survives the exec of the chosen program.
-            signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
-        elif sys.argv[1:2] in (["console"], ["registry"]):
-            signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
-            signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGTERM})

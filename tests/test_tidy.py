@@ -255,7 +255,8 @@ def found() -> dict[str, list[tuple[Rule, Offence]]]:
 
 def test_the_code_keeps_its_rules(found: dict[str, list[tuple[Rule, Offence]]]) -> None:
     assert {"minikafka/__init__.py", "tests/test_tidy.py"} <= found.keys()
-    assert [each for path, whole in found.items() for each in unexcused(path, whole)] == []
+    offences = [each for path, whole in found.items() for each in unexcused(path, whole)]
+    assert not offences, "\n".join(offences)
 
 
 def test_nothing_names_a_private_place() -> None:

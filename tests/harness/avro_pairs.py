@@ -74,7 +74,11 @@ class Generator:
             return schema | {"size": self.choose(f"{place}z", [2, 16])}
         if kind == "enum":
             symbols = self.choose(f"{place}y", [["X"], ["X", "Y"], ["Ü", "X", "Y"]])
-            return schema | {"symbols": symbols} | self.choose(f"{place}d", [{}, {"default": "X"}])
+            return {
+                **schema,
+                "symbols": symbols,
+                **self.choose(f"{place}d", [{}, {"default": "X"}]),
+            }
         names = self.choose(f"{place}f", ["", "a", "ab", "ab", "bac", "cd"])
         return schema | {"fields": [self.field(n, place + n, own, depth + 1) for n in names]}
 
@@ -83,7 +87,7 @@ class Generator:
         if isinstance(kind, list):
             kind = self.choose(f"{place}b", kind)
         kind = kind["type"] if isinstance(kind, dict) else kind
-        values = (EXAMPLES | {"array": [[]], "map": [{}], "enum": ["X"]}).get(str(kind), [])
+        values: Any = (EXAMPLES | {"array": [[]], "map": [{}], "enum": ["X"]}).get(str(kind), [])
         defaults = [{"default": value} for value in values] * 20 + [{}] * 40
         field |= self.choose(f"{place}D", [*defaults, {"default": None}, {"default": {}}])
         extras = [{"aliases": ["d"]}, {"order": "descending"}, {"order": "ascending"}]

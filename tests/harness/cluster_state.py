@@ -38,6 +38,8 @@ class ClusterState:
     def _topics(self) -> Iterator[tuple[str, object]]:
         logs = []
         for name, topic in self.admin.describe_topics(None).items():
+            if isinstance(topic, ClientError):
+                raise topic
             yield f"topic:{name}", [(p.leader, p.replicas) for p in topic.partitions.values()]
             yield f"config:{name}", self._configs(ResourceType.TOPIC, name)
             logs += [TopicPartition(name, number) for number in topic.partitions]
@@ -59,7 +61,7 @@ class ClusterState:
                 queues = self.admin.list_share_group_offsets(name)
                 offsets = {each: queue.start_offset for each, queue in queues.items()}
             else:
-                offsets = self.admin.list_group_offsets(name)
+                offsets = {**self.admin.list_group_offsets(name)}
             for (topic, number), offset in offsets.items():
                 yield f"offset:{name}:{topic}-{number}", offset
 

@@ -16,7 +16,7 @@ Generated = tuple[Any, Callable[[], Any]]
 """A schema, and a function that returns a new value for it."""
 
 _TEXTS = ("", "09", "NaN", "null", "map", "é", '"\\\n', "\0", "\u2028😀", "2026-03-01")
-_IMPORTED = (any_pb2.Any, timestamp_pb2.Timestamp, decimal_pb2.Decimal)
+_IMPORTED = (any_pb2.Any, timestamp_pb2.Timestamp, vars(decimal_pb2)["Decimal"])
 
 
 def _integer(random: Random, bits: int) -> int:
@@ -71,7 +71,8 @@ def avro(random: Random, depth: int = 3, kind: str = "record") -> Generated:
     if kind == "map":
         return {"type": kind, "values": first}, lambda: {random.choice(_TEXTS): new()}
     if kind == "union":
-        branches = {_branch_name(each[0]): each for each in [("null", lambda: None), *inner]}
+        null: Generated = ("null", lambda: None)
+        branches = {_branch_name(each[0]): each for each in [null, *inner]}
 
         def chosen() -> tuple[str, Any]:
             return (branch := random.choice(list(branches))), branches[branch][1]()
@@ -163,7 +164,7 @@ def _fields(random: Random, of: Any) -> dict[str, Any]:
         return {"seconds": _integer(random, 40), "nanos": random.randrange(10**9)}
     if of.name == "Decimal":
         return {"value": random.randbytes(2), "scale": 2}
-    fields = {}
+    fields: dict[str, Any] = {}
     for field in random.sample(list(of.fields), 2):
         if field.message_type and field.message_type.GetOptions().map_entry:
             fields[field.name] = {random.choice(_TEXTS): value(field.message_type.fields[1])}

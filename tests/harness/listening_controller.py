@@ -55,20 +55,7 @@ class ControllerStage:
             settings=node.settings,
             random=Random(7),
         )
-        services = ControllerServices(
-            quorum=node.quorum,
-            settings=node.settings,
-            security=node.security,
-            cluster_id=node.storage.cluster_id,
-            image=node.quorum.image,
-            controller=node.host,
-            wall_clock=None,
-            age_clock=node.age_clock,
-            random=node.random,
-            scope=node.scope,
-            loop=asyncio.get_running_loop(),
-        )
-        self.serve = Dispatcher(services, SERVED_BY_CONTROLLER).serve
+        self.serve = Dispatcher(services_of(node), SERVED_BY_CONTROLLER).serve
         self.listeners = Listeners(node.settings, node.security)
         self.channels: list[Channel] = []
         self.port = 0
@@ -89,3 +76,19 @@ class ControllerStage:
         for channel in self.channels:
             channel.close()
         await self.listeners.drain(5)
+
+
+def services_of(node: Any) -> ControllerServices:
+    return ControllerServices(
+        quorum=node.quorum,
+        settings=node.settings,
+        security=node.security,
+        cluster_id=node.storage.cluster_id,
+        image=node.quorum.image,
+        controller=node.host,
+        wall_clock=None,
+        age_clock=node.age_clock,
+        random=node.random,
+        scope=node.scope,
+        loop=asyncio.get_running_loop(),
+    )

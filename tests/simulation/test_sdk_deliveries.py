@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from harness.simulated_sdk import intercept, refuse, simulated
+from simulation.sdk_world import intercept, refuse, simulated
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.end_txn import EndTxnResponse

@@ -4,7 +4,7 @@ import asyncio
 from collections import Counter
 
 import pytest
-from harness.simulated_sdk import simulated
+from simulation.sdk_world import simulated
 
 from minikafka.sim.cluster.topologies import SASL_PORT
 from minikafka_client import Admin, ClientError, Consumer, Producer

@@ -4,7 +4,7 @@ import asyncio
 from types import SimpleNamespace
 
 import pytest
-from harness.simulated_sdk import intercept, refuse, simulated
+from simulation.sdk_world import intercept, refuse, simulated
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import FetchResponse

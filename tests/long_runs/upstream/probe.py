@@ -47,7 +47,8 @@ class Probe:
         def connect(connection: Connection, *arguments: Any) -> None:
             original(connection, *arguments)
             if principal := self._principals.get(connection.listener):
-                connection.principal = KafkaPrincipal(*principal.split(":", 1))
+                kind, _, name = principal.partition(":")
+                connection.principal = KafkaPrincipal(kind, name)
 
         patch.object(Connection, "__init__", connect).start()
 

@@ -5,12 +5,12 @@ import errno
 import socket
 from concurrent.futures import Future
 from contextlib import closing
-from unittest.mock import MagicMock
 
 import pytest
 from harness.broker import free_port
 from harness.controller_node import Node
 from harness.ipv6 import needs_ipv6
+from harness.listening_controller import services_of
 from unit.node.test_dynamic_listeners import running
 
 from minikafka.runtime.host_name import own_host_name
@@ -137,7 +137,7 @@ async def test_controller_never_publishes_its_provisional_host_name(tmp_path, ca
     parts = {name: getattr(node, name) for name in ("settings", "security", "storage", "disk")}
     server = ControllerServer(node.controller, node.quorum, scope=node.scope, **parts)
     try:
-        await server.start(MagicMock(), server.controller, node.random)
+        await server.start(services_of(node), server.controller, node.random)
         assert [voter.endpoints[0][1] for voter in node.quorum.node.voters] == [FULL]
         canonical_name.set_result(FULL)
         await published(node, lambda image: image.controllers)
