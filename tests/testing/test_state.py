@@ -99,6 +99,8 @@ async def test_aiokafka_consumer_misses_no_records_after_a_reset(one, group, kee
         client_id="service",
         group_id=group,
         auto_offset_reset=start,
+        # A member that a reset has removed may commit its old position before it rejoins.
+        enable_auto_commit=bool(keep),
         fetch_max_wait_ms=50,
         **options,
     )
