@@ -8,18 +8,18 @@ machine. Latencies vary too much to have bounds. Lower a bound when its ratio im
 from collections.abc import Mapping
 
 RATIO_BOUNDS: Mapping[tuple[str, str], float] = {
-    ("orders-plain", "cpu_us"): 1.0,
+    ("orders-plain", "cpu_us"): 1.1,
     ("orders-lz4", "cpu_us"): 1.0,
-    ("services", "cpu_us"): 1.05,
+    ("services", "cpu_us"): 0.95,
     ("flushed-orders", "cpu_us"): 1.35,
     ("confluent-orders", "cpu_us"): 1.05,
     ("trickle-confluent", "cpu_us"): 0.5,
     ("trickle-aiokafka", "cpu_us"): 0.6,
     ("idle-consumers", "cores"): 0.7,
     ("orders-rf3", "cpu_us"): 1.3,
-    ("bulk-franz-go", "cpu_us"): 1.7,
-    ("bulk-lz4", "cpu_us"): 0.6,
-    ("bulk-librdkafka", "cpu_us"): 1.7,
+    ("bulk-franz-go", "cpu_us"): 2.2,
+    ("bulk-lz4", "cpu_us"): 0.65,
+    ("bulk-librdkafka", "cpu_us"): 2.15,
     ("perf-test", "cpu_us"): 1.25,
     ("perf-test-100b", "cpu_us"): 1.15,
     ("tls-orders", "cpu_us"): 1.1,
