@@ -80,6 +80,41 @@ async def test_the_offset_of_an_unassigned_partition_is_committed_once(world, mo
 
 
 @simulated(1)
+async def test_an_assignment_during_a_commit_does_not_undo_it(world, monkeypatch):
+    await world.create([1])
+    await write(world, A)
+    async with standalone(world) as consumer:
+
+        async def unassign(_):
+            consumer.assign([])
+
+        consumer.assign([A])
+        assert await read(consumer) == [0, 1, 2]
+        intercept(monkeypatch, OffsetCommitResponse, unassign)
+        await consumer.commit({A: 7})
+    assert await committed(world) == {A: 7}
+
+
+@simulated(1)
+async def test_a_partly_rejected_commit_does_not_repeat_an_unassigned_offset(world, monkeypatch):
+    async def reject_b(response):
+        (result,) = (p for p in response.topics[0].partitions if p.partition_index == B.partition)
+        result.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+
+    await world.create([1], [1])
+    await write(world, A, B)
+    async with standalone(world) as consumer, standalone(world) as successor:
+        consumer.assign([A, B])
+        assert len(await read(consumer)) == 6
+        consumer.assign([B])
+        intercept(monkeypatch, OffsetCommitResponse, reject_b)
+        with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):
+            await read(consumer, 6000)
+        await successor.commit({A: 7})
+    assert await committed(world) == {A: 7, B: 3}
+
+
+@simulated(1)
 async def test_offsets_that_are_not_committed_are_reported(world, monkeypatch):
     await world.create([1])
     await write(world, A)

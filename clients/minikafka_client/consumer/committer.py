@@ -53,6 +53,11 @@ class PendingOffset(NamedTuple):
             return cls(offset, None, 0, None, explicit)
         return cls(offset, state, state.version, state.topic_id, explicit)
 
+    def covers(self, other: PendingOffset) -> bool:
+        """Return whether this offset is at least as high as `other`, with no seek between them."""
+        has_no_seek = self.state is other.state and self.version == other.version
+        return has_no_seek and self.offset >= other.offset
+
 
 PendingOffsets = dict[TopicPartition, PendingOffset]
 
@@ -255,7 +260,7 @@ class OffsetCommitter:
             else:
                 self._errors.report(what, error)
         else:
-            # `assign` may have saved further offsets during the commit.
+            # Forget the offsets of deleted topics too, but not those that `assign` saved meanwhile.
             self._unassigned = {
                 key: saved
                 for key, saved in self._unassigned.items()
@@ -345,6 +350,9 @@ class OffsetCommitter:
             if topic_partition in failures:
                 continue
             sent = pending.pop(topic_partition)
+            saved = self._unassigned.get(topic_partition)
+            if saved is not None and sent.covers(saved):
+                del self._unassigned[topic_partition]
             state = self._subscriptions.assigned.get(topic_partition)
             if state is not None:
                 state.committed = offset
