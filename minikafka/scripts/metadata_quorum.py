@@ -15,7 +15,7 @@ from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.notation.node_files import controller_listeners, read_node_settings
 from minikafka.operations import Survey
 from minikafka.operations.errors import OperationError
-from minikafka.operations.voters import plan_voter_removal
+from minikafka.operations.voters import plan_voter_removal, remove_voter
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.local_disk import LocalDisk
@@ -223,8 +223,12 @@ async def _remove(options: Namespace) -> None:
             print(f"DRY RUN of unregistering {controller}")
         return
     async with _connected(options) as admin:
-        await plan_voter_removal(Survey(admin), node_id)
-        await admin.remove_raft_voter(node_id, directory_id)
+        survey = Survey(admin)
+        planned, _ = await plan_voter_removal(survey, node_id)
+        if planned.directory_id == directory_id:
+            await remove_voter(survey, planned)
+        else:  # The controller reports the wrong directory id, as it does to Kafka's tool.
+            await admin.remove_raft_voter(node_id, directory_id)
         print(f"Removed {voter}")
         if options.unregister:
             await admin.unregister_controller(node_id)

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 from harness.cluster import RunningCluster
-from harness.commands import captured
+from harness.commands import captured, sent_twice
 
 from minikafka.scripts.main import main
 from minikafka_client import Admin, ResourceType
@@ -163,7 +163,8 @@ def test_leader_election_changes_only_the_named_partitions(operator):
         assert operator.run(f"{elect} --all-topic-partitions").endswith("partitions led-0\n")
 
 
-def test_only_the_named_voter_is_removed_and_added(operator):
+def test_only_the_named_voter_is_removed_and_added(operator, monkeypatch):
+    monkeypatch.setattr(Admin, "remove_raft_voter", sent_twice(Admin.remove_raft_voter))
     node, other = operator.cluster.others(operator.cluster.controller())
     remove = f"metadata-quorum remove-controller -i {node.node_id} -d"
     add = f"metadata-quorum --command-config {node.properties_file} add-controller"

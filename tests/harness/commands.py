@@ -96,3 +96,13 @@ def _streams(*streams: TextIO) -> Iterator[None]:
         yield
     finally:
         sys.stdin, sys.stdout, sys.stderr = former
+
+
+def sent_twice(method: Any) -> Any:
+    """Repeat a request that has succeeded, as a client does when the response is lost."""
+
+    async def send(*arguments: Any, **options: Any) -> None:
+        await method(*arguments, **options)
+        await method(*arguments, **options)
+
+    return send

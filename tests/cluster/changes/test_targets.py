@@ -12,7 +12,7 @@ from importlib.util import find_spec
 import pytest
 from harness.cluster import RunningCluster
 from harness.cluster_state import ClusterState
-from harness.commands import Commands, captured
+from harness.commands import Commands, captured, sent_twice
 from harness.waiting import wait_until
 
 from minikafka.cli import commands
@@ -159,16 +159,6 @@ def test_abort_ends_only_the_named_transaction(tools):
             tools.run("transactions abort tt 0 --start-offset 4")
         producers = tools.admin.describe_producers(("tt", 0))
         assert {each.transaction_start_offset for each in producers} & {3, 4} == {3}
-
-
-def sent_twice(method):
-    """Repeat a request that has succeeded, as a client does when the response is lost."""
-
-    async def send(*arguments, **options):
-        await method(*arguments, **options)
-        await method(*arguments, **options)
-
-    return send
 
 
 def test_changes_of_replicas_brokers_and_voters(tmp_path, monkeypatch):
