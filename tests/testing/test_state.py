@@ -99,7 +99,7 @@ async def test_aiokafka_consumer_misses_no_records_after_a_reset(one, group, kee
         client_id="service",
         group_id=group,
         auto_offset_reset=start,
-        # A member that a reset has removed may commit its old position before it rejoins.
+        # The cut below could close the connection by which the kit recognizes an outdated commit.
         enable_auto_commit=bool(keep),
         fetch_max_wait_ms=50,
         **options,
@@ -124,6 +124,33 @@ async def test_aiokafka_consumer_misses_no_records_after_a_reset(one, group, kee
                     received.append((record.offset, record.value))
             assert received == list(enumerate(values))
             one.reset(keep=keep)
+
+
+async def test_aiokafka_member_does_not_commit_its_position_from_before_a_reset(one, clients):
+    one.create_topic("t")
+    snapshot, writer = one.snapshot(), clients.writer()
+    consumer = AIOKafkaConsumer(
+        "t",
+        bootstrap_servers=one.bootstrap,
+        group_id="g",
+        auto_offset_reset="earliest",
+        auto_commit_interval_ms=600_000,
+        heartbeat_interval_ms=5,
+        fetch_max_wait_ms=50,
+        retry_backoff_ms=10,
+    )
+    async with asyncio.timeout(PATIENCE_S), consumer:
+        writer.send("t", b"before")
+        await consumer.getone()
+        consumer.pause(*consumer.assignment())  # A Fetch could correct the position first.
+        one.restore(snapshot, keep="writer")
+        writer.send("t", b"first")
+        writer.send("t", b"second")
+        await one.aio.wait_for_group("g")
+        assert one.group("g").committed == {}
+        assert (await consumer.getone()).value == b"first"
+        await consumer.commit()
+        assert one.group("g").committed == {("t", 0): 1}
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])

@@ -8,14 +8,13 @@ operations on a single shard are in `group_shard` and `transaction_shard`.
 from __future__ import annotations
 
 import asyncio
-from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.protocol.apis import ApiKey
-from minikafka.protocol.errors import ErrorCode
 from minikafka.testing.errors import ClusterError, NotReadyError
+from minikafka.testing.node.removed_members import MODERN_HEARTBEATS, RemovedMembers
 from minikafka.testing.node.transaction_shard import TransactionShard
 
 if TYPE_CHECKING:
@@ -29,16 +28,11 @@ if TYPE_CHECKING:
     from minikafka.testing.node.call import Call
     from minikafka.testing.node.group_shard import GroupShard
 
-_MODERN_HEARTBEATS: Final = (
-    ApiKey.CONSUMER_GROUP_HEARTBEAT,
-    ApiKey.SHARE_GROUP_HEARTBEAT,
-    ApiKey.STREAMS_GROUP_HEARTBEAT,
-)
 _MEMBERSHIP_APIS: Final = (
     ApiKey.JOIN_GROUP,
     ApiKey.SYNC_GROUP,
     ApiKey.HEARTBEAT,
-    *_MODERN_HEARTBEATS,
+    *MODERN_HEARTBEATS,
 )
 _ID_FIELDS: Final = {
     **dict.fromkeys(_MEMBERSHIP_APIS, "member_id"),
@@ -97,11 +91,11 @@ class Groups:
         self._connections = connections
         self._events = events
         self._logged: dict[str, str] = {}
-        self._removed: deque[str] = deque(maxlen=_TRACKED_IDS_MAX)
+        self._removed = RemovedMembers()
 
     def filter(self, call: Call) -> None:
         """If the request can change a group's membership, arrange for the group's state to be added
-        to the event log afterwards.
+        to the event log afterwards. Also help members that the test kit has removed to rejoin.
         """
         if call.key in _MEMBERSHIP_APIS or call.key == ApiKey.LEAVE_GROUP:
             log = partial(self._log, call.request.group_id)
@@ -109,8 +103,7 @@ class Groups:
             # The response to JoinGroup is only sent when the rebalance completes.
             if call.key == ApiKey.JOIN_GROUP:
                 self._services.loop.call_soon(log)
-        if call.key in _MODERN_HEARTBEATS and call.request.member_id in self._removed:
-            call.edits.append(_invite_to_rejoin)
+        self._removed.filter(call)
 
     def describe(self, group: str) -> object:
         """Return a pair that describes a group. The first item is a tuple of the group's state,
@@ -177,7 +170,7 @@ class Groups:
             ) & set(silent)
             if is_silent and shard.shorten_session(group, member.member_id, by_ms):
                 self._events.add("group", f"{group}: {member.client_id} has timed out")
-                self._removed.append(member.member_id)
+                self._removed.add_timed_out(member.member_id)
                 self._log(group)
 
     async def restore(
@@ -193,7 +186,9 @@ class Groups:
         group.
         """
         runtime = self._services.groups
-        self._removed += (m.member_id for *_, m in self._members() if m.client_id not in keep)
+        self._removed.add_reset(
+            [m.member_id for *_, m in self._members() if m.client_id not in keep]
+        )
         for shard in self._shards():
             own = {g: offsets[g] for g in offsets if runtime.partition_for(g) == shard.index}
             shard.restore(own, keep)
@@ -311,16 +306,6 @@ class Transactions:
     def _shards(self, transactional_id: str | None = None) -> list[TransactionShard]:
         contexts = active_contexts(self._services.transactions, transactional_id)
         return [TransactionShard(each) for each in contexts]
-
-
-def _invite_to_rejoin(response: Any) -> None:
-    """Replace GROUP_ID_NOT_FOUND with UNKNOWN_MEMBER_ID in a heartbeat response.
-
-    The test kit may delete a group along with its members. Clients treat GROUP_ID_NOT_FOUND as
-    fatal, but they rejoin the group after UNKNOWN_MEMBER_ID.
-    """
-    if response.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
-        response.error_code, response.error_message = ErrorCode.UNKNOWN_MEMBER_ID, None
 
 
 def active_contexts(
