@@ -181,11 +181,15 @@ def test_records_that_the_lag_omits_are_counted(cluster):
     for partition in range(3):
         produce(cluster, "omitted", batch_of(10), partition)
     commit(cluster, "partly", "omitted", [10])
+    commit(cluster, "negative", "omitted", [3, -1, 0])
+    commit(cluster, "complete", "omitted", [1, 2, 3])
 
     @wait_for_metrics(cluster)
     def check(found):
         name = "minikafka_consumergroup_records_without_commit"
         assert found.values(name, consumergroup="partly") == [20]
+        assert found.values(name, consumergroup="negative") == [10]
+        assert found.values(name, consumergroup="complete") == []
 
 
 def test_deleted_series_disappear_and_totals_do_not_decrease(cluster):

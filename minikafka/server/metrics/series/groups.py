@@ -60,7 +60,11 @@ class GroupSeries:
 
     def find_consumed(self, image: MetadataImage, consumed: dict[str, set[int]]) -> Iterator[None]:
         """Add the partitions of every topic that has a committed offset to `consumed`."""
+        names = set()
         for _, name, _ in self._offsets():
+            names.add(name)
+            yield
+        for name in names:
             if (topic := image.topics.get(name)) is not None:
                 consumed.setdefault(name, set()).update(topic.partitions)
             yield
@@ -135,12 +139,21 @@ class GroupSeries:
             "minikafka_consumergroup_records_without_commit",
             "Number of offsets in the topic's partitions where the group has no committed offset.",
         )
-        for group_id, topic, committed in self._offsets():
-            total = 0
-            for index in consumed.get(topic, ()):
+        # Summing each topic once keeps the work from growing with groups times partitions.
+        sizes: dict[tuple[str, int], int] = {}
+        totals: dict[str, int] = {}
+        for topic, indexes in consumed.items():
+            for index in indexes:
                 yield
-                if index not in committed or committed[index].offset < 0:
-                    start, end = starts.get(topic, index), ends.get(topic, index)
-                    total += 0 if start is None or end is None else end.lag(start.offset)
+                start, end = starts.get(topic, index), ends.get(topic, index)
+                if start is not None and end is not None:
+                    sizes[topic, index] = size = end.lag(start.offset)
+                    totals[topic] = totals.get(topic, 0) + size
+        for group_id, topic, committed in self._offsets():
+            total = totals.get(topic, 0)
+            for index, value in committed.items():
+                yield
+                if value.offset >= 0:
+                    total -= sizes.get((topic, index), 0)
             if total:
                 omitted.add(total, f"{label('consumergroup', group_id)},{label('topic', topic)}")
