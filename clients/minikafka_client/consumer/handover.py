@@ -76,19 +76,20 @@ class PartitionHandover:
         records.
 
         The hook is retried after a retriable ClientError. Any other exception is raised, unless the
-        member lost the partitions while the hook was running.
+        member lost its partitions while the hook was running.
         """
         began, backoff = self._cluster.deadline(0), self._cluster.backoff()
         self._rebalances.value += 1
         self._log(logging.INFO, "assigned", partitions)
         states = self._topics.assign(partitions)
         self._subscriptions.set_held(states, True)
+        owned = dict(self._subscriptions.assigned)
         hook, deadline = self._settings.on_assigned, began + self._timeout_s
         while error := await self.hooks.run(
             "on_assigned", hook, partitions, self._left_s(deadline)
         ):
             # The hook may have failed only because the member was fenced while it ran.
-            is_fenced = self._states(partitions) != states
+            is_fenced = self._subscriptions.assigned != owned
             if not is_fenced and not (isinstance(error, ClientError) and error.retriable):
                 raise error
             self._errors.report("on_assigned", error)

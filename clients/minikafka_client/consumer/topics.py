@@ -187,7 +187,13 @@ class TopicTracker:
         committed.
         """
         if self.settings.start == LATEST:
-            self._latest[state.topic_partition] = self._subscriptions.leases.finished_offset(state)
+            offset = self._subscriptions.leases.finished_offset(state)
+            # If the position has not been looked up yet, the original starting point still applies.
+            self._latest[state.topic_partition] = (
+                state.initial_offset if state.awaits_committed else offset
+            )
+            if offset == UNKNOWN and state.start_time_ms is not None:
+                self._start_times_ms[state.topic_partition] = state.start_time_ms
 
     def assign(self, partitions: Iterable[TopicPartition]) -> list[PartitionState]:
         """Add partitions to the consumer's assignment, and return their newly created states."""

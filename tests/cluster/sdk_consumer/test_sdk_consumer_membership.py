@@ -175,6 +175,64 @@ async def test_a_fenced_member_loses_its_partitions_and_rejoins(
     assert (lost, revoked) == ([[world.first]], [])
 
 
+@pytest.mark.parametrize("end_is_known", [True, False])
+@scenario(simulated="1")
+async def test_fencing_during_on_assigned_skips_no_record(world, monkeypatch, end_is_known):
+    calls, lost = [], []
+
+    async def assigned(partitions):
+        calls.append(consumer.assignment)
+        if len(calls) == 1:
+            await world.cut_off(7)
+            await world.write(1, 2)
+            consumer.resume(*partitions)
+
+    async def find_nothing(*_):
+        return {}
+
+    if not end_is_known:
+        monkeypatch.setattr("minikafka_client.consumer.topics.try_list_offsets", find_nothing)
+    await world.create(records=1)
+    consumer = await world.member(start="latest", on_assigned=assigned, on_lost=lost.append)
+    with pytest.raises(ConfigError, match="not assigned"):
+        await take(consumer, 1)
+    assert await take(consumer, 2) == [1, 2]
+    assert (calls, lost) == ([[world.first]] * 2, [])
+
+
+@scenario(simulated="1")
+async def test_fencing_during_on_assigned_is_not_fatal_if_no_partition_was_added(world: World):
+    async def assigned(partitions):
+        if not partitions and consumer.assignment:
+            await other.close()
+            await world.cut_off(7)
+            consumer.resume(world.first)
+
+    await world.create()
+    consumer = await world.member(on_assigned=assigned)
+    await eventually(lambda: consumer.assignment)
+    other = await world.member()
+    with pytest.raises(ConfigError, match="not assigned"):
+        await take(consumer, 1)
+    await world.write(0)
+    assert await take(consumer, 1) == [0]
+
+
+@scenario(simulated="1")
+async def test_a_record_of_an_earlier_assignment_is_not_committed(world: World, caplog):
+    await world.create(records=3)
+    consumer = await world.member(auto_commit_ms=None)
+    await take(consumer, 1)
+    await consumer.commit()
+    await take(consumer, 1)
+    await world.cut_off(7)
+    await eventually(lambda: consumer.assignment)
+    for _ in range(2):
+        await consumer.commit()
+    assert caplog.text.count("at offset 1 is not committed") == 1
+    assert (await world.committed(), await take(consumer, 2)) == ({0: 1}, [1, 2])
+
+
 @pytest.mark.parametrize("protocol", ["cooperative", "consumer"])
 @scenario()
 async def test_static_member_keeps_partitions_and_duplicate_id_is_fenced(
