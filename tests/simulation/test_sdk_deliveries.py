@@ -1,6 +1,7 @@
 """After rare failures, a producer writes each record once or reports that it could not."""
 
 import asyncio
+from random import Random
 
 import pytest
 from simulation.sdk_world import intercept, refuse, simulated
@@ -14,10 +15,13 @@ from minikafka_client import (
     BrokerError,
     ConfigError,
     Consumer,
+    NotConnected,
     Producer,
+    TopicPartition,
     TransactionAborted,
     TransactionOutcomeUnknown,
 )
+from minikafka_client.producer.sender import Sender
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -162,3 +166,83 @@ async def test_input_is_read_again_if_sending_its_offsets_is_cancelled(world, mo
                 producer.post("t", b"output")
         assert (await consumer.next_batch(2000)).values() == [b"input"]
     assert await world.stored() == [b"input"]
+
+
+@simulated(1)
+async def test_late_offsets_of_an_aborted_transaction_do_not_affect_the_next(world, monkeypatch):
+    async def begin_the_next_transaction(_):
+        await producer.abort_transaction()
+        await producer.begin_transaction()
+        await producer.send("t", b"next")
+        raise NotConnected("the response is lost")
+
+    await world.create([1])
+    async with (
+        Producer(world.bootstrap, transactional_id="x") as producer,
+        Consumer(world.bootstrap, group="g", auto_commit_ms=None) as consumer,
+    ):
+        await consumer.commit({("t", 0): 0})
+        await producer.begin_transaction()
+        await producer.send("t", b"aborted")
+        intercept(monkeypatch, TxnOffsetCommitResponse, begin_the_next_transaction)
+        with pytest.raises(BrokerError, match="INVALID_PRODUCER_EPOCH"):
+            await producer.send_offsets(consumer, {TopicPartition("t", 0): 1})
+        await producer.commit_transaction()
+        assert await consumer.committed([("t", 0)]) == {("t", 0): 0}
+    assert await world.stored() == [b"next"]
+
+
+@simulated(1)
+async def test_a_new_producer_id_waits_for_the_batch_in_flight(world, monkeypatch, caplog):
+    on_response = Sender._on_response
+
+    def delayed(*args):
+        copies = [bytes(each) if isinstance(each, memoryview) else each for each in args]
+        asyncio.get_running_loop().call_later(1, on_response, *copies)
+
+    await world.create([1])
+    async with Producer(world.bootstrap, batch_bytes=1) as producer:
+        await producer.send("t", b"deleted")
+        async with Admin(world.bootstrap) as admin:
+            await admin.delete_topic("t")
+        await world.create([1])
+        monkeypatch.setattr(Sender, "_on_response", delayed)
+        producer.post("t", b"in flight")
+        await producer.partitions("t")
+        await producer.send("t", b"next")
+    assert await world.stored() == [b"in flight", b"next"]
+    assert not caplog.records, "no background task may fail"
+
+
+@simulated("1+3")
+async def test_keyless_records_do_not_join_a_batch_that_waits_for_a_leader(world):
+    await world.create([1], [2])
+    async with Producer(world.nodes[3].address, linger_ms=5000) as producer:
+        await producer.partitions("t")
+        stuck = producer.send("t", b"early").batch.partition
+        producer.post("t", b"pin", partition=stuck)
+        failing = world.nodes[1 + stuck]
+        failing.stop()
+        await failing.down.wait()
+        await producer.partitions("t")
+        late = await asyncio.wait_for(producer.send("t", b"late"), 6)
+        assert late.partition != stuck
+        failing.start()
+        await producer.flush()
+    assert sorted(await world.stored()) == [b"early", b"late", b"pin"]
+
+
+@simulated(1, {"socket.request.max.bytes": "400000"})
+async def test_batches_that_compression_enlarges_are_sent_separately(world):
+    await world.create([1], [1])
+    # For some of these sizes, both batches fit into one request only until they are compressed.
+    large = [Random(size).randbytes(size) for size in range(398_550, 398_850, 50)]
+    small = [value[:1000] for value in large]
+    async with Producer(world.bootstrap, compression="gzip", max_request_bytes=400_000) as producer:
+        await producer.partitions("t")
+        for values in zip(small, large, strict=True):
+            for partition, value in enumerate(values):
+                producer.post("t", value, partition=partition)
+            await producer.flush(2000)
+        assert producer.metrics()["record-retry-total"] == 0
+    assert await world.stored() == small + large

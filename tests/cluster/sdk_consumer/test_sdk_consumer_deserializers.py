@@ -101,3 +101,17 @@ async def test_failed_or_slow_schema_lookup_consumes_no_record(world: World) -> 
         await asyncio.wait_for(poll(), 30)
     deserializer.is_available = True
     assert await asyncio.wait_for(poll(), 30) == [0, 1]
+
+
+@scenario(simulated="1")
+async def test_a_failed_lookup_is_not_raised_for_records_that_a_seek_skipped(world: World) -> None:
+    class SeeksDuringLookup(NeedsLookup):
+        async def prepare(self, payloads, context):
+            self.is_available = b"0" not in payloads
+            if not self.is_available:
+                consumer.seek(world.first, 1)
+            await super().prepare(payloads, context)
+
+    await world.create(records=3)
+    consumer = await world.consumer(value_deserializer=SeeksDuringLookup())
+    assert await take(consumer, 2) == [1, 2]

@@ -7,7 +7,9 @@ from typing import Any
 import pytest
 from harness.consumer_scenario import World, every_protocol, scenario, take
 from harness.waiting import eventually
+from simulation.sdk_world import intercept
 
+from minikafka.protocol.messages.offset_fetch import OffsetFetchResponse
 from minikafka_client import (
     BrokerError,
     Consumer,
@@ -172,3 +174,37 @@ async def test_offset_lookup_does_not_wait_for_a_long_poll(world: World) -> None
     await take(consumer, 1)
     assert await consumer.next_batch(100) is None
     assert await consumer.end_offsets([world.first], 10_000) == {world.first: 1}
+
+
+@scenario(simulated="1")
+async def test_a_topic_is_recreated_with_fewer_partitions_and_grows_again(world: World) -> None:
+    await world.create(2, 1)
+    consumer = await world.consumer(start="latest")
+    await world.admin.delete_topic(world.name)
+    await world.create(records=2)
+    assert await take(consumer, 2) == [0, 1]
+    assert consumer.assignment == [world.first]
+    await world.admin.create_partitions(world.name, 2)
+    await world.write(2, 3, partitions=[1])
+    assert await take(consumer, 2) == [2, 3]
+
+
+@pytest.mark.parametrize("offset", [2, 3])
+@scenario(simulated="1")
+async def test_a_committed_offset_is_valid_if_only_its_epoch_is_missing(world, monkeypatch, offset):
+    async def use_an_epoch_without_records(response):
+        response.groups[0].topics[0].partitions[0].committed_leader_epoch = 1
+
+    await world.create(records=3)
+    (node,) = world.nodes
+    for _ in range(2):
+        node.stop()
+        await node.down.wait()
+        node.start()
+        await eventually(lambda: node.is_serving)
+    await world.write(3)
+    consumer = await world.consumer(topics=[], group=world.name, on_out_of_range="error")
+    await consumer.commit({world.first: offset})
+    intercept(monkeypatch, OffsetFetchResponse, use_an_epoch_without_records)
+    consumer.assign([world.first])
+    assert [each.offset async for each in consumer.records(500)] == list(range(offset, 4))

@@ -177,3 +177,36 @@ async def test_producer_finds_a_broker_that_restarts_on_another_port(
         for handle in handles:
             await handle
     assert scripted.stored == [b"first", *VALUES]
+
+
+async def test_a_permanent_metadata_error_fails_only_the_waiting_records(scripted) -> None:
+    def store_and_revoke_access(request: ProduceRequest) -> None:
+        scripted.store(request)
+        scripted.topic_error = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+
+    scripted.nodes[0].answers[ApiKey.PRODUCE] = store_and_revoke_access
+    async with producer(scripted) as sending:
+        for handle in [sending.send(TOPIC, value) for value in (b"in doubt", bytes(300))]:
+            with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):
+                await handle
+        scripted.nodes[0].answers.clear()
+        scripted.topic_error = ErrorCode.NONE
+        await sending.partitions(TOPIC)
+        await sending.send(TOPIC, b"next")
+    assert scripted.stored == [b"in doubt", b"next"]
+
+
+async def test_a_record_fails_if_its_leader_supports_no_produce_version(scripted) -> None:
+    def without_produce(request):
+        response = scripted.answer(scripted.nodes[0], request)
+        response.api_keys = [each for each in response.api_keys if each.api_key != ApiKey.PRODUCE]
+        return response
+
+    scripted.nodes[0].answers[ApiKey.API_VERSIONS] = without_produce
+    async with producer(scripted) as sending:
+        with pytest.raises(BrokerError, match="UNSUPPORTED_VERSION"):
+            await sending.send(TOPIC, b"refused")
+        scripted.leader = 1
+        await sending.partitions(TOPIC)
+        await sending.send(TOPIC, b"next")
+    assert scripted.stored == [b"next"]
