@@ -30,12 +30,16 @@ RECOVERED = 0
 class IsrChange(NamedTuple):
     """An ISR that a leader proposes to the controller, with the leader epoch and partition epoch
     that the proposal is based on.
+
+    `broker_epochs` has the followers' broker epochs at the time of the proposal. A retry must not
+    use newer ones, because a follower that has restarted since then may have lost records.
     """
 
     partition: Partition
     isr: frozenset[int]
     leader_epoch: int
     partition_epoch: int
+    broker_epochs: dict[int, int]
 
     @property
     def is_pending(self) -> bool:
@@ -149,7 +153,8 @@ def prepare_isr_shrink(partition: Partition, now_ms: int, lag_max_ms: int) -> Is
 
 def _propose(partition: Partition, isr: frozenset[int]) -> IsrChange:
     partition.propose(isr)
-    return IsrChange(partition, isr, partition.leader_epoch, partition.partition_epoch)
+    epochs = {f.replica_id: f.broker_epoch for f in partition.followers.values()}
+    return IsrChange(partition, isr, partition.leader_epoch, partition.partition_epoch, epochs)
 
 
 def to_request(change: IsrChange, own_broker_epoch: int) -> AlterPartitionRequestPartitionData:
@@ -158,8 +163,7 @@ def to_request(change: IsrChange, own_broker_epoch: int) -> AlterPartitionReques
     Like Kafka's leaders, sort the members by broker id, because tools display this order.
     """
     partition = change.partition
-    epochs = {f.replica_id: f.broker_epoch for f in partition.followers.values()}
-    epochs[partition.node_id] = own_broker_epoch
+    epochs = change.broker_epochs | {partition.node_id: own_broker_epoch}
     return AlterPartitionRequestPartitionData(
         partition_index=partition.index,
         leader_epoch=change.leader_epoch,
