@@ -10,10 +10,11 @@ import logging
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from minikafka.records.batch import CONTROL_BIT, HEADER_BYTES, TRANSACTIONAL_BIT
+from minikafka.records.batch import CONTROL_BIT, HEADER_BYTES, TRANSACTIONAL_BIT, has_valid_crc
 from minikafka.records.control import EndTransactionMarker
 from minikafka.runtime.shared_steps import SharedSteps
 from minikafka.runtime.slices import Steps
+from minikafka.server.log.batches import NoBatchError
 from minikafka.server.log.blocks import Block
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.log_state import LogState
@@ -28,6 +29,7 @@ _LOG = logging.getLogger("minikafka.log")
 
 _NEVER_EXPIRES_MS = 2**62
 _ENTRIES_PER_STEP = 256
+_MARKER_BYTES = 78
 _SCANS_MAX = 8
 """The number of scans that a log remembers, so that each consumer can continue its own."""
 
@@ -225,28 +227,37 @@ class AbortedTransactionFinder:
     def _replay(self, segment: Segment) -> Steps[None]:
         """Derive all aborted transactions of a segment, and rebuild its index if it lacks any.
 
-        Extra entries are allowed, because compaction may have removed their records.
+        Extra entries are allowed, because compaction may have removed their records. Raises
+        `CorruptLogError` at a damaged batch, after correcting the entries before it.
         """
         index, derived = segment.transaction_index, AbortedEntries()
         stored = yield from self._entries(segment)
         missing: AbortedTransaction | None = None
+        damage: CorruptLogError | None = None
+        replayed_to = segment.base_offset
         try:
             scan = yield from self._scan_up_to(segment)
             while scan.position < segment.size:
                 yield
-                for entry, _ in scan.read((yield from segment.read_block(scan.position))):
+                for entry, _ in scan.read((yield from _read_checked_block(segment, scan.position))):
                     if entry.first_offset < entry.last_offset:
                         derived.append(entry)
                         if entry not in stored.between(entry.last_offset, entry.last_offset + 1):
                             missing = missing or entry
-        except CorruptLogError:
-            index.is_verified = True  # Otherwise, the records before the damage stay unreadable.
-            raise
-        if missing or not stored.is_ordered:
+                replayed_to = scan.next_offset
+        except CorruptLogError as error:
+            damage = error
+            # The index is the only record of the transactions that end after the damage.
+            current = yield from self._entries(segment)
+            derived.data += current.encoded_from(replayed_to)
+        # The entries after damage cannot be picked out of an index that is out of order.
+        if (stored.is_ordered and missing) or (not stored.is_ordered and damage is None):
             reason = f"lacks {missing}" if missing else "is out of order"
             _LOG.error("%s: rebuilding the transaction index, which %s", index.path, reason)
             index.store(derived)
-        index.is_verified = True
+        index.is_verified = True  # Even after damage, or the records before it stay unreadable.
+        if damage is not None:
+            raise damage
 
     def _scan_up_to(self, segment: Segment) -> Steps[_Scan]:
         """Return a scan at the start of `segment` that knows the transactions open there."""
@@ -261,9 +272,24 @@ class AbortedTransactionFinder:
             earlier.forget_indexes()
             while scan.position < earlier.size:
                 yield
-                scan.read((yield from earlier.read_block(scan.position)))
+                scan.read((yield from _read_checked_block(earlier, scan.position)))
         scan.position = 0
         return scan
+
+
+def _read_checked_block(segment: Segment, position: int) -> Steps[Block]:
+    """Like `Segment.read_block`, but treat a transaction marker with a wrong CRC as damage.
+
+    Such a marker must not overrule the index. It is recognized by its size, because the damage may
+    be in its attributes.
+    """
+    block = yield from segment.read_block(position)
+    for count, (at, _, batch) in enumerate(block.batches()):
+        if len(batch) == _MARKER_BYTES and not has_valid_crc(batch):
+            if not count:
+                raise segment.corrupt(NoBatchError(at, "the batch does not match its CRC"))
+            return block._replace(end=at, headers=block.headers[:count])
+    return block
 
 
 def _is_unverified(segment: Segment) -> bool:

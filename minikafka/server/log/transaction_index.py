@@ -77,6 +77,11 @@ class AbortedEntries:
                     return
                 yield entry
 
+    def encoded_from(self, offset: int) -> bytearray:
+        """Return the encoded entries whose markers are at or after `offset`."""
+        at = bisect_left(range(len(self)), offset, key=self._marker_offset)
+        return self.data[at * ENTRY_BYTES :]
+
     def _marker_offset(self, at: int) -> int:
         offset: int = _ENTRY.unpack_from(self.data, at * ENTRY_BYTES)[3]
         return offset

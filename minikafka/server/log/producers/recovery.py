@@ -9,6 +9,8 @@ from bisect import bisect_left
 from collections.abc import Sequence
 
 from minikafka.runtime.slices import Steps
+from minikafka.server.log.blocks import BLOCK_BYTES
+from minikafka.server.log.damage.scan import WholeBatch, scan_for_damage
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.markers import read_marker
 from minikafka.server.log.producers.entry import CachedBatch, ProducerState
@@ -49,30 +51,55 @@ def rebuild_producers(
         if start >= end_offset or segment.base_offset >= end_offset:
             break
         if segment.size:
-            try:
-                batch_count += yield from _replay(segment, producers, start, end_offset)
-            except CorruptLogError as fault:
-                _LOG.error(
-                    "skipping a corrupt part of the log while rebuilding the producer state: %s",
-                    fault,
-                )
+            batch_count += yield from _replay(segment, producers, start, end_offset)
             if segment is not segments[-1]:
                 segment.forget_indexes()
     return batch_count
 
 
 def _replay(segment: Segment, producers: ProducerStates, start: int, end_offset: int) -> Steps[int]:
-    count, position = 0, (yield from _position_of(segment, start))
-    while position < segment.size:
-        block = yield from segment.read_block(position)
-        for _, header, batch in block.batches():
+    count, last_position = 0, -1
+    try:
+        position = yield from _position_of(segment, start)
+        while position < segment.size:
+            block = yield from segment.read_block(position)
+            for _, header, batch in block.batches():
+                if header.base_offset >= end_offset:
+                    return count
+                if header.producer_id >= 0 and header.last_offset >= start:
+                    producers.update(header, header.base_offset, read_marker(header, batch))
+                count += 1
+            position, last_position = block.end, block.headers[-1][0]
+            producers.transactions.forget_all_but_recent()
+            yield
+    except CorruptLogError as fault:
+        _LOG.error(
+            "skipping a corrupt part of the log while rebuilding the producer state: %s", fault
+        )
+        count += yield from _replay_intact(segment, producers, start, end_offset, last_position)
+    return count
+
+
+def _replay_intact(
+    segment: Segment, producers: ProducerStates, start: int, end_offset: int, last_position: int
+) -> Steps[int]:
+    """Replay the intact batches of a damaged segment that begin after the byte `last_position`.
+
+    Consumers can read these batches and a repair keeps them, so the producer state must have them.
+    """
+    count, read = 0, segment.file.pread
+    # The scan starts at the last replayed batch, because the damage may be in its length field.
+    for part in scan_for_damage(read, max(0, last_position), segment.size, segment.base_offset):
+        if isinstance(part, WholeBatch) and part.position > last_position:
+            header = part.header
             if header.base_offset >= end_offset:
-                return count
+                break
             if header.producer_id >= 0 and header.last_offset >= start:
-                producers.update(header, header.base_offset, read_marker(header, batch))
+                marker = read_marker(header, read(part.size, part.position))
+                producers.update(header, header.base_offset, marker)
+                producers.transactions.forget_all_but_recent()
             count += 1
-        position = block.end
-        producers.transactions.forget_all_but_recent()
+        yield from segment.warm(part.position, min(BLOCK_BYTES, segment.size - part.position))
         yield
     return count
 

@@ -1,0 +1,109 @@
+"""Tests the producer state and the aborted transactions of a log with a corrupt sealed segment."""
+
+import pytest
+from unit.log.making import NOW_MS, append, batch, marker, open_log
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.records.batch import read_header
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.transaction_index import ENTRY_BYTES
+
+# These are byte positions in a batch.
+LENGTH, MAGIC, ATTRIBUTES, PRODUCER_ID, MARKER_TYPE = 11, 16, 22, 50, 69
+
+
+def write_log(directory, before, damaged, after, *, field=MAGIC, bits=0x80):
+    """Write a sealed segment, and flip bits in one field of the batch `damaged`."""
+    log = open_log(directory, index_interval_bytes=1)
+    for made in (*before, damaged, *after):
+        append(log, made)
+    log.roll(NOW_MS)
+    log.close()
+    path = directory / f"{0:020d}.log"
+    data = bytearray(path.read_bytes())
+    data[sum(map(len, before)) + field] ^= bits
+    path.write_bytes(data)
+
+
+def open_without_snapshots(directory):
+    for path in directory.glob("*.snapshot"):
+        path.unlink()
+    return open_log(directory, clean=True)
+
+
+def sent(sequence, producer_id=7):
+    return batch(producer=(producer_id, 0, sequence), transactional=True)
+
+
+def commit(producer_id=7):
+    return marker(producer_id, 0, committed=True)
+
+
+def abort(producer_id=7):
+    return marker(producer_id, 0, committed=False)
+
+
+def aborted(log, start, end):
+    """Return (producer id, first offset, marker offset) for each aborted transaction."""
+    return [entry[:3] for entry in log.reader.aborted_transactions(start, end)]
+
+
+@pytest.mark.parametrize("field", [MAGIC, LENGTH])
+def test_retries_of_batches_around_the_damage_are_duplicates(tmp_path, field):
+    write_log(tmp_path, [sent(0)], batch(), [sent(n) for n in (1, 2, 3, 4)], field=field)
+    log = open_without_snapshots(tmp_path)
+    found = [log.producers.check(read_header(sent(n))) for n in range(5)]
+    assert [each and each.base_offset for each in found] == [0, 2, 3, 4, 5]
+
+
+def test_transactions_begin_and_end_after_the_damage(tmp_path):
+    write_log(tmp_path, [sent(0)], batch(), [commit(), sent(0, 8), sent(1)])
+    log = open_without_snapshots(tmp_path)
+    assert log.last_stable_offset(5) == 3
+    append(log, abort(8))
+    append(log, abort())
+    assert aborted(log, 0, 7) == [(8, 3, 5), (7, 4, 6)]
+
+
+@pytest.mark.parametrize(("end_offset", "duplicates"), [(1, []), (4, [3])])
+def test_only_the_batches_that_a_truncation_keeps_are_duplicates(tmp_path, end_offset, duplicates):
+    retries = [sent(0), sent(0, 8)]
+    write_log(tmp_path, [batch(), batch()], batch(), retries)
+    log = open_log(tmp_path, clean=True)
+    log.truncate_to(end_offset)
+    found = [log.producers.check(read_header(made)) for made in retries]
+    assert [each.base_offset for each in found if each] == duplicates
+
+
+def test_retry_of_an_unreadable_batch_is_rejected(tmp_path):
+    write_log(tmp_path, [sent(0)], sent(1), [sent(2)])
+    with pytest.raises(KafkaError) as refused:
+        open_log(tmp_path, clean=True).producers.check(read_header(sent(1)))
+    assert refused.value.code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+
+
+def test_index_supplies_an_abort_whose_marker_follows_the_damage(tmp_path):
+    write_log(tmp_path, [sent(0), batch()], batch(), [abort()])
+    assert aborted(open_log(tmp_path, clean=True), 0, 1) == [(7, 0, 3)]
+
+
+def test_abort_that_the_index_lacks_is_restored_before_the_damage(tmp_path):
+    before = [sent(0), abort(), sent(1), abort(), sent(2)]
+    write_log(tmp_path, before, batch(), [abort()])
+    index = tmp_path / f"{0:020d}.txnindex"
+    index.write_bytes(index.read_bytes()[ENTRY_BYTES:])
+    log = open_log(tmp_path, clean=True)
+    with pytest.raises(CorruptLogError):
+        aborted(log, 0, 5)
+    assert aborted(log, 0, 5) == [(7, 0, 1), (7, 2, 3), (7, 4, 6)]
+
+
+@pytest.mark.parametrize(
+    ("field", "bits"), [(MARKER_TYPE, 1), (MARKER_TYPE, 8), (PRODUCER_ID, 1), (ATTRIBUTES, 0x20)]
+)
+def test_corrupt_commit_marker_does_not_abort_its_transaction(tmp_path, field, bits):
+    write_log(tmp_path, [sent(0)], commit(), [sent(1), abort()], field=field, bits=bits)
+    log = open_log(tmp_path, clean=True)
+    with pytest.raises(CorruptLogError):
+        aborted(log, 0, 4)
+    assert aborted(log, 0, 4) == [(7, 2, 3)]
