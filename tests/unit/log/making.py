@@ -90,6 +90,7 @@ def open_log(
     disk: LocalDisk | None = None,
     recovery_point: int = 0,
     log_start_offset: int = 0,
+    keep_below: int = 0,
     wall_ms: int = NOW_MS,
     random: Random | None = None,
     **overrides: Any,
@@ -106,6 +107,7 @@ def open_log(
         producer_expiration_ms=EXPIRATION_MS,
         recovery_point=recovery_point,
         log_start_offset=log_start_offset,
+        keep_below=keep_below,
         random=random,
     )
 

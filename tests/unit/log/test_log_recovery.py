@@ -476,3 +476,15 @@ def test_lost_abort_that_spans_segments_is_restored_without_a_snapshot(directory
     index.write_bytes(index.read_bytes()[: index.stat().st_size // 2])
     found = open_log(directory, clean=True).reader.aborted_transactions(0, 4)
     assert [entry[:3] for entry in found] == [(8, 1, 2), (7, 0, 3)]
+
+
+def test_missing_segment_does_not_truncate_records_that_must_be_kept(directory):
+    log = open_log(directory)
+    for _ in range(3):
+        append(log, batch())
+        log.roll(NOW_MS)
+    log.close()
+    (directory / f"{1:020d}.log").unlink()
+    with pytest.raises(CorruptLogError, match="the next segment starts at 2"):
+        open_log(directory, keep_below=3)
+    assert (directory / f"{2:020d}.log").stat().st_size == len(batch())

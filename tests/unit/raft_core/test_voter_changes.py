@@ -354,3 +354,14 @@ def test_request_for_another_voter_key_is_rejected(
     wish.last_offset_epoch = epoch
     answer = ask(cluster, request)
     assert answer.topics[0].partitions[0].error_code == ErrorCode.INVALID_REQUEST
+
+
+def test_new_leader_changes_no_voters_before_it_commits_in_its_epoch(cluster: RaftCluster) -> None:
+    former = leader_of(cluster).node_id
+    cluster.crash(former, power=False)
+    while cluster.leader() is None and cluster.now_ms < 20_000:
+        cluster.run(cluster.now_ms + 1)
+    answer = ask(cluster, cluster.remove_request(former))
+    assert answer.error_code == ErrorCode.REQUEST_TIMED_OUT
+    assert "to establish HWM" in answer.error_message
+    assert leader_of(cluster).node.voters.ids == (0, 1, 2)

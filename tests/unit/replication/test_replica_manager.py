@@ -2,6 +2,7 @@
 
 import asyncio
 import uuid
+from errno import ENOSPC
 from typing import Any
 
 import pytest
@@ -15,7 +16,10 @@ from minikafka.records.batch import read_header
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.slices import slices_of
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.metadata.difference import difference
+from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.replay import replay_record
+from minikafka.server.replication.appending import RecordAppender
 from minikafka.server.replication.fetched_partitions import FetchedPartitions
 from minikafka.server.replication.storage.creation_queue import LOGS_PER_TURN, LogCreationQueue
 
@@ -122,11 +126,23 @@ async def test_many_logs_are_deleted_in_slices(simulated: Any, then: str) -> Non
     assert left() == ({"wide-0"} if then == "the topic is recreated" else set())
 
 
-async def test_topic_recreated_within_one_change_starts_empty(broker: Any) -> None:
+@pytest.mark.parametrize("source", ["records", "records without a deletion", "snapshot"])
+async def test_topic_recreated_within_one_change_starts_empty(broker: Any, source: str) -> None:
     broker.create("orders")
     old = broker.replicas.partition("orders", 0)
     append(old)
-    broker.commit(broker.delete_records("orders"), *broker.topic_records("orders"))
+    records = broker.topic_records("orders")
+    if source == "records":
+        broker.commit(broker.delete_records("orders"), *records)
+    elif source == "records without a deletion":
+        broker.commit(*records)
+    else:
+        snapshot = MetadataImage()
+        for record in records:
+            replay_record(snapshot, record)
+        delta = difference(broker.image, snapshot)
+        broker.image.replace_with(snapshot)
+        broker.replicas.publish(broker.image, delta)
     new = broker.replicas.partition("orders", 0)
     assert old.retired
     assert new.log.log_end_offset == 0
@@ -255,3 +271,32 @@ async def test_file_in_the_way_takes_only_its_partition_offline(broker: Any) -> 
 async def test_replicas_use_partition_logs(broker: Any) -> None:
     broker.create("orders")
     assert isinstance(broker.replicas.partition("orders", 0).log, PartitionLog)
+
+
+async def test_recreated_topic_does_not_inherit_a_log_that_could_not_be_deleted(
+    simulated, sim_disk
+):
+    simulated.create("orders")
+    append(simulated.replicas.partition("orders", 0))
+    sim_disk.fail("rename", error=ENOSPC)
+    simulated.commit(simulated.delete_records("orders"))
+    simulated.create("orders")
+    assert code_of(simulated, "orders") == ErrorCode.KAFKA_STORAGE_ERROR
+    await simulated.restart(clean=True)
+    assert simulated.replicas.partition("orders", 0).log.log_end_offset == 0
+
+
+async def test_former_leader_does_not_append_a_batch_of_a_coordinator(broker):
+    broker.create("orders", replicas=(1, 2))
+    partition, made = broker.replicas.leader("orders", 0), batch()
+    appender = RecordAppender(
+        replicas=broker.replicas,
+        purgatory=broker.purgatory,
+        image=broker.image,
+        wall_clock=broker.wall_clock,
+    )
+    broker.change("orders", leader=2)
+    with pytest.raises(KafkaError) as refused:
+        appender.append_own_batch(partition, made, read_header(made), 0)
+    assert refused.value.code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert partition.log.log_end_offset == 0
