@@ -184,6 +184,12 @@ def test_expected_number_of_brokers(roles, voters, more, expected):
     assert translated(variables | more).broker_count == expected
 
 
+@pytest.mark.parametrize(("file", "is_warned"), [(None, True), ({"node.id": "2"}, False)])
+def test_warning_about_one_replica_is_only_for_a_broker_without_a_file(file, is_warned):
+    variables = {"KAFKA_PROCESS_ROLES": "broker", "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:9093"}
+    assert ("one replica" in "".join(translated(variables, file=file).warnings)) == is_warned
+
+
 def test_broker_for_zookeeper_runs_standalone_and_says_so():
     authorizer = {"KAFKA_AUTHORIZER_CLASS_NAME": "kafka.security.authorizer.AclAuthorizer"}
     found = translated(ZOOKEEPER | authorizer | {"KAFKA_BROKER_ID": "-1"})
@@ -297,6 +303,8 @@ def test_default_user_is_announced_and_never_replaces_a_stored_password():
     assert "publicly known" in found.warnings[0]
     again = translated(SASL | IMAGE, {"/bitnami/kafka/data/meta.properties": ""})
     assert "minikafka.scram.users" in found.values.keys() - again.values.keys()
+    assert plain_users(again) == {"user": "bitnami"}
+    assert "SCRAM credential does not apply to PLAIN" in again.warnings[0]
 
 
 @pytest.mark.parametrize(

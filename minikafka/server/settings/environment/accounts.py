@@ -39,6 +39,7 @@ class Accounts:
     If a JAAS file is mounted into the container, the constructor adds its path to
     `system_properties`. If the operator has supplied any JAAS configuration, the image's default
     user is not created. A user whose password is configured anywhere never gets the default one.
+    As in Bitnami's image, the SCRAM credentials in the metadata log have no effect on PLAIN.
     """
 
     def __init__(self, draft: Draft, system_properties: dict[str, str]) -> None:
@@ -87,6 +88,8 @@ class Accounts:
             draft.warnings.append(
                 "these users have the publicly known default password of Bitnami's image: "
                 + ", ".join(sorted(self._with_default_password))
+                + "; set their password variables, because a changed SCRAM credential does not "
+                "apply to PLAIN"
             )
         return self._client_settings(of_clients, clients[0]) if clients else {}
 

@@ -171,9 +171,9 @@ def _kraft_advice(draft: Draft, reason: str) -> str:
     )
 
 
-def expected_brokers(draft: Draft, *, is_bitnami: bool) -> int:
+def expected_brokers(draft: Draft, *, is_bitnami: bool, has_file: bool) -> int:
     """Estimate the number of brokers in the cluster, which determines the default replication
-    factors.
+    factors unless the node was started with a properties file.
 
     If this node is also a controller, the voters are usually all of the brokers. For a broker-only
     node, the estimate is based on its replication settings, the number of controllers and the
@@ -186,11 +186,10 @@ def expected_brokers(draft: Draft, *, is_bitnami: bool) -> int:
     if len(draft.controllers) >= 3 or (draft.in_image and not is_bitnami):
         return 3
     count = _number(draft, "default.replication.factor")
-    if count == 1:
+    if count == 1 and not has_file:
         draft.warnings.append(
-            "the internal topics get one replica unless a configuration file sets their "
-            "replication factor; if the cluster has several brokers, set "
-            "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR"
+            "the internal topics that this broker creates get one replica by default; if the "
+            "cluster has several brokers, set KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR"
         )
     return count
 

@@ -124,7 +124,9 @@ def translate(environ: Mapping[str, str], sources: Sources, files: Files) -> Tra
             lost["KAFKA_TLS_CLIENT_AUTH"] = "ssl.client.auth"
     safety.require_no_lost_security(draft, lost | misspelt)
     replaces_zookeeper = topology.replace_zookeeper(draft)
-    broker_count = topology.expected_brokers(draft, is_bitnami=is_bitnami)
+    broker_count = topology.expected_brokers(
+        draft, is_bitnami=is_bitnami, has_file=sources.file is not None
+    )
     keeps_startup_lines = _derive_log_level(draft)
     _serve_health_check(draft)
     id_variable = next(filter(draft.variables.get, _CLUSTER_ID_VARIABLES), "")
