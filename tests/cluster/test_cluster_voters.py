@@ -112,7 +112,13 @@ def test_quorum_leader_can_be_removed_and_added_again(tmp_path: Path) -> None:
             voter_id=leader.node_id,
             voter_directory_id=directory(leader),
         )
-        cluster.until("the voter's removal", lambda: cluster.ask(removal, 0).error_code in REMOVED)
+
+        def removed() -> bool:
+            code = cluster.ask(removal, 0, cluster.others(leader)).error_code
+            assert code != ErrorCode.VOTER_NOT_FOUND, "the forwarding node lost the response"
+            return code == ErrorCode.NONE
+
+        cluster.until("the voter's removal", removed)
         others = {node.node_id for node in cluster.others(leader)}
         cluster.until("the smaller voter set", lambda: voters(cluster) == others)
         cluster.create_topic("orders", partitions=3)

@@ -251,6 +251,9 @@ class ClusterAdmin(AdminCalls):
     ) -> None:
         """Remove a voter from the metadata quorum (KIP-853).
 
+        If a response is lost, the retry can fail with `VOTER_NOT_FOUND` although the voter has been
+        removed. `describe_quorum` shows the current voters.
+
         Args:
             node_id: The id of the voter.
             directory_id: The id of its metadata directory, as reported by `describe_quorum`.

@@ -1,14 +1,14 @@
 """This node's network connection to the active controller in another process.
 
-The first request opens the connection. It is closed as soon as the quorum leader changes, even
-while it is still being opened. Requests in flight then fail immediately and can be resent to the
-new controller.
+The first request opens the connection. By default, it is closed as soon as the quorum leader
+changes, even while it is still being opened. Requests in flight then fail immediately and can be
+resent to the new controller.
 """
 
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ConnectFailed
@@ -20,23 +20,29 @@ if TYPE_CHECKING:
 
 R = TypeVar("R", bound=Message)
 
+_LEADER_CHANGED: Final = "the active controller changed"
+
 
 class ControllerConnection:
     """A connection to the active controller that is reopened on demand.
 
     `call` raises `ChannelError` if no controller is active or the controller does not respond.
+    With `waits_for_former_leader`, a request that was sent before a leader change can still get its
+    response, because the connection stays open until the next request.
     """
 
-    def __init__(self, quorum: RaftManager, timeout_s: float) -> None:
+    def __init__(
+        self, quorum: RaftManager, timeout_s: float, *, waits_for_former_leader: bool = False
+    ) -> None:
         self._quorum = quorum
         self._timeout_s = timeout_s
         self._connecting = asyncio.Lock()
         self._channel: Channel | None = None
         self._connector = Connector(quorum.channel_builder.open)
         self._is_closed = False
-        quorum.on_leader_change(
-            lambda leader_id, epoch: self._disconnect("the active controller changed")
-        )
+        self._waits_for_former_leader = waits_for_former_leader
+        self._is_outdated = False
+        quorum.on_leader_change(lambda leader_id, epoch: self._leader_changed())
 
     async def call(self, request: Message, response: type[R], version: int) -> R:
         """Send `request` to the active controller and return the response.
@@ -48,6 +54,9 @@ class ControllerConnection:
 
     async def _connected(self) -> Channel:
         async with self._connecting:  # Concurrent requests share one connection.
+            if self._is_outdated:
+                self._is_outdated = False
+                self._disconnect(_LEADER_CHANGED)
             channel = self._channel
             if channel is not None and channel.closed is None:
                 return channel
@@ -66,6 +75,13 @@ class ControllerConnection:
         """
         self._is_closed = True
         self._disconnect("this node is shutting down")
+
+    def _leader_changed(self) -> None:
+        if self._waits_for_former_leader:
+            self._is_outdated = True
+            self._connector.cancel(_LEADER_CHANGED)
+        else:
+            self._disconnect(_LEADER_CHANGED)
 
     def _disconnect(self, reason: str) -> None:
         self._connector.cancel(reason)

@@ -53,11 +53,15 @@ class RemoteController:
         timeout_s = settings.controller_socket_timeout_ms / 1000
         self._lifecycle = ControllerConnection(quorum, timeout_s)
         self._others = ControllerConnection(quorum, timeout_s)
+        # A leader that removes itself resigns while it responds. If the request were resent, the
+        # new leader would answer VOTER_NOT_FOUND.
+        self._voter_removals = ControllerConnection(quorum, timeout_s, waits_for_former_leader=True)
         self._correlation_id = 0
 
     def close(self) -> None:
         self._lifecycle.close()
         self._others.close()
+        self._voter_removals.close()
 
     async def send(self, request: Message, version: int) -> Message:
         """Send a request to the active controller on behalf of this node itself.
@@ -98,7 +102,8 @@ class RemoteController:
             request_principal=_PRINCIPAL_VERSION + encode(principal, 0),
             client_host_address=_packed(caller.host),
         )
-        answer = await self._others.call(envelope, EnvelopeResponse, 0)
+        channel = self._voter_removals if key is ApiKey.REMOVE_RAFT_VOTER else self._others
+        answer = await channel.call(envelope, EnvelopeResponse, 0)
         if answer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
             # This node lacks the permission, so the client should not get an authorization error.
             _LOG.error(

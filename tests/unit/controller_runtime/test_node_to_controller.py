@@ -17,6 +17,10 @@ from minikafka.protocol.messages.describe_quorum import (
     DescribeQuorumRequestPartitionData,
     DescribeQuorumRequestTopicData,
 )
+from minikafka.protocol.messages.remove_raft_voter import (
+    RemoveRaftVoterRequest,
+    RemoveRaftVoterResponse,
+)
 from minikafka.protocol.principal import ANONYMOUS
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.security.authorizer.caller import Caller
@@ -95,6 +99,22 @@ async def test_request_in_flight_is_resent_after_a_failover(
     stage.node.disk.let_flush.set()
     answer: Any = await asked
     assert answer.topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
+
+
+async def test_response_of_a_leader_that_removed_itself_is_awaited(stage: ControllerStage) -> None:
+    codes = [ErrorCode.NONE, ErrorCode.VOTER_NOT_FOUND]
+
+    async def resign_and_respond(request: Any, version: int) -> RemoveRaftVoterResponse:
+        if codes[0] is ErrorCode.NONE:
+            stage.known.learn(3, stage.port)
+        return RemoveRaftVoterResponse(error_code=codes.pop(0))
+
+    stage.node.quorum.serve = resign_and_respond
+    stage.known.learn(1, stage.port)
+    removal = RemoveRaftVoterRequest(cluster_id=None, voter_id=1)
+    for expected in tuple(codes):
+        answer: Any = await stage.to_controller.handle(removal, 0, "c", CLIENT)
+        assert answer.error_code == expected
 
 
 async def test_failover_abandons_a_connection_to_an_unresponsive_controller(
