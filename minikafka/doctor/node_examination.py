@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing, suppress
 from typing import Any, Final, NamedTuple
 
 from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, examine_addresses
@@ -20,9 +21,11 @@ from minikafka.doctor.observing.host import User, observe_host
 from minikafka.doctor.observing.probes import CLIENT_ID, Connector, as_client, probe_all, probe_port
 from minikafka.doctor.observing.stalls import observe_stalls
 from minikafka.runtime.clock import WallClock
+from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.tasks import Scope
 from minikafka.server.node.configuration import LoadedConfig, load
 from minikafka.server.node.configuration_files import read_properties
+from minikafka.server.node.dynamic_config import stored_settings
 from minikafka.server.raft_runtime.storage import OwnControllerAddresses
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
@@ -156,7 +159,7 @@ async def _examine_quorum(
     # An authentication failure is reported in the probe result.
     scope = Scope("doctor", lambda name, error: None)
     try:
-        builder = NodeSecurity(settings, WallClock(), scope).to_controllers
+        builder = _load_security(settings, host, scope).to_controllers
         protocol = security_protocols(settings)[settings.controller_listener_names[0]]
         connector = Connector(
             lambda at: builder.open(*at, client_id=CLIENT_ID, timeout_s=timeout_s),
@@ -178,6 +181,22 @@ async def _examine_quorum(
         await scope.close()
     seen = [Voter(id_, probes[at], _is_own(settings, at, id_)) for at, id_ in voters.items()]
     return Report.of(judge_quorum(settings, host, seen))
+
+
+def _load_security(settings: BrokerSettings, host: Host, scope: Scope) -> NodeSecurity:
+    """Load the security settings with which a node connects to the voters.
+
+    A running node has applied its dynamic configs. A node that starts uses them only if its static
+    settings are unusable. Reading them can take seconds, so they are read only if they matter.
+    """
+    protocol = security_protocols(settings)[settings.controller_listener_names[0]]
+    if host.process is None or protocol == "PLAINTEXT":
+        with suppress(SecurityConfigError):  # It recurs below unless a dynamic config corrects it.
+            return NodeSecurity(settings, WallClock(), scope)
+    # A user who cannot open the metadata log can check only the static settings.
+    with suppress(OSError), closing(LocalDisk()) as disk:
+        settings = stored_settings(settings, disk)
+    return NodeSecurity(settings, WallClock(), scope)
 
 
 def _is_own(settings: BrokerSettings, address: Address, voter_id: int | None) -> bool:

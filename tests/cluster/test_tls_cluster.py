@@ -2,6 +2,7 @@
 
 import asyncio
 import ssl
+import sys
 from contextlib import suppress
 from pathlib import Path
 
@@ -9,6 +10,7 @@ import pytest
 from harness.broker import Listener, RunningBroker, Software, free_port, listener_settings
 from harness.certificates import Identity, client_context, jks
 from harness.cluster import RunningCluster
+from harness.examinations import codes, examine_at_home, found
 from harness.peer import Peer
 from harness.waiting import eventually
 
@@ -154,11 +156,32 @@ async def test_node_restarts_without_the_stores_that_were_replaced(tmp_path: Pat
         broker.stop()
         static.unlink()
         older.unlink()
+        assert "wrong-setting" not in codes(await examine_at_home(broker))
+        moved = current.rename(tmp_path / "moved")
+        assert current.name in found(await examine_at_home(broker), "wrong-setting").problem
+        moved.rename(current)
         broker.start()
         assert shown() == identities[current].der
         await renew(future)
     log = broker.output_file.read_text()
     assert ("unusable static setting" in log, " ERROR " in log) == (True, False)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="the doctor finds a running node in /proc")
+async def test_doctor_connects_to_voters_with_the_dynamic_trust_store(tmp_path: Path) -> None:
+    broker = RunningBroker(tmp_path, software=Software.MINIKAFKA)
+    key, static, dynamic = (tmp_path / name for name in ("key.pem", "static.jks", "dynamic.jks"))
+    Identity("CN=node", ROOT).write_pem(key)
+    for file in (static, dynamic):
+        file.write_bytes(jks("hush", trusted=[ROOT]))
+    stores = {"ssl.keystore.location": str(key), "ssl.truststore.location": str(static)}
+    broker.configure(listener_settings(broker, controller_protocol="SSL") | stores)
+    with broker:
+        async with Admin(broker.bootstrap) as admin:
+            change = {"listener.name.controller.ssl.truststore.location": str(dynamic)}
+            await admin.alter_configs(ResourceType.BROKER, 0, change)
+        static.write_bytes(jks("hush", trusted=[Identity("CN=former root")]))
+        assert codes(await examine_at_home(broker)) == []
 
 
 def test_broker_warns_once_if_reachable_without_authentication(tmp_path: Path) -> None:
