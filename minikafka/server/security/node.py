@@ -51,12 +51,18 @@ class NodeSecurity:
         self._sasl: NodeSasl | None = None
         self._tls: dict[tuple[str, str], SslFactory] = {}
         self._listeners: dict[tuple[str, str], ListenerSecurity] = {}
-        for listener in settings.listeners:
-            self.of_listener(listener)
-        self.to_controllers = self._channel_builder(settings.controller_listener_names[0])
-        self.to_brokers = self.to_controllers  # A controller-only node never connects to brokers.
-        if settings.is_broker:
-            self.to_brokers = self._channel_builder(settings.inter_broker_listener_name)
+        try:
+            for listener in settings.listeners:
+                self.of_listener(listener)
+            self.to_controllers = self._channel_builder(settings.controller_listener_names[0])
+            # A controller-only node never connects to brokers.
+            self.to_brokers = self.to_controllers
+            if settings.is_broker:
+                self.to_brokers = self._channel_builder(settings.inter_broker_listener_name)
+        except SecurityConfigError:
+            if self._sasl is not None:  # The caller may try other settings in the same scope.
+                self._sasl.stop_fetching_keys()
+            raise
         self._unused: list[str] = []
         self._warn_of_unused(settings)
 

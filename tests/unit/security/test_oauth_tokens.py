@@ -13,6 +13,7 @@ import pytest
 import trustme
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from harness.logins import OAUTHBEARER, SETTINGS
+from harness.waiting import eventually
 
 from minikafka.channel.sasl_mechanisms import AuthenticationFailed, oauth_bearer
 from minikafka.runtime.clock import WallClock
@@ -364,3 +365,13 @@ async def test_unverified_claim_fails_at_startup_only_if_explicitly_forbidden(
     for prefix in ("", "listener.name.client.", OWN):
         with pytest.raises(SecurityConfigError, match=f"{flag} is false"):
             await validating_listener(scope, url, {expected: "", prefix + flag: "false"})
+
+
+async def test_rejected_settings_leave_no_task_that_fetches_keys(
+    scope: Scope, tmp_path: Path
+) -> None:
+    with pytest.raises(SecurityConfigError, match="GSSAPI"):
+        await validating_listener(
+            scope, (tmp_path / "keys").as_uri(), {"inter.broker.listener.name": "CLIENT"}
+        )
+    await eventually(lambda: len(scope), lambda count: count == 0)

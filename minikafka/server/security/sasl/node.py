@@ -30,6 +30,8 @@ from minikafka.server.security.sasl.node_login import (
 from minikafka.server.security.sasl.scram import ScramCredentials
 
 if TYPE_CHECKING:
+    from asyncio import Task
+
     from minikafka.runtime.clock import WallClock
     from minikafka.runtime.tasks import Scope
     from minikafka.server.security.sasl.authenticator import Mechanism
@@ -58,6 +60,7 @@ class NodeSasl:
         self._listeners: dict[str, SaslListener] = {}
         self._logins: dict[str, NodeLogin] = {}
         self._provider_keys: dict[str, ProviderKeys] = {}
+        self._key_fetchers: list[Task[None]] = []
         self._ignored: dict[str, list[str]] = {}
 
     def of_listener(self, settings: BrokerSettings, name: str) -> SaslListener:
@@ -93,6 +96,10 @@ class NodeSasl:
         """
         for keys in list(self._provider_keys.values()):
             await keys.loaded()
+
+    def stop_fetching_keys(self) -> None:
+        for task in self._key_fetchers:
+            task.cancel()
 
     def validate(self, settings: BrokerSettings) -> None:
         """Raise `SecurityConfigError` if the SASL configuration in `settings` is unusable. The
@@ -189,6 +196,6 @@ class NodeSasl:
         keys = self._provider_keys.get(config.listener)
         if keys is None:
             keys = self._provider_keys[config.listener] = ProviderKeys(config)
-            self._scope.spawn(keys.run(), "fetch keys")
+            self._key_fetchers.append(self._scope.spawn(keys.run(), "fetch keys"))
         keys.endpoint_for(config)  # This call validates the TLS options of a changed JAAS entry.
         return keys.validator(config).validate
