@@ -247,17 +247,31 @@ class AbortedTransactionFinder:
                 replayed_to = scan.next_offset
         except CorruptLogError as error:
             damage = error
-            # The index is the only record of the transactions that end after the damage.
-            current = yield from self._entries(segment)
-            derived.data += current.encoded_from(replayed_to)
-        # The entries after damage cannot be picked out of an index that is out of order.
-        if (stored.is_ordered and missing) or (not stored.is_ordered and damage is None):
+        if missing or not stored.is_ordered:
+            if damage is not None:
+                # The index is the only record of the transactions that end after the damage.
+                yield from self._copy_entries(segment, replayed_to, derived)
             reason = f"lacks {missing}" if missing else "is out of order"
             _LOG.error("%s: rebuilding the transaction index, which %s", index.path, reason)
-            index.store(derived)
+            if derived or damage is None:  # Without a file, no later run would verify the index.
+                index.store(derived)
         index.is_verified = True  # Even after damage, or the records before it stay unreadable.
         if damage is not None:
             raise damage
+
+    def _copy_entries(self, segment: Segment, start: int, target: AbortedEntries) -> Steps[None]:
+        """Add the index entries whose markers are at or after `start` to `target`.
+
+        The index may be out of order or contain zeros, and it may grow between the steps.
+        """
+        at = 0
+        while at < len(entries := (yield from self._entries(segment))):
+            entry = entries[at]
+            if entry.last_offset >= start and entry.first_offset < entry.last_offset:
+                target.insert(entry)
+            at += 1
+            if at % _ENTRIES_PER_STEP == 0:
+                yield
 
     def _scan_up_to(self, segment: Segment) -> Steps[_Scan]:
         """Return a scan at the start of `segment` that knows the transactions open there."""

@@ -55,6 +55,11 @@ class AbortedEntries:
     def append(self, transaction: AbortedTransaction) -> None:
         self.data += encode_aborted(transaction)
 
+    def insert(self, transaction: AbortedTransaction) -> None:
+        """Add an entry at its place in the order of the markers."""
+        at = bisect_left(range(len(self)), transaction.last_offset, key=self._marker_offset)
+        self.data[at * ENTRY_BYTES : at * ENTRY_BYTES] = encode_aborted(transaction)
+
     def add_stored(self, data: bytes) -> None:
         """Add the whole entries in a part of an index file, and check their order."""
         data = data[: len(data) - len(data) % ENTRY_BYTES]
@@ -76,11 +81,6 @@ class AbortedEntries:
                 if (entry := self[at]).last_offset >= end:
                     return
                 yield entry
-
-    def encoded_from(self, offset: int) -> bytearray:
-        """Return the encoded entries whose markers are at or after `offset`."""
-        at = bisect_left(range(len(self)), offset, key=self._marker_offset)
-        return self.data[at * ENTRY_BYTES :]
 
     def _marker_offset(self, at: int) -> int:
         offset: int = _ENTRY.unpack_from(self.data, at * ENTRY_BYTES)[3]

@@ -1,11 +1,14 @@
 """Tests the producer state and the aborted transactions of a log with a corrupt sealed segment."""
 
 import pytest
-from unit.log.making import NOW_MS, append, batch, marker, open_log
+from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, open_log
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
+from minikafka.server.log.blocks import BLOCK_BYTES
 from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.producers.recovery import rebuild_producers
+from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.transaction_index import ENTRY_BYTES
 
 # These are byte positions in a batch.
@@ -56,6 +59,25 @@ def test_retries_of_batches_around_the_damage_are_duplicates(tmp_path, field):
     assert [each and each.base_offset for each in found] == [0, 2, 3, 4, 5]
 
 
+def test_large_damaged_range_is_searched_in_small_steps(tmp_path, monkeypatch):
+    write_log(tmp_path, [sent(0)], batch(size=6 * BLOCK_BYTES), [sent(1), batch()], field=LENGTH)
+    log, producers, sizes = open_log(tmp_path, clean=True), ProducerStates(EXPIRATION_MS), []
+    segment = log.segments.all[0]
+    pread = type(segment.file).pread
+
+    def counted(file, size, position):
+        sizes.append(size)
+        return pread(file, size, position)
+
+    monkeypatch.setattr(type(segment.file), "pread", counted)
+    for _ in rebuild_producers(
+        [segment], producers, log._snapshots, log_start_offset=0, end_offset=3, wall_ms=NOW_MS
+    ):
+        assert sum(sizes) < 2 * BLOCK_BYTES
+        sizes.clear()
+    assert [each.first_offset for each in producers.entries[7].batches] == [0, 2]
+
+
 def test_transactions_begin_and_end_after_the_damage(tmp_path):
     write_log(tmp_path, [sent(0)], batch(), [commit(), sent(0, 8), sent(1)])
     log = open_without_snapshots(tmp_path)
@@ -96,6 +118,26 @@ def test_abort_that_the_index_lacks_is_restored_before_the_damage(tmp_path):
     with pytest.raises(CorruptLogError):
         aborted(log, 0, 5)
     assert aborted(log, 0, 5) == [(7, 0, 1), (7, 2, 3), (7, 4, 6)]
+
+
+def test_zeroed_index_is_kept_until_the_whole_segment_can_be_replayed(tmp_path):
+    write_log(tmp_path, [sent(0)], batch(), [abort()])
+    index = tmp_path / f"{0:020d}.txnindex"
+    index.write_bytes(bytes(2 * ENTRY_BYTES))
+    with pytest.raises(CorruptLogError):
+        aborted(open_log(tmp_path, clean=True), 0, 1)
+    assert index.exists()
+
+
+def test_zeros_at_the_end_of_the_index_hide_no_abort_around_the_damage(tmp_path):
+    write_log(tmp_path, [sent(0), abort(), sent(1)], batch(), [abort()])
+    index = tmp_path / f"{0:020d}.txnindex"
+    index.write_bytes(index.read_bytes() + bytes(3 * ENTRY_BYTES))
+    log = open_log(tmp_path, clean=True)
+    with pytest.raises(CorruptLogError):
+        aborted(log, 0, 3)
+    assert aborted(log, 2, 3) == [(7, 2, 4)]
+    assert aborted(log, 0, 3) == [(7, 0, 1), (7, 2, 4)]
 
 
 @pytest.mark.parametrize(

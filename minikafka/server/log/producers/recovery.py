@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.blocks import BLOCK_BYTES
-from minikafka.server.log.damage.scan import WholeBatch, scan_for_damage
+from minikafka.server.log.damage.scan import Pause, WholeBatch, scan_with_pauses
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.markers import read_marker
 from minikafka.server.log.producers.entry import CachedBatch, ProducerState
@@ -89,8 +89,11 @@ def _replay_intact(
     """
     count, read = 0, segment.file.pread
     # The scan starts at the last replayed batch, because the damage may be in its length field.
-    for part in scan_for_damage(read, max(0, last_position), segment.size, segment.base_offset):
-        if isinstance(part, WholeBatch) and part.position > last_position:
+    for part in scan_with_pauses(read, max(0, last_position), segment.size, segment.base_offset):
+        if isinstance(part, Pause):
+            yield
+            yield from segment.warm(part.position, min(BLOCK_BYTES, segment.size - part.position))
+        elif isinstance(part, WholeBatch) and part.position > last_position:
             header = part.header
             if header.base_offset >= end_offset:
                 break
@@ -99,8 +102,6 @@ def _replay_intact(
                 producers.update(header, header.base_offset, marker)
                 producers.transactions.forget_all_but_recent()
             count += 1
-        yield from segment.warm(part.position, min(BLOCK_BYTES, segment.size - part.position))
-        yield
     return count
 
 
