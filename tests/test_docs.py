@@ -61,6 +61,16 @@ def test_links_between_pages_are_not_broken() -> None:
     assert not broken, "\n".join(broken)
 
 
+def test_every_table_has_a_delimiter_row() -> None:
+    """Without that row, Markdown renders a table as one paragraph."""
+    broken = [
+        f"{page.relative_to(ROOT)}: {header}"
+        for page in files("*.md")
+        for header in re.findall(r"\n\n *(\|.*)\n(?! *\|[-:| ]+\n)", prose(page))
+    ]
+    assert not broken, "\n".join(broken)
+
+
 def test_pages_named_in_the_code_exist() -> None:
     broken = [
         f"{source.relative_to(ROOT)}: {link}"
