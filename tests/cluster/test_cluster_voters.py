@@ -9,6 +9,7 @@ from uuid import UUID
 import pytest
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
+from harness.wire import SOCKET_TIMEOUT_S
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
@@ -114,7 +115,9 @@ def test_quorum_leader_can_be_removed_and_added_again(tmp_path: Path) -> None:
         )
 
         def removed() -> bool:
-            code = cluster.ask(removal, 0, cluster.others(leader)).error_code
+            # On a busy machine, `cluster.ask` would itself repeat the request.
+            with cluster.others(leader)[0].peer(SOCKET_TIMEOUT_S) as peer:
+                code = peer.call(removal, 0).error_code
             assert code != ErrorCode.VOTER_NOT_FOUND, "the forwarding node lost the response"
             return code == ErrorCode.NONE
 
