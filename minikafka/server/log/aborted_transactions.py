@@ -110,11 +110,20 @@ class AbortedTransactionFinder:
     only while `segments.version` equals `version`.
     """
 
-    __slots__ = ("_replays", "_scans", "_segments", "_snapshots", "_trusted_from", "version")
+    __slots__ = (
+        "_log",
+        "_replays",
+        "_scans",
+        "_segments",
+        "_snapshots",
+        "_trusted_from",
+        "version",
+    )
 
     def __init__(
-        self, segments: LogSegments, snapshots: ProducerSnapshots, trusted_from: int
+        self, log: LogState, segments: LogSegments, snapshots: ProducerSnapshots, trusted_from: int
     ) -> None:
+        self._log = log
         self._segments = segments
         self._snapshots = snapshots
         self._trusted_from = trusted_from
@@ -122,11 +131,11 @@ class AbortedTransactionFinder:
         self._replays: dict[Segment, SharedSteps] = {}
         self.version = segments.version
 
-    def find(self, log: LogState, start: int, end: int) -> Steps[list[AbortedTransaction]]:
+    def find(self, start: int, end: int) -> Steps[list[AbortedTransaction]]:
         """Return the aborted transactions that overlap the offsets [start, end)."""
         while True:
             replay_count = len(self._replays)
-            found = yield from self._look_up(log, start, end)
+            found = yield from self._look_up(start, end)
             # An entry is confirmed at its marker, which may come after `end`.
             markers = [e.last_offset + 1 for e in found if e.first_offset < self._trusted_from]
             stable_end = min(end, self._trusted_from)
@@ -151,7 +160,7 @@ class AbortedTransactionFinder:
         if segment not in self._replays or self._replays[segment].has_ended:
             self._replays[segment] = SharedSteps(self._replay(segment))
 
-    def _look_up(self, log: LogState, start: int, end: int) -> Steps[list[AbortedTransaction]]:
+    def _look_up(self, start: int, end: int) -> Steps[list[AbortedTransaction]]:
         """Return what the indexes say, after replaying the segments whose indexes are suspect."""
         while suspected := self._suspected(start):
             self._suspect(suspected[0])  # An earlier attempt may have failed.
@@ -159,12 +168,9 @@ class AbortedTransactionFinder:
         found: list[AbortedTransaction] = []
         for segment in self._segments.with_aborted_transactions(start):
             entries = yield from self._entries(segment)
-            if _is_unverified(segment):
-                following = self._segments.after(segment)
-                limit = log.log_end_offset if following is None else following.base_offset
-                if not entries.is_ordered or not entries.ends_before(limit):
-                    self._suspect(segment)
-                    return []
+            if _is_unverified(segment) and not self._is_well_formed(entries, segment):
+                self._suspect(segment)
+                return []
             for count, entry in enumerate(entries.between(start), 1):
                 if entry.first_offset < end:
                     found.append(entry)
@@ -174,6 +180,13 @@ class AbortedTransactionFinder:
                 if count % _ENTRIES_PER_STEP == 0:
                     yield
         return found
+
+    def _is_well_formed(self, entries: AbortedEntries, segment: Segment) -> bool:
+        return entries.is_ordered and entries.ends_before(self._end_offset(segment))
+
+    def _end_offset(self, segment: Segment) -> int:
+        following = self._segments.after(segment)
+        return self._log.log_end_offset if following is None else following.base_offset
 
     def _entries(self, segment: Segment) -> Steps[AbortedEntries]:
         entries = yield from segment.transaction_index.load()
@@ -247,14 +260,16 @@ class AbortedTransactionFinder:
                 replayed_to = scan.next_offset
         except CorruptLogError as error:
             damage = error
-        if missing or not stored.is_ordered:
+        if missing or not self._is_well_formed(stored, segment):
             if damage is not None:
                 # The index is the only record of the transactions that end after the damage.
                 yield from self._copy_entries(segment, replayed_to, derived)
-            reason = f"lacks {missing}" if missing else "is out of order"
+            reason = f"lacks {missing}" if missing else "is out of order or out of range"
             _LOG.error("%s: rebuilding the transaction index, which %s", index.path, reason)
-            if derived or damage is None:  # Without a file, no later run would verify the index.
+            if derived or damage is None:
                 index.store(derived)
+            else:  # Without a file, no later run would verify the index.
+                index.truncate(segment.base_offset, has_old_batches=True)
         index.is_verified = True  # Even after damage, or the records before it stay unreadable.
         if damage is not None:
             raise damage
@@ -262,12 +277,13 @@ class AbortedTransactionFinder:
     def _copy_entries(self, segment: Segment, start: int, target: AbortedEntries) -> Steps[None]:
         """Add the index entries whose markers are at or after `start` to `target`.
 
-        The index may be out of order or contain zeros, and it may grow between the steps.
+        The index may be out of order or contain garbage, and it may grow between the steps.
         """
         at = 0
         while at < len(entries := (yield from self._entries(segment))):
             entry = entries[at]
-            if entry.last_offset >= start and entry.first_offset < entry.last_offset:
+            is_in_range = start <= entry.last_offset < self._end_offset(segment)
+            if is_in_range and entry.first_offset < entry.last_offset:
                 target.insert(entry)
             at += 1
             if at % _ENTRIES_PER_STEP == 0:

@@ -93,6 +93,7 @@ def load(
             keep_below=keep_below,
             wall_ms=wall_ms,
         )
+    yield from _replace_lost_transaction_indexes(disk, loaded, names)
     loaded.snapshots.delete_above(loaded.log_end_offset)
     if clean:
         delete_superseded(loaded.snapshots, segments)
@@ -203,6 +204,24 @@ def attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) ->
         segment.indexes_written = stem + INDEX_SUFFIX in names and stem + TIME_INDEX_SUFFIX in names
         segments.append(segment)
     return segments
+
+
+def _replace_lost_transaction_indexes(
+    disk: Disk, loaded: LoadedLog, names: dict[str, FileStatus]
+) -> Steps[None]:
+    """Create an empty transaction index for each unrecovered segment that has lost its indexes.
+
+    Kafka rebuilds all indexes of a segment whose offset index is missing, so operators delete them
+    together. Readers verify and rebuild only a transaction index that exists.
+    """
+    indexed = set(_offsets_of(names, INDEX_SUFFIX))
+    for segment in loaded.segments:
+        index = segment.transaction_index
+        if segment.preexisting_bytes and segment.base_offset not in indexed and not index.exists:
+            disk.open(index.path).close()
+            index.exists = True
+            loaded.written_paths.append(index.path)
+            yield
 
 
 def _offsets_of(names: dict[str, FileStatus], suffix: str) -> list[int]:

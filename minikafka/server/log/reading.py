@@ -298,8 +298,10 @@ class LogReader:
         if is_new and active.transaction_index.has_none_from(from_offset):
             return []
         if self._finder is None or self._finder.version != segments.version:
-            self._finder = AbortedTransactionFinder(segments, self._snapshots, self._trusted_from)
-        return (yield from self._finder.find(self._log, from_offset, to_offset))
+            self._finder = AbortedTransactionFinder(
+                self._log, segments, self._snapshots, self._trusted_from
+            )
+        return (yield from self._finder.find(from_offset, to_offset))
 
     def search_by_time(self, timestamp: int | None) -> Steps[RecordPosition | None]:
         """Return the first record whose timestamp is at least `timestamp` (ms), or None.

@@ -9,7 +9,7 @@ from minikafka.server.log.blocks import BLOCK_BYTES
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.producers.recovery import rebuild_producers
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.transaction_index import ENTRY_BYTES
+from minikafka.server.log.transaction_index import ENTRY_BYTES, encode_aborted
 
 # These are byte positions in a batch.
 LENGTH, MAGIC, ATTRIBUTES, PRODUCER_ID, MARKER_TYPE = 11, 16, 22, 50, 69
@@ -149,3 +149,32 @@ def test_corrupt_commit_marker_does_not_abort_its_transaction(tmp_path, field, b
     with pytest.raises(CorruptLogError):
         aborted(log, 0, 4)
     assert aborted(log, 0, 4) == [(7, 2, 3)]
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+@pytest.mark.parametrize("has_abort", [False, True])
+def test_index_entry_beyond_its_segment_hides_no_later_abort(tmp_path, is_damaged, has_abort):
+    before = [sent(0, 8), sent(0), abort() if has_abort else commit()]
+    write_log(tmp_path, before, batch(), [], bits=0x80 if is_damaged else 0)
+    with (tmp_path / f"{0:020d}.txnindex").open("ab") as index:
+        index.write(encode_aborted((9, 50, 60, 61)))
+    log = open_log(tmp_path, clean=True)
+    append(log, abort(8))
+    if is_damaged:
+        with pytest.raises(CorruptLogError):
+            aborted(log, 0, 3)
+    assert aborted(log, 0, 3) == [(7, 1, 2)] * has_abort + [(8, 0, 4)]
+
+
+@pytest.mark.parametrize("clean", [False, True])
+def test_aborts_are_restored_after_all_index_files_were_deleted(tmp_path, clean):
+    log = open_log(tmp_path)
+    for made in (sent(0, 8), sent(0), abort()):
+        append(log, made)
+    log.roll(NOW_MS)
+    append(log, abort(8))
+    log.close()
+    for path in tmp_path.glob("*index"):
+        path.unlink()
+    open_log(tmp_path, clean=clean, recovery_point=3).close()  # No consumer reads in this run.
+    assert aborted(open_log(tmp_path, clean=True), 0, 4) == [(7, 1, 2), (8, 0, 3)]

@@ -259,7 +259,8 @@ def test_missing_index_is_rebuilt(directory: Path, suffix: str) -> None:
     again = open_log(directory, clean=True, **SMALL)
     assert state(again) == before
     again.close()
-    assert set(files(directory)) == set(written)
+    placeholders = {f.name for f in directory.glob("*.txnindex") if not f.stat().st_size}
+    assert set(files(directory)) - placeholders == set(written)
 
 
 def test_wrong_index_is_detected_and_rebuilt(
