@@ -348,6 +348,12 @@ def check_derived(log: PartitionLog, found: list[bytes]) -> None:
             (entry.last_sequence, entry.last_offset) == (sequence, offset),
             "a producer's last batch is wrong",
         )
+    # A read would repair the transaction index, but Apache Kafka trusts the file as it finds it.
+    indexed = log.segments.active.transaction_index.entries()
+    require(
+        all(entry.last_offset < log.log_end_offset for entry in indexed),
+        "the transaction index has an abort beyond the end of the log",
+    )
     known = {read_header(one).producer_id for one in found}
     if log.log_start_offset == 0 and found and read_header(found[0]).base_offset == 0:
         extra = {key for key, entry in log.producers.entries.items() if entry.last_offset >= 0}
