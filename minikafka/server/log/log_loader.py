@@ -93,7 +93,7 @@ def load(
             keep_below=keep_below,
             wall_ms=wall_ms,
         )
-    yield from _replace_lost_transaction_indexes(disk, loaded, names)
+    yield from _replace_lost_transaction_indexes(loaded, names)
     loaded.snapshots.delete_above(loaded.log_end_offset)
     if clean:
         delete_superseded(loaded.snapshots, segments)
@@ -207,19 +207,18 @@ def attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) ->
 
 
 def _replace_lost_transaction_indexes(
-    disk: Disk, loaded: LoadedLog, names: dict[str, FileStatus]
+    loaded: LoadedLog, names: dict[str, FileStatus]
 ) -> Steps[None]:
     """Create an empty transaction index for each unrecovered segment that has lost its indexes.
 
     Kafka rebuilds all indexes of a segment whose offset index is missing, so operators delete them
-    together. Readers verify and rebuild only a transaction index that exists.
+    together.
     """
     indexed = set(_offsets_of(names, INDEX_SUFFIX))
     for segment in loaded.segments:
         index = segment.transaction_index
         if segment.preexisting_bytes and segment.base_offset not in indexed and not index.exists:
-            disk.open(index.path).close()
-            index.exists = True
+            index.open_or_create().close()
             loaded.written_paths.append(index.path)
             yield
 

@@ -103,12 +103,9 @@ def restore_transaction_index(
     """Cut the entries from the end of a transaction index that were written after `offset`.
 
     Such an entry may be torn, so an entry stays only if it describes a transaction that had ended
-    at `offset`. The file is left in place or created even without entries, because readers verify
-    only an index that exists. They thus notice lost entries and a lost file.
+    at `offset`.
     """
-    index = segment.transaction_index
-    file = segment.files.disk.open(index.path)
-    index.exists = True
+    file = segment.transaction_index.open_or_create()
     try:
         size, last_offset = 0, segment.base_offset - 1
         while entries := decode_aborted(file.pread(ENTRY_BYTES, size)):

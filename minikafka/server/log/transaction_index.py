@@ -112,6 +112,15 @@ class TransactionIndex:
         """Whether the file lacks entries because a write failed."""
         return bool(self._unwritten)
 
+    def open_or_create(self) -> DataFile:
+        """Open the file of an index that may have lost entries, and create it if it is missing.
+
+        Readers verify and rebuild only an index whose file exists, even if that file is empty.
+        """
+        file = self._files.disk.open(self.path)
+        self.exists = True
+        return file
+
     def has_none_from(self, offset: int) -> bool:
         """Return whether it is known without I/O that no abort marker is at or after `offset`."""
         if self._loaded is None:
