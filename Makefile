@@ -120,7 +120,7 @@ setting-effects: $(VENV)/.test  ## check the effect of each setting on Apache Ka
 tools: foreign  ## compare the output of Kafka's tools on both kinds of cluster; about three minutes
 	PYTHONPATH=tests $(BIN)/python -m long_runs.tool_comparison $(TOOLS_ARGS)
 
-upstream: $(VENV)/.test  ## run Apache Kafka's own integration tests; needs Linux; about 40 minutes, resumable
+upstream: $(VENV)/.test  ## run Apache Kafka's own integration tests; needs Linux; 15 to 40 minutes, resumable
 	PYTHONPATH=tests $(BIN)/python -m long_runs.upstream $(UPSTREAM_ARGS)
 
 metrics: $(VENV)/.test  ## let Prometheus scrape three nodes under load; about two minutes
