@@ -182,11 +182,8 @@ class AbortedTransactionFinder:
         return found
 
     def _is_well_formed(self, entries: AbortedEntries, segment: Segment) -> bool:
-        return entries.is_ordered and entries.ends_before(self._end_offset(segment))
-
-    def _end_offset(self, segment: Segment) -> int:
-        following = self._segments.after(segment)
-        return self._log.log_end_offset if following is None else following.base_offset
+        end = self._segments.end_offset(segment, self._log.log_end_offset)
+        return entries.is_ordered and entries.ends_before(end)
 
     def _entries(self, segment: Segment) -> Steps[AbortedEntries]:
         entries = yield from segment.transaction_index.load()
@@ -282,8 +279,8 @@ class AbortedTransactionFinder:
         at = 0
         while at < len(entries := (yield from self._entries(segment))):
             entry = entries[at]
-            is_in_range = start <= entry.last_offset < self._end_offset(segment)
-            if is_in_range and entry.first_offset < entry.last_offset:
+            end = self._segments.end_offset(segment, self._log.log_end_offset)
+            if start <= entry.last_offset < end and entry.first_offset < entry.last_offset:
                 target.insert(entry)
             at += 1
             if at % _ENTRIES_PER_STEP == 0:

@@ -204,7 +204,8 @@ class LogReader:
         frees_indexes = is_passed and len(segment.index) > _SMALL_INDEX_ENTRIES
         yield from segment.warm(position, size)
         if position < segment.preexisting_bytes:
-            limit, epochs = self._end_offset(segment), self._leader_epochs
+            limit = self._segments.end_offset(segment, self._log.log_end_offset)
+            epochs = self._leader_epochs
             end = yield from verify_preexisting(segment, position, position + size, limit, epochs)
             size = end - position
         if is_sealed or position < segment.preexisting_bytes:
@@ -256,12 +257,9 @@ class LogReader:
         header = file.pread(HEADER_BYTES, start) if file.is_cached(start, size) else b""
         return file.region(start, size) if begins_with_batch(header, offset, size) else None
 
-    def _end_offset(self, segment: Segment) -> int:
-        following = self._segments.after(segment)
-        return self._log.log_end_offset if following is None else following.base_offset
-
     def _verify_headers(self, segment: Segment, start: int, end: int) -> Steps[None]:
-        return verify_headers(segment, start, end, self._end_offset(segment), self._leader_epochs)
+        limit = self._segments.end_offset(segment, self._log.log_end_offset)
+        return verify_headers(segment, start, end, limit, self._leader_epochs)
 
     def earlier_batches(self, producer: ProducerState) -> list[CachedBatch]:
         """Read from the log a producer's recent batches that are too old to be cached in its state,
@@ -280,7 +278,7 @@ class LogReader:
         at = bisect_left(index.positions, end)
         if at < len(index):
             return segment.base_offset + index.offsets[at]
-        return self._end_offset(segment)
+        return self._segments.end_offset(segment, self._log.log_end_offset)
 
     def aborted_transactions(self, from_offset: int, to_offset: int) -> list[AbortedTransaction]:
         """Return the aborted transactions that overlap [from_offset, to_offset), in any order."""

@@ -148,6 +148,11 @@ class LogSegments:
                 self._recently_read[0].forget_indexes()
                 self._recently_read = self._recently_read[1:]
 
+    def end_offset(self, segment: Segment, log_end_offset: int) -> int:
+        """Return the next segment's base offset, or `log_end_offset` for the active segment."""
+        following = self.after(segment)
+        return log_end_offset if following is None else following.base_offset
+
     def after(self, segment: Segment) -> Segment | None:
         at = bisect_right(self.base_offsets, segment.base_offset)
         return self.all[at] if at < len(self.all) else None
