@@ -259,8 +259,10 @@ def test_missing_index_is_rebuilt(directory: Path, suffix: str) -> None:
     again = open_log(directory, clean=True, **SMALL)
     assert state(again) == before
     again.close()
-    placeholders = {f.name for f in directory.glob("*.txnindex") if not f.stat().st_size}
-    assert set(files(directory)) - placeholders == set(written)
+    stems = [name.removesuffix(suffix) for name in written if name.endswith(suffix)]
+    created = {f"{stem}.txnindex" for stem in stems if suffix == ".index"} - set(written)
+    assert set(files(directory)) == set(written) | created
+    assert not any((directory / name).stat().st_size for name in created)
 
 
 def test_wrong_index_is_detected_and_rebuilt(
