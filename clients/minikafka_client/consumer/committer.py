@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import AsyncIterator, Container, Iterable, Mapping
+from collections.abc import AsyncIterator, Callable, Container, Iterable, Mapping
 from contextlib import asynccontextmanager
+from enum import Enum, auto
 from typing import Final, NamedTuple
 from uuid import UUID
 
@@ -34,6 +35,14 @@ The coordinator may learn of a new topic slightly later than the leaders of its 
 """
 
 
+class Origin(Enum):
+    """Whether an offset comes from `commit(offsets)`, from `commit()` or from auto commit."""
+
+    EXPLICIT = auto()
+    POSITION = auto()
+    AUTOMATIC = auto()
+
+
 class PendingOffset(NamedTuple):
     """An offset that is waiting to be committed.
 
@@ -45,17 +54,21 @@ class PendingOffset(NamedTuple):
     state: PartitionState | None
     version: int
     topic_id: UUID | None
-    is_explicit: bool
+    origin: Origin
 
     @classmethod
-    def of(cls, offset: int, state: PartitionState | None, explicit: bool = False) -> PendingOffset:
+    def of(cls, offset: int, state: PartitionState | None, origin: Origin) -> PendingOffset:
         if state is None:
-            return cls(offset, None, 0, None, explicit)
-        return cls(offset, state, state.version, state.topic_id, explicit)
+            return cls(offset, None, 0, None, origin)
+        return cls(offset, state, state.version, state.topic_id, origin)
+
+    @property
+    def is_explicit(self) -> bool:
+        return self.origin is Origin.EXPLICIT
 
     def covers(self, other: PendingOffset) -> bool:
         """Return whether this offset is at least as high as `other`, with no seek between them."""
-        has_no_seek = self.state is other.state and self.version == other.version
+        has_no_seek = other.version == (self.version if self.state is other.state else 0)
         return has_no_seek and self.offset >= other.offset
 
 
@@ -87,6 +100,8 @@ class OffsetCommitter:
         self._once_owned: set[TopicPartition] = set()
         self._revoked_input: set[TopicPartition] = set()
         self._unassigned: PendingOffsets = {}
+        self._queued: dict[int, PendingOffsets] = {}
+        """The offsets of the commits that wait for an earlier commit, by their `id`."""
         self._commits = cluster.metrics.counter("commit-total")
         self._failures = cluster.metrics.counter("commit-error-total")
         self._latency = cluster.metrics.latency("commit-latency")
@@ -111,7 +126,7 @@ class OffsetCommitter:
             if not isinstance(offset, int) or abs(offset) >= 1 << 63:
                 raise ConfigError(f"the offset to commit for {key} is {offset!r}, not an int64")
             state = self._subscriptions.assigned.get(topic_partition)
-            pending[topic_partition] = PendingOffset.of(offset, state, explicit=True)
+            pending[topic_partition] = PendingOffset.of(offset, state, Origin.EXPLICIT)
         return pending
 
     def finished(self, committer: Task | None) -> PendingOffsets:
@@ -134,7 +149,7 @@ class OffsetCommitter:
                 own.offset,
             )
         return {
-            topic_partition: PendingOffset.of(offset, state)
+            topic_partition: PendingOffset.of(offset, state, Origin.POSITION)
             for topic_partition, state in self._subscriptions.assigned.items()
             if (offset := leases.finished_offset(state, committer)) >= 0
         }
@@ -154,7 +169,7 @@ class OffsetCommitter:
                 stored = state.initial_offset if state.committed == UNKNOWN else state.committed
                 is_new = state.was_read and offset != stored
             if is_new and offset > state.commit_floor:
-                pending[state.topic_partition] = PendingOffset.of(offset, state)
+                pending[state.topic_partition] = PendingOffset.of(offset, state, Origin.AUTOMATIC)
         return pending
 
     def release(self, state: PartitionState) -> None:
@@ -175,7 +190,7 @@ class OffsetCommitter:
 
     def for_transaction(self) -> dict[TopicPartition, OffsetAndEpoch]:
         """Return the offsets for a transaction, as documented in `Consumer.consumed_offsets`."""
-        self._stop_auto_commit()
+        self.use_transactions()
         if self._revoked_input:
             raise self._not_owned(self._revoked_input, "abort the transaction")
         # The interruption makes the next record set `has_unsent_input` again.
@@ -187,11 +202,28 @@ class OffsetCommitter:
                 offsets[topic_partition] = OffsetAndEpoch(offset, state.epoch_before(offset))
         return offsets
 
-    def _stop_auto_commit(self) -> None:
+    def ownership_check(self) -> Callable[[], None]:
+        """Return a function that raises BrokerError once a partition read so far has been given up.
+
+        Until the coordinator has stored a transaction's offsets, the partition's next owner starts
+        at the old offset. The coordinator cannot always detect this: after an outage, that owner
+        can be this same member in the same generation.
+        """
+        assigned = self._subscriptions.assigned
+        read = {each: state for each, state in assigned.items() if state.was_read}
+
+        def check() -> None:
+            if lost := [each for each, state in read.items() if assigned.get(each) is not state]:
+                raise self._not_owned(lost, "abort the transaction")
+
+        return check
+
+    def use_transactions(self) -> None:
         """Turn auto commit off when the application commits its offsets in transactions.
 
         Auto commit could otherwise commit the offsets of records whose transaction was aborted.
         """
+        self._subscriptions.is_transactional = True
         if self._interval_ms is not None:
             self._interval_ms = None
             logger.warning(
@@ -234,7 +266,7 @@ class OffsetCommitter:
             return
         stored, failures = await self.coordinator.fetch_offsets(known, deadline)
         pending = {
-            each: PendingOffset.of(state.committed, state)
+            each: PendingOffset.of(state.committed, state, Origin.AUTOMATIC)
             for each in known
             if each not in failures and (state := assigned.get(each)) is not None
             if 0 <= state.committed == leases.finished_offset(state)
@@ -279,12 +311,11 @@ class OffsetCommitter:
         for topic_partition in pending.keys() & self._unassigned.keys():
             if self._unassigned[topic_partition] is not pending[topic_partition]:
                 del self._unassigned[topic_partition]
-        began = self._cluster.deadline(0)
+        began, pending = self._cluster.deadline(0), dict(pending)
         try:
-            async with self._until(deadline, "an earlier commit"):
-                await self._commit_lock.acquire()
+            await self._wait_in_queue(pending, deadline)
             try:
-                await self._commit_with_retries(dict(pending), deadline)
+                await self._commit_with_retries(pending, deadline)
             finally:
                 self._commit_lock.release()
         except ClientError:
@@ -292,6 +323,15 @@ class OffsetCommitter:
             raise
         self._commits.value += 1
         self._latency.record(self._cluster.deadline(0) - began)
+
+    async def _wait_in_queue(self, pending: PendingOffsets, deadline: float) -> None:
+        """Acquire the commit lock. Earlier commits may meanwhile remove offsets from `pending`."""
+        self._queued[id(pending)] = pending
+        try:
+            async with self._until(deadline, "an earlier commit"):
+                await self._commit_lock.acquire()
+        finally:
+            del self._queued[id(pending)]
 
     @asynccontextmanager
     async def _until(self, deadline: float, obstacle: str) -> AsyncIterator[None]:
@@ -311,6 +351,7 @@ class OffsetCommitter:
                 await coordinator.until_joined()
             refusals += self._drop_revoked(pending, unknown_topic_attempts)
             refusals += self._drop_recreated(pending)
+            self._drop_outdated(pending)
             generation = coordinator.generation
             failures = await self._attempt(pending, deadline)
             has_moved_on = not coordinator.is_in_generation(generation)
@@ -350,9 +391,10 @@ class OffsetCommitter:
             if topic_partition in failures:
                 continue
             sent = pending.pop(topic_partition)
-            saved = self._unassigned.get(topic_partition)
-            if saved is not None and sent.covers(saved):
-                del self._unassigned[topic_partition]
+            for waiting in (self._unassigned, *self._queued.values()):
+                later = waiting.get(topic_partition)
+                if later is not None and later.origin is Origin.AUTOMATIC and sent.covers(later):
+                    del waiting[topic_partition]
             state = self._subscriptions.assigned.get(topic_partition)
             if state is not None:
                 state.committed = offset
@@ -360,6 +402,15 @@ class OffsetCommitter:
                     state.commit_floor = offset
                     self._subscriptions.leases.finish_below(state, offset)
         return failures
+
+    def _drop_outdated(self, pending: PendingOffsets) -> None:
+        """Remove the automatic offsets that a transaction or another member may have overtaken."""
+        subscriptions = self._subscriptions
+        for topic_partition, each in list(pending.items()):
+            state = subscriptions.assigned.get(topic_partition)
+            was_revoked = topic_partition in self._once_owned and state is not each.state
+            if each.origin is Origin.AUTOMATIC and (was_revoked or subscriptions.is_transactional):
+                del pending[topic_partition]
 
     def _drop_revoked(
         self, pending: PendingOffsets, deleted: Container[TopicPartition]

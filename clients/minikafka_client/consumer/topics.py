@@ -188,10 +188,10 @@ class TopicTracker:
         """
         if self.settings.start == LATEST:
             offset = self._subscriptions.leases.finished_offset(state)
-            # If the position has not been looked up yet, the original starting point still applies.
-            self._latest[state.topic_partition] = (
-                state.initial_offset if state.awaits_committed else offset
-            )
+            # The original starting point still applies if the position has not been looked up yet,
+            # or if the records went into transactions, none of which has committed an offset.
+            starts_over = state.awaits_committed or self._subscriptions.is_transactional
+            self._latest[state.topic_partition] = state.initial_offset if starts_over else offset
             if offset == UNKNOWN and state.start_time_ms is not None:
                 self._start_times_ms[state.topic_partition] = state.start_time_ms
 

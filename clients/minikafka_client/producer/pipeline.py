@@ -284,7 +284,8 @@ class Pipeline:
                 topic_partition: OffsetAndEpoch(offset)
                 for topic_partition, offset in offsets.items()
             }
-        await transactions.send_offsets(group, staged, deadline)
+        check_ownership = consumer._open.committer.ownership_check()
+        await transactions.send_offsets(group, staged, check_ownership, deadline)
 
     async def commit_transaction(self, deadline: float) -> None:
         """Stop accepting records, wait for the pending records, and commit the open transaction."""

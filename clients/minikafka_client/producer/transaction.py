@@ -36,6 +36,10 @@ class Transaction:
         self._timeout_ms = timeout_ms
 
     async def __aenter__(self) -> None:
+        if self._consumer is not None:
+            # Leaving the block reports a consumer that is closed or has no group.
+            with contextlib.suppress(ClientError):
+                self._consumer._open.committer.use_transactions()
         try:
             await self._manager.begin(self._pipeline.deadline(self._timeout_ms), self._consumer)
         except TransactionStateError:
@@ -61,7 +65,9 @@ class Transaction:
             await self._pipeline.commit_transaction(deadline)
         except BaseException:
             # Rewinding is safe even if the outcome is unknown, because the coordinator withholds
-            # the group's offsets until the transaction is decided.
+            # the group's offsets until the transaction is decided. However, a task that was waiting
+            # may have begun the next transaction by now.
+            self._manager.fail_reader_of(self._consumer)
             self._rewind()
             raise
 

@@ -167,11 +167,14 @@ class TransactionManager:
         self,
         group: GroupMetadata,
         offsets: Mapping[TopicPartition, tuple[int, int]],
+        check_ownership: Callable[[], None],
         deadline: float,
     ) -> None:
         """Add a consumer group's offsets to the open transaction.
 
-        The transaction cannot commit unless this call succeeds.
+        The transaction cannot commit unless this call succeeds. `check_ownership` is called when
+        the coordinator has stored the offsets. From then on, the coordinator makes a partition's
+        next owner wait for the transaction's outcome.
         """
         transaction = self.check_open()
         if not offsets:
@@ -181,11 +184,16 @@ class TransactionManager:
         attempt = partial(self._requests.commit_offsets, self._requests.producer, group, offsets)
         try:
             await self._requests.retry(attempt, deadline)
+            check_ownership()
         except ClientError as error:
             if transaction is self._latest:
                 self.fail(error)
             raise
         transaction.offsets_in_flight -= 1
+        if (
+            transaction is not self._latest
+        ):  # The caller must not commit another task's transaction.
+            raise self._aborted(transaction)
 
     async def commit(self, flush: Callable[[float], Awaitable[None]], deadline: float) -> None:
         """Commit the open transaction, or wait for the outcome of a commit that was started
@@ -269,9 +277,7 @@ class TransactionManager:
         if consumer is None or transaction is None or transaction.state is not _State.OPEN:
             return
         if transaction.consumer is consumer:
-            self.fail(
-                _InputRewound("another task failed to begin a transaction and rewound the consumer")
-            )
+            self.fail(_InputRewound("another task's transaction failed and rewound the consumer"))
 
     def has_failed_with(self, error: BaseException) -> bool:
         """Return whether `error` is the error that made the latest transaction fail."""
