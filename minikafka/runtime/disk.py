@@ -251,8 +251,9 @@ class Disk(Protocol):
         ...
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
-        """Replace a file's contents durably. This call blocks, so use it only at startup and
-        shutdown.
+        """Replace a file's contents durably. This call blocks, so use it only for rare events.
+
+        Earlier calls of `replace_atomically` that are still waiting do not overwrite the result.
         """
         ...
 

@@ -107,6 +107,31 @@ class _Thread:
             self._executor = None
 
 
+class _Replacer:
+    """Replaces files from the event loop and from a worker thread, so that the last call wins."""
+
+    def __init__(self, *, durable: bool) -> None:
+        self._durable = durable
+        self._lock = ThreadLock()
+        self._versions: dict[str, int] = {}
+
+    def replace_now(self, path: str, data: bytes) -> None:
+        with self._lock:
+            _replace_file(path, data, durable=self._durable)
+            self._versions[path] = self._versions.get(path, 0) + 1
+
+    def prepare(self, path: str, data: bytes) -> Callable[[], None]:
+        """Return a function that replaces the file, unless `replace_now` has overtaken it."""
+        version = self._versions.get(path)
+
+        def replace() -> None:
+            with self._lock:
+                if self._versions.get(path) == version:
+                    _replace_file(path, data, durable=self._durable)
+
+        return replace
+
+
 class LocalDisk:
     """The implementation of the `Disk` interface for the local file system.
 
@@ -141,7 +166,7 @@ class LocalDisk:
         self._new_file: Callable[[str, int], LocalFile] = partial(LocalFile, self._open_files)
         self._open_files.lender = (lender or self)._open_files
         self._with_descriptor = self._open_files.with_descriptor
-        self._replace_durably = partial(_replace_file_locked, ThreadLock(), durable=durable)
+        self._replacer = _Replacer(durable=durable)
 
     # -- files ----------------------------------------------------------------------------------
 
@@ -172,15 +197,17 @@ class LocalDisk:
         """Replace a file's contents atomically, and flush the file to disk unless fsync is
         disabled.
 
-        This call blocks, so use it only at startup and shutdown.
+        This call blocks, so use it only for rare events.
         """
-        self._held.remove(path, partial(self._with_descriptor, self._replace_durably, path, data))
+        self._held.remove(
+            path, partial(self._with_descriptor, self._replacer.replace_now, path, data)
+        )
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
         """Replace a file's contents atomically in a worker thread, and flush the file to disk
         unless fsync is disabled.
         """
-        await self.in_thread(self.calls.run, "replace", path, self._replace_durably, path, data)
+        await self.in_thread(self.calls.run, "replace", path, self._replacer.prepare(path, data))
 
     # -- names ----------------------------------------------------------------------------------
 
@@ -328,11 +355,6 @@ def remove_paths(paths: tuple[str, ...]) -> None:
                 change_name(os.rmdir, path)
             else:
                 change_name(os.unlink, path)
-
-
-def _replace_file_locked(lock: ThreadLock, path: str, data: bytes, *, durable: bool) -> None:
-    with lock:
-        _replace_file(path, data, durable=durable)
 
 
 def _replace_file(path: str, data: bytes, *, durable: bool) -> None:

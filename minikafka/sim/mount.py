@@ -7,7 +7,7 @@ and one for file removals. A crash can happen between the steps of that work.
 import errno
 import posixpath
 from asyncio import Future
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 
 from minikafka.runtime.disk import FileStatus
@@ -35,6 +35,7 @@ class Mount:
         "_remover",
         "_require_alive",
         "_thread",
+        "_versions",
     )
 
     def __init__(self, disk: SimDevice) -> None:
@@ -42,6 +43,7 @@ class Mount:
         self._generation = disk.generation
         self._begin = partial(disk.begin, disk.generation)
         self._require_alive = partial(disk.require_alive, disk.generation)
+        self._versions: dict[str, int] = {}  # These count the blocking replacements of each file.
         self._thread = DiskThread(self._require_alive)
         self._remover = DiskThread(self._require_alive)
         self._jobs = DiskJobs(disk, self)
@@ -79,13 +81,20 @@ class Mount:
     def replace_atomically_now(self, path: str, data: bytes) -> None:
         """Replace the content of `path` atomically, and block until the change is durable."""
         self._held.remove(path, partial(self._replace_now, path, data, durable=True))
+        self._versions[path] = self._versions.get(path, 0) + 1
 
     def _replace_now(self, path: str, data: bytes, *, durable: bool) -> None:
         self._thread.run_now(self._jobs.replace_file(path, data, durable=durable), self._disk.stall)
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
         """Replace the content of `path` atomically, and wait until the change is durable."""
-        await self._thread.run(self._jobs.replace_file(path, data, durable=True), exclusive=True)
+        version = self._versions.get(path)
+
+        def replace_unless_overtaken() -> Iterator[float]:
+            if self._versions.get(path) == version:
+                yield from self._jobs.replace_file(path, data, durable=True)
+
+        await self._thread.run(replace_unless_overtaken(), exclusive=True)
 
     # -- durability -------------------------------------------------------------------------------
 

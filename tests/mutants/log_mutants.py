@@ -5,7 +5,7 @@ any test that has no crash and no damaged file.
 """
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from typing import Any
 from unittest.mock import patch
 
@@ -44,7 +44,8 @@ def _take_no_paths(unflushed: Any) -> list[str]:
 
 async def _checkpoint_log_ends(checkpoints: Any) -> None:
     ends = {key: log.log_end_offset for key, log in checkpoints._logs.items()}
-    await checkpoints.recovery_points.write(ends)
+    checkpoints.recovery_points.offsets = ends
+    await checkpoints.recovery_points.write()
 
 
 @contextmanager
@@ -114,7 +115,7 @@ CRASHES: dict[str, Mutant] = {
         DirectoryCheckpoints, "keep_log_starts", _lower_nothing
     ),
     "truncation leaves the checkpoint above it": _replace_with(
-        DirectoryCheckpoints, "lower", _lower_nothing
+        DirectoryCheckpoints, "lowered", lambda *_: nullcontext()
     ),
 }
 """The mutants that the crash tests must detect."""

@@ -3,7 +3,7 @@
 meta.properties         the node id, the cluster id and the permanent directory id
 .lock                   locked while a broker is running
 .kafka_cleanshutdown    written last in a clean shutdown, and removed before a log is opened
-*-offset-checkpoint     see `directory_checkpoints` and `compaction.cleaner_offsets`
+*-offset-checkpoint     see `directory_checkpoints`
 <topic>-<partition>/    the log of one partition, see `partition_directories`
 """
 
@@ -23,8 +23,7 @@ from minikafka.server.log.checkpoints import (
     decode_clean_shutdown,
     encode_clean_shutdown,
 )
-from minikafka.server.log.compaction.cleaner_offsets import CleanerOffsets
-from minikafka.server.log.directory_checkpoints import DirectoryCheckpoints
+from minikafka.server.log.directory_checkpoints import DirectoryCheckpoints, LogOffsets
 from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.log.partition_directories import (
     DELETE_SUFFIX,
@@ -53,8 +52,8 @@ class LogDirectory:
 
     `was_clean` is true if the previous run shut down cleanly, and `previous_broker_epoch` is the
     broker epoch of that run (-1 if unknown). `checkpoints` holds the offsets that survive a
-    restart, and `cleaner_offsets` tracks the progress of compaction. `future_paths` lists the
-    unfinished copies of logs that the previous run was moving into this directory.
+    restart. `future_paths` lists the unfinished copies of logs that the previous run was moving
+    into this directory.
 
     Treat `logs` as read-only. It is modified by `open_log`, `create_log`, `schedule_delete` and
     `set_aside`.
@@ -73,8 +72,9 @@ class LogDirectory:
         self.previous_broker_epoch = NO_BROKER_EPOCH
         # These are (removal time, path) pairs for the partition directories renamed to `-delete`.
         self._deleted: list[tuple[int, str]] = []
-        self.checkpoints = DirectoryCheckpoints(disk, path, self.logs)
-        self.cleaner_offsets = CleanerOffsets(disk, path, self.logs)
+        self.checkpoints = self.cleaner_offsets = DirectoryCheckpoints(disk, path, self.logs)
+        # These logs still need recovery, so the directory must not be marked as clean.
+        self._unrecovered: set[TopicPartition] = set()
 
     # -- start ------------------------------------------------------------------------------------
 
@@ -166,8 +166,11 @@ class LogDirectory:
         found, deleted, future = scan_partitions(disk, path, was_clean=self.was_clean)
         self._deleted += [(wall_ms, path) for path in deleted]
         self.future_paths = {renamed_partition(path): path for path in future}
-        for key in set(map(renamed_partition, deleted)) - {(f.topic, f.partition) for f in found}:
-            self.checkpoints.forget(*key)
+        present = {(each.topic, each.partition) for each in found}
+        for key in set(map(renamed_partition, deleted)) - present:
+            self.checkpoints.forget(key)
+        if not self.was_clean:
+            self._unrecovered = present - self.logs.keys()
         return found
 
     # -- logs -------------------------------------------------------------------------------------
@@ -204,6 +207,7 @@ class LogDirectory:
         key = (topic, partition)
         assert key not in self.logs, f"the log of {topic}-{partition} is already open"
         self._remove_marker()
+        saved = self.checkpoints.offsets_of(key)
         log = yield from PartitionLog.open_in_steps(
             self.disk,
             self.log_path(topic, partition),
@@ -213,13 +217,17 @@ class LogDirectory:
             wall_ms=wall_ms,
             clean=self.was_clean,
             producer_expiration_ms=producer_expiration_ms,
-            recovery_point=self.checkpoints.recovery_points.offsets.get(key, 0),
-            log_start_offset=self.checkpoints.log_start_offsets.offsets.get(key, 0),
-            was_compacted=key in self.cleaner_offsets.compacted,
+            recovery_point=saved.recovery_point,
+            log_start_offset=saved.log_start_offset,
+            was_compacted=key in self.checkpoints.with_gaps,
             random=random,
         )
-        # If flushed data was lost, the records that take its offsets must not count as flushed.
-        self.checkpoints.recovery_points.lower_now(key, log.recovery_point)
+        try:
+            self.checkpoints.reconcile(log)
+        except OSError:
+            log.close(clean=False)
+            raise
+        self._unrecovered.discard(key)
         self.add(log)
         return log
 
@@ -248,7 +256,7 @@ class LogDirectory:
         `OSError`, the partially created log is removed.
         """
         path = self.log_path(topic, partition)
-        self.checkpoints.forget(topic, partition, durably=True)
+        self.checkpoints.replace((topic, partition), LogOffsets(), may_have_gaps=False)
         create_partition_directory(self.disk, path, topic_id)
         try:
             return self.open_log(
@@ -282,10 +290,9 @@ class LogDirectory:
         producers = await result_in_slices(_prepare_truncation(log, offset, is_wanted))
         if not is_wanted():
             return
-        recovery_point = log.recovery_point_after_truncation(offset)
-        await self.checkpoints.lower((topic, partition), recovery_point, offset)
-        if is_wanted():
-            log.truncate_to(offset, producers)
+        async with self.checkpoints.lowered((topic, partition), _truncation_limits(log, offset)):
+            if is_wanted():
+                log.truncate_to(offset, producers)
 
     async def truncate_log_fully(
         self,
@@ -299,16 +306,17 @@ class LogDirectory:
         The log's checkpointed offsets are first lowered to at most `offset`. If `is_wanted` returns
         false after that, the log is left unchanged.
         """
-        await self.checkpoints.lower((topic, partition), offset, offset)
-        if is_wanted():
-            self.logs[topic, partition].truncate_fully_and_start_at(offset)
+        limits = LogOffsets(offset, offset, offset, offset)
+        async with self.checkpoints.lowered((topic, partition), limits):
+            if is_wanted():
+                self.logs[topic, partition].truncate_fully_and_start_at(offset)
 
     def schedule_delete(
         self, topic: str, partition: int, unique: UUID, *, wall_ms: int, delay_ms: int
     ) -> None:
         """Close a log and rename its directory. `purge` removes the directory after `delay_ms`."""
         path = self._rename(topic, partition, unique, DELETE_SUFFIX)
-        self.checkpoints.forget(topic, partition)
+        self.checkpoints.forget((topic, partition))
         self._deleted.append((wall_ms + delay_ms, path))
 
     def discard_future(self, path: str, wall_ms: int) -> None:
@@ -341,12 +349,15 @@ class LogDirectory:
             log.close(clean=False)
         path = f"{self.path}/{renamed_directory_name(topic, partition, unique, suffix)}"
         self.disk.rename(self.log_path(topic, partition), path)
+        self._unrecovered.discard((topic, partition))
         return path
 
     async def purge(self, wall_ms: int) -> None:
         """Remove the deleted partition directories and segments whose deletion delay has passed."""
         due = [path for due_ms, path in self._deleted if due_ms <= wall_ms]
         self._deleted = [entry for entry in self._deleted if entry[0] > wall_ms]
+        # Without its `-delete` directory, a log that still has a recovery point would look lost.
+        await self.checkpoints.write_removals()
         if due:
             await self.disk.remove(due)
         if self._may_have_deleted_files:  # The flag saves an idle broker from checking every log.
@@ -367,8 +378,8 @@ class LogDirectory:
         """Close all partition logs in this log directory and release the directory's lock.
 
         If `clean` is true, also flush the logs, write the checkpoints and then write the clean
-        shutdown marker. If an `OSError` occurs, no marker is written, so the next startup runs
-        recovery.
+        shutdown marker. If an `OSError` occurs or a log has not been recovered since the last
+        crash, no marker is written, so the next startup runs recovery.
         """
         try:
             unsynced: list[str] = []
@@ -380,10 +391,26 @@ class LogDirectory:
                 await self.checkpoints.write_log_start_offsets()
                 if high_watermarks is not None:
                     await self.checkpoints.write_high_watermarks(high_watermarks)
+                await self.checkpoints.write_removals()
+            if clean and not self._unrecovered:
                 marker = f"{self.path}/{CLEAN_SHUTDOWN}"
                 await self.disk.replace_atomically(marker, encode_clean_shutdown(broker_epoch))
         finally:
             self._lock.release()
+
+
+def _truncation_limits(log: PartitionLog, offset: int) -> LogOffsets:
+    """Return the highest offsets that may be checkpointed when `log` is truncated to `offset`."""
+    segment = log.segments.from_offset(offset)[0]
+    batch_start = offset
+    if segment.base_offset <= offset < log.log_end_offset:
+        _, _, batch_start, _ = segment.find(offset)
+    return LogOffsets(
+        recovery_point=log.recovery_point_after_truncation(offset),
+        log_start_offset=offset,
+        high_watermark=min(offset, batch_start),
+        first_dirty=min(offset, segment.base_offset),
+    )
 
 
 def _prepare_truncation(

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.server.log.checkpoints import PARTITION_METADATA, encode_partition_metadata
+from minikafka.server.log.directory_checkpoints import LogOffsets
 from minikafka.server.log.errors import BatchAroundStartError
 from minikafka.server.log.log_loader import load_moved
 from minikafka.server.log.partition_directories import FUTURE_SUFFIX, renamed_directory_name
@@ -88,20 +89,31 @@ def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) 
 
 
 def replace_log(
-    directory: LogDirectory, future: PartitionLog, source: PartitionLog, wall_ms: int
+    directory: LogDirectory,
+    future: PartitionLog,
+    source: PartitionLog,
+    wall_ms: int,
+    *,
+    high_watermark: int,
+    first_dirty: int,
 ) -> PartitionLog:
     """Finish moving a partition to another log directory by making the complete copy `future` the
     partition's log.
 
-    Return the reopened log. The copy and its new name are flushed first, because only then may the
-    original log `source` be deleted. The call blocks while the data since the last flush is
-    written. Raises `OSError` on failure.
+    Return the reopened log. `first_dirty` is the offset up to which the original log `source` had
+    been compacted before it was copied. The copy, its checkpoints and its new name are flushed in
+    that order, because only then may `source` be deleted. The call blocks while the data since the
+    last flush is written. Raises `OSError` on failure.
     """
     disk = directory.disk
     topic, partition = source.topic, source.partition
     future.advance_log_start(source.log_start_offset)
     disk.sync_paths_now(future.close(clean=True, finish_snapshots=False))
-    directory.checkpoints.forget(topic, partition, durably=True)
+    first_dirty = min(first_dirty, future.segments.active.base_offset)
+    offsets = LogOffsets(
+        future.log_end_offset, future.log_start_offset, high_watermark, first_dirty
+    )
+    directory.checkpoints.replace((topic, partition), offsets, may_have_gaps=source.may_have_gaps)
     path = directory.log_path(topic, partition)
     disk.rename(future.directory, path)
     try:
@@ -116,7 +128,7 @@ def replace_log(
     segments = LogSegments(disk, path, loaded.segments, source.settings, None, wall_ms)
     log = PartitionLog(disk, path, topic, partition, segments, loaded)
     log.log_start_offset = future.log_start_offset
-    # The directory has no recovery point for this log until its next snapshot or checkpoint.
+    # Closing the copy may have left out its snapshot.
     log.snapshotter.batch_count = future.snapshotter.batch_count
     log.may_have_gaps = source.may_have_gaps
     directory.add(log)

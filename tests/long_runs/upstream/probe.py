@@ -151,7 +151,7 @@ class Probe:
     def first_dirty_offset(self, topic: str, index: int) -> int | None:
         directory = self._replicas.log_manager.directory_of(topic, index)
         assert directory, "the replica must be online"
-        return directory.cleaner_offsets.first_dirty(directory.logs[topic, index])
+        return directory.checkpoints.first_dirty(directory.logs[topic, index])
 
     def is_online(self, path: str) -> bool:
         return Path(path).resolve() in self._online_directories()

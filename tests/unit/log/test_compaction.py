@@ -13,7 +13,6 @@ from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.compaction.cleaner_offsets import CleanerOffsets
 from minikafka.server.log.compaction.compaction_pass import compact
 from minikafka.server.log.compaction.dirty_range import dirty_span, is_due
 from minikafka.server.log.compaction.offset_map import ENTRY_BYTES, RECENT_KEYS_MAX, OffsetMap
@@ -453,21 +452,6 @@ async def test_compaction_leaves_only_regular_segment_files(bench: Bench) -> Non
     ]
     bench.log = bench.open(clean=True)
     assert texts(bench.log) == ["1 a=2", "2 b=1"]
-
-
-async def test_first_dirty_offset_survives_a_restart(bench: Bench, tmp_path: Path) -> None:
-    directory = str(tmp_path), {("t", 0): bench.log}
-    offsets = CleanerOffsets(bench.disk, *directory)
-    assert offsets.first_dirty(bench.log) == 0
-    put(bench.log, ("a", "1"), ("a", "2"))
-    await offsets.advance(bench.log, 2)
-    assert (tmp_path / "cleaner-offset-checkpoint").read_text() == "0\n1\nt 0 2\n"
-    again = CleanerOffsets(bench.disk, *directory)
-    assert again.first_dirty(bench.log) == 2
-    bench.log.truncate_to(0)
-    assert again.first_dirty(bench.log) == 0
-    (tmp_path / "cleaner-offset-checkpoint").write_text("0\nmany\n")
-    assert CleanerOffsets(bench.disk, *directory).first_dirty(bench.log) == 0
 
 
 async def test_commit_marker_expires_only_after_its_records(bench: Bench) -> None:

@@ -11,6 +11,7 @@ from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.checkpoints import MetaProperties, decode_offsets
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError, UnusableNameError
+from minikafka.server.log.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.partition_directories import create_partition_directory
 from minikafka.server.log.partition_log import PartitionLog
 
@@ -156,9 +157,8 @@ async def test_segments_deleted_after_a_quiet_time_are_removed_when_due(tmp_path
     await directory.close(clean=False)
 
 
-async def test_checkpoint_is_correct_when_its_partitions_change(tmp_path: Path) -> None:
-    formatted(tmp_path)
-    directory = opened(tmp_path)
+def test_checkpoint_is_correct_when_its_partitions_change(tmp_path: Path) -> None:
+    checkpoint = OffsetCheckpoint(LocalDisk(), str(tmp_path), "replication-offset-checkpoint")
     first, second, third = ("t", 0), ("t", 1), ("100%d", 0)
     for offsets in (
         {first: 1, second: 2},
@@ -167,9 +167,9 @@ async def test_checkpoint_is_correct_when_its_partitions_change(tmp_path: Path) 
         {second: 5, third: 6},
         {},
     ):
-        await directory.checkpoints.write_high_watermarks(offsets)
+        checkpoint.offsets = offsets
+        checkpoint.write_now()
         assert decode_offsets((tmp_path / "replication-offset-checkpoint").read_bytes()) == offsets
-    await directory.close(clean=False)
 
 
 async def test_concurrent_checkpoint_does_not_exceed_a_truncated_log(tmp_path: Path) -> None:
@@ -262,6 +262,7 @@ async def test_unexpected_subdirectory_is_named_in_the_error(tmp_path: Path) -> 
         "recovery-point-offset-checkpoint",
         "log-start-offset-checkpoint",
         "replication-offset-checkpoint",
+        "cleaner-offset-checkpoint",
     ],
 )
 async def test_corrupt_checkpoint_is_logged_and_ignored(

@@ -44,6 +44,7 @@ class BrokerReplicas:
             if not self.disk.exists(str(path)):
                 meta = MetaProperties(NODE_ID, CLUSTER_ID, directory_id)
                 LogDirectory.write_meta(self.disk, str(path), meta)
+        self.random = random.Random(3)
         self.image = MetadataImage()
         self.offline: list[str] = []
         self.replicas = self.fresh_replicas()
@@ -66,7 +67,7 @@ class BrokerReplicas:
             ],
             purgatory=self.purgatory,
             wall_clock=self.wall_clock,
-            random=random.Random(3),
+            random=self.random,
             on_offline=lambda directory, _: self.offline.append(Path(directory.path).name),
         )
 

@@ -273,3 +273,18 @@ def test_growing_file_is_preallocated_until_it_is_trimmed(disk: LocalDisk, tmp_p
 def allocated(path: Path) -> int:
     """Return the number of bytes allocated to the file on disk."""
     return path.stat().st_blocks * 512
+
+
+async def test_waiting_replacement_does_not_overwrite_a_later_one(tmp_path: Path) -> None:
+    disk, path, is_replaced = LocalDisk(), str(tmp_path / "checkpoint"), threading.Event()
+
+    async def overtake() -> None:
+        disk.replace_atomically_now(path, b"new")
+        is_replaced.set()
+
+    busy = disk.in_thread(is_replaced.wait, 20)
+    await asyncio.gather(busy, disk.replace_atomically(path, b"old"), overtake())
+    assert disk.read_bytes(path) == b"new"
+    await disk.replace_atomically(path, b"newer")
+    assert disk.read_bytes(path) == b"newer"
+    disk.close()

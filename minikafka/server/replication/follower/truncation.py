@@ -83,7 +83,7 @@ async def allow_gaps(context: FetcherContext, partition: Partition) -> None:
     Call this before appending the first gap, so that recovery does not treat the gap as damage.
     Raises `OSError` if the disk fails.
     """
-    await _directory_of(context, partition).cleaner_offsets.record_gaps(partition.log)
+    await _directory_of(context, partition).checkpoints.record_gaps(partition.log)
 
 
 async def handle_offset_out_of_range(

@@ -74,7 +74,8 @@ class FutureReplica:
     """A replica that is being moved to another log directory of the same broker.
 
     `directory` is the target directory, and `log` is the copy there. `is_reported` is true once the
-    copy is almost complete and the new directory is being reported to the controller.
+    copy is almost complete and the new directory is being reported to the controller. `first_dirty`
+    is the offset up to which the copy is known to be compacted.
     """
 
     def __init__(self, partition: Partition, directory: LogDirectory, log: PartitionLog) -> None:
@@ -82,6 +83,7 @@ class FutureReplica:
         self.directory = directory
         self.log = log
         self.is_reported = False
+        self.first_dirty = 0
         self.metadata_changed = asyncio.Event()
         self.task: asyncio.Task[None] | None = None
         self.truncation_count = partition.log.segments.truncation_count
@@ -172,6 +174,8 @@ class ReplicaAlterLogDirsManager:
             self._wall_clock.now_ms(),
         )
         future = self._futures[key] = FutureReplica(partition, directory, log)
+        if source := self._replicas.log_manager.directory_of(*key):
+            future.first_dirty = source.checkpoints.first_dirty(partition.log)
         future.task = self._scope.spawn(self._move(future), f"move {partition.name}")
 
     def cancel(self, topic: str, index: int) -> None:
@@ -284,6 +288,7 @@ class ReplicaAlterLogDirsManager:
         if source.segments.truncation_count != future.truncation_count:
             # The source was truncated, so the copy may contain records that no longer exist.
             future.truncation_count = source.segments.truncation_count
+            future.first_dirty = 0
             future.log.truncate_fully_and_start_at(source.log_start_offset)
         return copy_next_batches(source, future.log, self._wall_clock.now_ms())
 
@@ -297,7 +302,14 @@ class ReplicaAlterLogDirsManager:
             pass
         partition, wall_ms = future.partition, self._wall_clock.now_ms()
         source = partition.log
-        log = replace_log(future.directory, future.log, source, wall_ms)
+        log = replace_log(
+            future.directory,
+            future.log,
+            source,
+            wall_ms,
+            high_watermark=partition.high_watermark,
+            first_dirty=future.first_dirty,
+        )
         del self._futures[partition.topic, partition.index]
         self._replicas.log_replaced(partition, log, future.directory)
         _LOG.info("moved %s to %s", partition.name, future.directory.path)

@@ -74,8 +74,18 @@ class LogManager:
         The metadata may change between the steps, so call `finish_loading` afterwards. Raises
         `LogDirectoryError`, `CorruptLogError`, or `OSError` if a directory cannot be scanned.
         """
-        self._scan(image)
+        compacted = {key for d in self.online_directories for key in d.checkpoints.with_gaps}
+        strays = self._scan(image)
         settings = {topic: configs.of(topic) for topic, _ in self._directories}
+        for key, directory in self._directories.items():
+            # Version 0.4.0 left the cleaner offset of a moved log in its former directory.
+            if key in compacted:
+                directory.checkpoints.assume_gaps(key)
+        for directory in self.online_directories:
+            # If a crash left the entries of a stray log behind, its successor would look lost.
+            directory.checkpoints.write_corrections()
+        for directory, key in strays:
+            directory.set_aside(*key, random_uuid(self._random))
         unclean_count = sum(not directory.was_clean for directory in self._directories.values())
         progress = LoadingProgress(self._wall_clock, len(self._directories), unclean_count)
         for key, directory in self._directories.items():
@@ -92,14 +102,15 @@ class LogManager:
                 self._load_errors[key] = error
         progress.finish()
 
-    def _scan(self, image: MetadataImage) -> None:
-        """Find the partition logs in all online log directories at startup, and mark those that do
-        not belong on this broker as stray.
+    def _scan(self, image: MetadataImage) -> list[tuple[LogDirectory, tuple[str, int]]]:
+        """Find the partition logs in all online log directories at startup. Return the stray ones,
+        which do not belong on this broker.
 
         A log is stray if its topic, partition and topic id are not assigned to this broker, or if
         the replica's assigned directory holds another copy. Raises `LogDirectoryError` or
         `OSError`.
         """
+        strays = []
         for directory in self.online_directories:
             for found in directory.scan(self._wall_clock.now_ms()):
                 key = found.topic, found.partition
@@ -112,9 +123,10 @@ class LogManager:
                     self._directories[key] = directory
                     self._found[key] = found.topic_id
                 if stray is not None:
-                    stray.set_aside(*key, random_uuid(self._random))
+                    strays.append((stray, key))
                     if found.topic_id is not None:
-                        stray.checkpoints.forget(*key)
+                        stray.checkpoints.forget(key)
+        return strays
 
     def finish_loading(self, image: MetadataImage, configs: TopicConfigs) -> None:
         """Delete the logs whose replicas were removed during `load`, and find the missing logs and
@@ -129,6 +141,9 @@ class LogManager:
         being_moved = {key for d in self.online_directories for key in d.future_paths}
         self.absent.find(image, self._directories, being_moved.difference(removed))
         for directory in self.online_directories:
+            present = [key for key, each in self._directories.items() if each is directory]
+            directory.checkpoints.retain({*present, *self.absent})
+            directory.checkpoints.write_corrections()
             for key in list(directory.future_paths):
                 if key not in self.absent:
                     self._discard_future(directory, key)
@@ -314,3 +329,5 @@ class LogManager:
                 wall_ms=self._wall_clock.now_ms(),
                 delay_ms=settings.file_delete_delay_ms,
             )
+        for each in self.online_directories:  # A missing log or a failed move also has entries.
+            each.checkpoints.forget((topic, index))

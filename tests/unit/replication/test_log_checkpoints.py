@@ -1,0 +1,232 @@
+"""A log's checkpointed offsets follow it through truncation, moves, deletion and failures."""
+
+import asyncio
+import errno
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+
+import pytest
+from unit.log.making import NOW_MS, append, batch, settings, stored
+from unit.replication.conftest import BrokerReplicas
+from unit.replication.test_alter_log_dirs import directory_of, move, until_moved
+
+from minikafka.runtime.tasks import Scope
+from minikafka.server.log.checkpoints import (
+    CLEANER_OFFSETS,
+    HIGH_WATERMARKS,
+    LOG_START_OFFSETS,
+    RECOVERY_POINTS,
+    decode_offsets,
+)
+from minikafka.sim.disk import SimDisk
+from minikafka.sim.errors import ProcessGone
+
+KEY = ("t", 0)
+FILES = (RECOVERY_POINTS, LOG_START_OFFSETS, HIGH_WATERMARKS, CLEANER_OFFSETS)
+SAVED = [70, 3, 50, 40]
+NOTHING = [None] * 4
+FAILURES = pytest.mark.parametrize("failure", ["kill", "power", "full"])
+
+
+class Node(BrokerReplicas):
+    """A follower with two directories. `fill` gives it a log with gaps and the offsets `SAVED`."""
+
+    def __init__(self, seed=0):
+        self.device = SimDisk(seed)
+        super().__init__(Path("/sim"), 2, self.device.mount())
+        for path in ("/", "/sim"):
+            self.disk.fsync_dir_now(path)
+
+    @property
+    def log(self):
+        return self.replicas.partition(*KEY).log
+
+    @property
+    def directory(self):
+        return self.replicas.log_manager.directory_of(*KEY)
+
+    def new_topic(self):
+        return self.topic_records("t", replicas=(2, 1), directories=self.directory_ids[:1] * 2)
+
+    async def fill(self):
+        self.commit(*self.new_topic())
+        self.log.settings = settings(segment_bytes=300)  # Each segment holds one batch.
+        await self.directory.checkpoints.record_gaps(self.log)
+        for offset in (0, 20, 40, 60):
+            self.log.append_replicated(batch(10, base_offset=offset, leader_epoch=0), NOW_MS)
+        self.replicas.partition(*KEY).follow_high_watermark(50)
+        self.log.advance_log_start(3)
+        await self.log.flush()
+        await self.directory.checkpoints.record_compaction(self.log, 40)
+        await self.checkpoint()
+        assert self.saved() == SAVED
+        return self
+
+    def grow(self):
+        """Extend the sealed part of the log beyond all offsets in `SAVED`."""
+        self.log.settings = settings()
+        append(self.log, batch(100))
+        self.log.roll(NOW_MS)
+
+    async def checkpoint(self):
+        checkpoints = self.directory.checkpoints
+        await checkpoints.write_log_start_offsets()
+        await checkpoints.write_recovery_points()
+        await checkpoints.write_high_watermarks(self.replicas.high_watermarks([KEY]))
+
+    def saved(self, number=0):
+        paths = [f"{self.paths[number]}/{name}" for name in FILES]
+        return [
+            decode_offsets(self.disk.read_bytes(path)).get(KEY) if self.disk.exists(path) else None
+            for path in paths
+        ]
+
+    def crash(self, power=False):
+        self.device.crash(power)
+        self.disk = self.device.mount()
+        self.replicas = self.fresh_replicas()
+        self.replicas.load()
+
+
+async def after_each_failure(failure, change):
+    """Run `change` with a failure at each disk operation in turn, and yield the restarted nodes."""
+    for number in count(1):
+        node = await Node(number).fill()
+        device, at = node.device, node.device.operations + number
+
+        def fill_disk(operation, *_, device=device, at=at):
+            if device.operations == at and operation in ("create", "append", "mkdir"):
+                device.fail(operation, error=errno.ENOSPC)
+
+        if failure == "full":
+            device.note = fill_disk
+        else:
+            device.crash_at(number, power=failure == "power", moment="after")
+        with suppress(ProcessGone, OSError):
+            await change(node)
+        is_last, device.note = device.operations < at, lambda *_: None
+        node.crash(failure == "power")
+        yield node
+        if is_last:
+            return
+
+
+@FAILURES
+async def test_moved_log_keeps_its_records_and_offsets(failure):
+    async def change(node):
+        scope = Scope("moves", lambda name, error: None)
+        node.replicas.on_misplaced = lambda *_: node.change(
+            "t", directories=node.directory_ids[1:] * 2
+        )
+        node.replicas.alter_log_dirs.start(scope)
+        move(node, 1)
+        await until_moved(node)
+
+    records, directories = stored((await Node().fill()).log), set()
+    async for node in after_each_failure(failure, change):
+        directories.add(number := directory_of(node))
+        assert (node.saved(number), node.saved(1 - number)) == (SAVED, NOTHING)
+        assert (stored(node.log), node.log.log_start_offset) == (records, 3)
+        assert node.replicas.partition(*KEY).high_watermark == 50
+    assert directories == {0, 1}
+
+
+@FAILURES
+@pytest.mark.parametrize("is_down", [False, True])
+async def test_recreated_topic_inherits_nothing(failure, is_down):
+    async def change(node):
+        if is_down:
+            node.replicas.publish = lambda *_: None
+        node.commit(node.delete_records("t"), *node.new_topic())
+        if is_down:
+            await node.restart(clean=False)
+        if node.directory:
+            node.grow()
+
+    async for node in after_each_failure(failure, change):
+        assert node.saved() == NOTHING
+        assert (node.log.log_start_offset, node.log.may_have_gaps) == (0, False)
+
+
+@FAILURES
+@pytest.mark.parametrize("method", ["truncate_log", "truncate_log_fully"])
+async def test_records_after_a_truncation_are_not_flushed_committed_or_compacted(failure, method):
+    async def change(node):
+        await getattr(node.directory, method)(*KEY, 25 if method == "truncate_log" else 20)
+        node.grow()
+
+    async for node in after_each_failure(failure, change):
+        assert node.log.may_have_gaps
+        assert node.log.log_end_offset == 70 or max(node.saved()) <= 20
+    assert node.saved() == [20, 3, 20, 20]
+
+
+async def test_periodic_checkpoints_do_not_starve_or_undo_a_truncation():
+    node = await Node().fill()
+    truncation = asyncio.ensure_future(node.directory.truncate_log(*KEY, 20))
+    for _ in range(10):
+        if node.log.log_end_offset == 70:
+            await node.directory.checkpoints.write_high_watermarks({KEY: 50})
+    assert truncation.done()
+    assert node.saved() == [20, 3, 20, 20]
+
+
+async def test_waiting_checkpoint_does_not_reach_a_recreated_topic(simulated):
+    simulated.create("t")
+    checkpoints = simulated.replicas.log_manager.directory_of(*KEY).checkpoints
+
+    async def recreate():
+        simulated.commit(simulated.delete_records("t"), *simulated.topic_records("t"))
+
+    await asyncio.gather(checkpoints.write_high_watermarks({KEY: 5}), recreate())
+    assert not decode_offsets(simulated.disk.read_bytes(f"{simulated.paths[0]}/{HIGH_WATERMARKS}"))
+
+
+async def test_deleted_log_leaves_no_entries():
+    node = await Node().fill()
+    directory = node.directory
+    node.commit(node.delete_records("t"))
+    await directory.purge(0)
+    assert node.saved() == NOTHING
+
+
+async def test_log_that_cannot_be_opened_keeps_its_offsets_and_is_recovered_later():
+    node = await Node().fill()
+    node.device.fail("scan", node.log.directory, error=errno.EMFILE, times=None)
+    node.crash()
+    assert not node.directory.logs
+    node.create("other", directories=node.directory_ids[:1])
+    await node.directory.checkpoints.record_gaps(node.directory.logs["other", 0])
+    await node.checkpoint()
+    node.device.heal()
+    await node.restart(clean=True)
+    assert (node.saved(), node.log.log_start_offset) == (SAVED, 3)
+    assert not node.directory.was_clean
+
+
+async def test_missing_log_finds_its_offsets_when_it_is_restored():
+    node = await Node().fill()
+    path = node.log.directory
+    node.disk.rename(path, "/sim/elsewhere")
+    node.crash()
+    await node.close(clean=True)
+    node.disk.rename("/sim/elsewhere", path)
+    node.crash()
+    assert (node.saved(), node.log.log_start_offset, node.log.log_end_offset) == (SAVED, 3, 70)
+
+
+async def test_offsets_that_cannot_belong_to_the_log_are_corrected_at_startup():
+    node = await Node().fill()
+    for name in (RECOVERY_POINTS, HIGH_WATERMARKS, CLEANER_OFFSETS):
+        node.disk.replace(f"{node.paths[0]}/{name}", b"0\n1\nt 0 500\n")
+    node.crash()
+    assert node.saved() == [70, 3, 70, 0]
+
+
+async def test_gaps_are_accepted_if_an_earlier_version_left_the_cleaner_offset_behind():
+    node = await Node().fill()
+    node.disk.rename(node.log.directory, f"{node.paths[1]}/t-0")
+    for _ in range(2):
+        node.crash()
+        assert (node.log.log_end_offset, node.saved(1)[3], node.saved(0)) == (70, 0, NOTHING)
