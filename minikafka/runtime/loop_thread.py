@@ -6,6 +6,7 @@ The SDK's blocking clients and the test kit are both built on this module (ADR 7
 from __future__ import annotations
 
 import asyncio
+import logging
 import threading
 from _queue import SimpleQueue
 from collections.abc import Awaitable, Callable, Coroutine
@@ -26,6 +27,18 @@ __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
 class _BackgroundLoop(SelectorLoop):
     """An event loop that works with patched clocks, under gevent, and while Python is exiting."""
+
+    def __init__(self) -> None:
+        # asyncio logs its selector. A handler that writes to Kafka would wait for this very loop.
+        def is_from_elsewhere(_: logging.LogRecord) -> bool:
+            return threading.get_ident() != creator
+
+        creator, logger = threading.get_ident(), logging.getLogger("asyncio")
+        logger.addFilter(is_from_elsewhere)
+        try:
+            super().__init__()
+        finally:
+            logger.removeFilter(is_from_elsewhere)
 
     def time(self) -> float:
         return monotonic_s()

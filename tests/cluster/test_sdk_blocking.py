@@ -107,7 +107,7 @@ def test_a_full_buffer_blocks_for_a_limited_time_while_the_broker_is_down():
     assert sum(failed) == 2
 
 
-def test_posting_and_closing_give_up_if_a_callback_blocks_the_background_thread(stage, monkeypatch):
+def test_calls_give_up_if_a_callback_blocks_the_background_thread(stage, monkeypatch):
     blocked, released = threading.Event(), threading.Event()
 
     def block(*_):
@@ -120,9 +120,11 @@ def test_posting_and_closing_give_up_if_a_callback_blocks_the_background_thread(
         producer.post(stage.topic, b"")
         assert blocked.wait(30)
         monkeypatch.setattr("minikafka_client.blocking.client._STUCK_AFTER_S", 0.01)
-        for call in (lambda: other.post(stage.topic, b""), other.close):
+        monkeypatch.setattr("minikafka_client.blocking.process._UNRESPONSIVE_AFTER_S", 0.05)
+        for call in (lambda: other.post(stage.topic, b""), other.close, producer.flush):
             with pytest.raises(sdk.Timeout, match="background thread"):
                 call()
+        monkeypatch.undo()
         released.set()
 
 

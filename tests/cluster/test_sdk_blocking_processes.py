@@ -214,3 +214,62 @@ async def test_the_examples_of_the_guide(python, own_broker):
         assert worker.stdout.readline() == "b'a'\n"
         worker.terminate()
         assert (worker.communicate(timeout=60), worker.returncode) == (("", ""), 0)
+
+
+@posix_only
+def test_a_fork_that_skips_the_hooks_is_detected(run_program, stage):
+    program = """
+        import ctypes
+        sys.setswitchinterval(100)  # Such a child hangs if another thread has asked for the GIL.
+        producer, admin = Producer(bootstrap, linger_ms=60_000), Admin(bootstrap)
+        admin.list_topics()
+        pending = producer.submit(topic, b"0")
+        producer._driver.process.pause()
+        if ctypes.PyDLL(None).fork() == 0:
+            signal.alarm(60)
+            producer.post(topic, b"1")
+            assert topic in admin.list_topics()
+            try:
+                pending.result()
+            except ClientError as error:
+                sys.exit("before a fork" not in str(error))
+        producer._driver.process.resume()
+        assert os.wait()[1] == 0
+    """
+    assert run_program(program) == ""
+    assert numbers(stage) == [0, 1]
+
+
+def test_a_logging_handler_delivers_every_line(run_program, stage):
+    program = """
+        def partition(*_):
+            if once:  # The main thread holds the handler's lock and waits for this thread.
+                logging.info(once.pop())
+            return 0
+
+        class ToKafka(logging.Handler):
+            def emit(self, record):
+                producer.post(topic, record.msg.encode() if record.name == "root" else None)
+                if record.msg == "0":
+                    self.flush()
+                elif record.msg == "1":
+                    postponed.set()
+
+            def flush(self):
+                producer.flush()
+
+            def close(self):
+                producer.post(topic, b"4")
+
+        once, postponed = ["1"], threading.Event()
+        producer = Producer(bootstrap, linger_ms=60_000, partitioner=partition)
+        target = ToKafka()
+        logging.basicConfig(level="DEBUG", handlers=[target])
+        logging.debug("0")
+        postponed.wait()
+        logging.root.handlers = [logging.handlers.MemoryHandler(100, target=target)]
+        logging.info("2")
+    """
+    first = "import atexit, logging.handlers; atexit.register(logging.info, '3')"
+    assert run_program(program, first=first) == ""
+    assert numbers(stage) == [0, 1, 2, 3, 4]

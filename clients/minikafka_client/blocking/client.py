@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 import weakref
 from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import Future
 from functools import partial, wraps
 from typing import Any, ClassVar, Concatenate, Final, Generic, ParamSpec, Self, TypeVar, cast
 
-from minikafka_client.blocking.process import Process
+from minikafka_client.blocking.process import THREAD_IS_BLOCKED, Process
 from minikafka_client.errors import ClientError, Closed, Timeout
 
 P = ParamSpec("P")
@@ -32,7 +33,7 @@ class Driver(Generic[C]):
 
     def __init__(self, client: C) -> None:
         self.client = client
-        self.process = Process.current
+        self.process = Process.current()
         self.is_used = self.is_started = self.is_closed = False
         self._starting = asyncio.Lock()
 
@@ -72,7 +73,7 @@ class Driver(Generic[C]):
         await self.start()
 
     def close(self, *timeout_ms: float | None) -> None:
-        if self.is_used and not self.process.is_inherited:
+        if self.is_used and not (self.process.is_inherited or sys.is_finalizing()):
             self.process.thread.check_may_block()
             self.begin_close(*timeout_ms)()
         self.is_closed = True
@@ -92,6 +93,9 @@ class Driver(Generic[C]):
         closing = self.process.thread.submit(partial(self.shut_down, *timeout_ms))
         return partial(finish_in_time, closing, limit_ms)
 
+    def begin_exit(self) -> Callable[[], object]:
+        return self.begin_close()
+
     def abandon(self) -> None:
         """Close the client in the background, because the application has dropped it."""
         if self.is_used and not (self.is_closed or self.process.is_inherited):
@@ -103,7 +107,7 @@ def finish_in_time(call: Future[T], limit_ms: float) -> T:
     try:
         call.exception(limit_ms / 1000 + _STUCK_AFTER_S)
     except TimeoutError:
-        raise Timeout("a callback or logging handler is blocking the background thread") from None
+        raise Timeout(THREAD_IS_BLOCKED) from None
     return call.result()
 
 
@@ -137,7 +141,7 @@ class BlockingClient(Generic[D]):
         driver = self._driver
         if driver.is_closed:
             driver.close()  # Another thread or a hook may still be closing it.
-            self._drivers.pop(Process.current, None)
+            self._drivers.pop(Process.current(), None)
             driver = self._latest = self._add_driver(is_closed=False)
         driver.register()
         driver.wait(driver.start)
@@ -162,7 +166,7 @@ class BlockingClient(Generic[D]):
         driver.is_closed = is_closed
         weakref.finalize(self, driver.abandon).atexit = False
         # If several threads get here at once, they all use the first driver.
-        return self._drivers.setdefault(Process.current, driver)
+        return self._drivers.setdefault(Process.current(), driver)
 
 
 def forward(

@@ -195,7 +195,7 @@ class _Records(Iterator[ConsumerRecord[Any, Any]]):
                 offer is None
                 or offer.lease.interrupted
                 or driver.is_stopped
-                or driver.process.is_inherited
+                or driver.process.is_replaced
             ):
                 self._offer = None
                 self._offer = self._consumer._driver.read(partial(driver.next_offer, self._offers))

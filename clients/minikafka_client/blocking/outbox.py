@@ -122,6 +122,13 @@ class Outbox(Driver[Producer[Any, Any]]):
             weakref.finalize(local.marker, local.task.end).atexit = False
         return finish_call(local.task.submit(partial(self.perform, function)))
 
+    def begin_exit(self) -> Callable[[], object]:
+        if self._is_transactional or self.is_closed:
+            return self.begin_close()
+        limit_ms = self.client._config.close_timeout_ms
+        flushing = self.process.thread.submit(partial(self._flush_or_close, limit_ms))
+        return partial(finish_in_time, flushing, limit_ms)
+
     @property
     def _local(self) -> Any:
         # It is created late, because gevent may patch `threading` after the producer is created.
@@ -132,6 +139,7 @@ class Outbox(Driver[Producer[Any, Any]]):
             raise Closed("the producer is closed")
         self.register()
         if not (thread := self.process.thread).is_current:
+            thread.check_may_block()
             finish_in_time(
                 thread.submit(partial(self.perform, self._until_space)), self._max_block_ms
             )
@@ -152,6 +160,12 @@ class Outbox(Driver[Producer[Any, Any]]):
     def _start_unconnected(self) -> None:
         self.client._new_pipeline().start_unconnected()
         self.is_started = True
+
+    async def _flush_or_close(self, limit_ms: float) -> None:
+        try:
+            await self.perform(partial(self.client.flush, limit_ms))
+        except (Timeout, Closed):
+            await self.shut_down(0)  # This reports the records that were not delivered.
 
     async def _prepare_serializers(self, topic: str) -> None:
         assert self.serializer is not None, "only serializers need preparation"

@@ -2,20 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 import sys
 from _queue import Empty, SimpleQueue
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from math import inf
+from os import getpid
 from typing import ClassVar, Final, Protocol
 
 from minikafka.runtime.loop_thread import LoopThread
 from minikafka.runtime.system import after_fork, around_fork
 from minikafka.runtime.threads import Waiter, real_lock
-from minikafka_client.errors import ClientError
+from minikafka.runtime.unpatched import monotonic_s
+from minikafka_client.blocking.log_handlers import AfterLoggingShutdown, guard_calling_handlers
+from minikafka_client.errors import ClientError, Closed, ConfigError, Timeout
 
 _PAUSE_S: Final = 2.0
 """The longest time that a fork and the loop thread wait for each other."""
+_PROBE_AFTER_S: Final = 1.0
+_UNRESPONSIVE_AFTER_S: Final = 60.0
+THREAD_IS_BLOCKED: Final = "a callback or logging handler is blocking the background thread"
 
 
 class OpenClient(Protocol):
@@ -24,6 +32,12 @@ class OpenClient(Protocol):
     def begin_close(self) -> Callable[[], object]:
         """Begin to close the client, and return a function that waits until it is closed."""
 
+    def begin_exit(self) -> Callable[[], object]:
+        """Do the same as `begin_close`, but stay open if a logging handler may need the client."""
+
+
+_Ending = Callable[[OpenClient], Callable[[], object]]
+
 
 class SharedThread(LoopThread):
     """The loop thread of all blocking clients.
@@ -31,34 +45,88 @@ class SharedThread(LoopThread):
     They share one loop because a transaction or a schema registry can involve several clients.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, process: Process) -> None:
+        eventlet = sys.modules.get("eventlet.patcher")
+        if eventlet is not None and eventlet.is_monkey_patched("thread"):
+            raise ConfigError(
+                "the blocking clients do not support eventlet, under which their background "
+                "thread cannot run: use gevent, threads or processes"
+            )
         self.clients: dict[OpenClient, None] = {}
+        self._process = process
         super().__init__()
 
     def new_waiter(self) -> Waiter:
+        if self._process.is_inherited:
+            raise ClientError("this call began before a fork: only the parent can wait for it")
         self.check_may_block()
-        return super().new_waiter()
+        return _ProbingWaiter(self.loop) if self.has_thread else super().new_waiter()
 
     def check_may_block(self) -> None:
+        """Prepare for a wait, or raise ClientError if the loop could not run during it."""
+        if sys.is_finalizing():
+            raise Closed("Python is exiting and has stopped the clients' background thread")
         if self.is_current:
             raise ClientError(
                 "this callback runs in the clients' background thread, where a blocking call "
                 "would never return: use post() or submit(), or pass the work to another thread"
             )
+        guard_calling_handlers(self.loop)
+
+
+class _ProbingWaiter(Waiter):
+    """Raises Timeout if the loop stops running, because the loop enforces all other time limits."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        super().__init__()
+        self._loop = loop
+        self._silent_s = 0.0
+
+    def wait(self, timeout_s: float = inf) -> None:
+        began = monotonic_s()
+        super().wait(timeout_s)
+        # A longer wait means that the whole process was suspended, which does not count.
+        self._silent_s += min(monotonic_s() - began, _PROBE_AFTER_S)
+        if self._silent_s > _UNRESPONSIVE_AFTER_S:
+            raise Timeout(THREAD_IS_BLOCKED)
+        if self._silent_s > _PROBE_AFTER_S:
+            self._loop.call_soon_threadsafe(self._answer)
+
+    def _answer(self) -> None:
+        self._silent_s = 0.0
 
 
 class Process:
     """The state of the blocking clients in one process. A forked child gets a new instance."""
 
-    current: ClassVar[Process]
+    _latest: ClassVar[Process]
 
     def __init__(self, parent: Process | None = None) -> None:
-        self.is_inherited = False
+        self.is_replaced = False
+        """Whether a fork has been noticed. Unlike `is_inherited`, this needs no system call."""
+        self._pid = getpid()
+        self._successors: dict[int, Process] = {}
         # The parent's clients must never be finalized here, because they share its sockets.
         self._parent = parent
         self._starting = real_lock()
         self._thread: SharedThread | None = None
         self._resumed: SimpleQueue[None] = SimpleQueue()
+
+    @classmethod
+    def current(cls) -> Process:
+        while (latest := cls._latest).is_inherited:
+            latest.replace()
+        return latest
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether the caller is a forked child. uWSGI forks without running Python's hooks."""
+        return self.is_replaced or getpid() != self._pid
+
+    def replace(self) -> None:
+        self.is_replaced = True
+        # If several threads notice the fork at once, they all use the first instance.
+        Process._latest = self._successors.setdefault(getpid(), Process(self))
 
     @property
     def thread(self) -> SharedThread:
@@ -66,7 +134,7 @@ class Process:
         if self._thread is None:
             with self._starting:
                 if self._thread is None:
-                    self._thread = SharedThread()
+                    self._thread = SharedThread(self)
                     self._watch_multiprocessing()
         return self._thread
 
@@ -75,22 +143,37 @@ class Process:
         if (util := sys.modules.get("multiprocessing.util")) is None or self.is_inherited:
             return
         if sys.modules["multiprocessing"].parent_process() is not None:
-            util.Finalize(None, self.close_clients, exitpriority=-50)
+            util.Finalize(None, self._exit_child, exitpriority=-50)
         else:  # This may be a child that is still importing the main module.
             util.register_after_fork(self, Process._watch_multiprocessing)
 
-    def close_clients(self) -> None:
-        """Close the consumers, whose hooks may still send records, and then the other clients."""
-        try:
-            self._close_together(closes_first=True)
-        finally:
-            self._close_together(closes_first=False)
+    def exit(self) -> None:
+        """Deliver all records now, and close the producers once logging no longer needs them."""
+        if not self.is_inherited:
+            self._last_step = AfterLoggingShutdown(self._close_clients)
+            self._end_clients(lambda client: client.begin_exit())
 
-    def _close_together(self, *, closes_first: bool) -> None:
+    def _exit_child(self) -> None:
+        if sys.modules["multiprocessing"].get_start_method(allow_none=True) == "spawn":
+            self.exit()  # Only this kind of child goes on to `logging.shutdown`.
+        else:
+            self._close_clients()
+
+    def _close_clients(self) -> None:
+        self._end_clients(lambda client: client.begin_close())
+
+    def _end_clients(self, begin: _Ending) -> None:
+        """End the consumers, whose hooks may still send records, and then the other clients."""
+        try:
+            self._end_together(begin, closes_first=True)
+        finally:
+            self._end_together(begin, closes_first=False)
+
+    def _end_together(self, begin: _Ending, *, closes_first: bool) -> None:
         with ExitStack() as waits:
-            for client in list(self._thread.clients if self._thread else ()):
+            for client in self._thread.clients.copy() if self._thread else ():
                 if client.closes_first == closes_first:
-                    waits.callback(client.begin_close())
+                    waits.callback(begin(client))
 
     def pause(self) -> None:
         """Hold the loop between two callbacks, so that a child inherits no half-imported module."""
@@ -114,13 +197,8 @@ class Process:
             self._resumed.put(None)
 
 
-def _begin_child() -> None:
-    Process.current.is_inherited = True
-    Process.current = Process(Process.current)
-
-
-Process.current = Process()
-around_fork(lambda: Process.current.pause(), lambda: Process.current.resume())
-after_fork(_begin_child)
+Process._latest = Process()
+around_fork(lambda: Process.current().pause(), lambda: Process.current().resume())
+after_fork(lambda: Process._latest.replace())
 # Exit handlers run in reverse order, so those that the application adds can still use its clients.
-atexit.register(lambda: Process.current.close_clients())
+atexit.register(lambda: Process.current().exit())

@@ -52,7 +52,7 @@ def run(
     """
     if inspect.iscoroutinefunction(handler) or not callable(handler):
         raise ConfigError(f"the handler is {handler!r}: pass a plain function")
-    relay, thread = Relay(), Process.current.thread
+    relay, thread = Relay(), Process.current().thread
     signals = options.pop("stop_signals", (signal.SIGTERM, signal.SIGINT))
     for name in ("on_assigned", "on_revoked", "on_lost"):
         if callable(options.get(name)):
@@ -130,7 +130,7 @@ class _Workers:
 
 @contextmanager
 def _on_signals(numbers: Iterable[int], callback: Callable[[], object]) -> Iterator[None]:
-    process = Process.current
+    process = Process.current()
 
     def handle(number: int, _: object) -> None:
         if process.is_inherited:  # A child that a handler has forked must remain killable.
