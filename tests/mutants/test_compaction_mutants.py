@@ -153,6 +153,7 @@ def old_segments_are_deleted_before_the_rename(patch: Patch) -> None:
     def wrong_order(self: LogSegments, old: Sequence[Segment], cleaned: Segment) -> Segment:
         at = self.all.index(old[0])
         self._delete(old)
+        self.pending.finish()
         segment = _rename_without_swap(self, cleaned)
         self._use([*self.all[:at], segment, *self.all[at + len(old) :]])
         return segment

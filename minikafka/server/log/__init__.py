@@ -15,6 +15,7 @@ removes superseded records. `directory` manages a log directory with its lock, c
 shutdown marker.
 
 Reads and writes are synchronous because they use the page cache, while fsync is asynchronous. A
-disk failure raises `OSError`, and the caller then takes the directory offline. Damage that cannot
-be repaired raises `CorruptLogError`.
+disk failure raises `OSError`, and the caller then takes the directory offline, unless it is only a
+lack of space or file descriptors (see `pending_operations`). Damage that cannot be repaired raises
+`CorruptLogError`.
 """

@@ -8,7 +8,7 @@ from minikafka.protocol.types import Buffer
 from minikafka.records.batch import CONTROL_BIT, BatchHeader, assign_offsets, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.server.log.batches import with_max_timestamp
-from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError, is_shortage
+from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError, tolerating_shortage
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.log_state import LogState
 from minikafka.server.log.markers import read_marker
@@ -56,6 +56,8 @@ class LogAppender:
         this method raises `OSError`, leaves the log unchanged, and resets those two fields.
         """
         log, segments = self._log, self._segments
+        if segments.pending.queue:
+            segments.pending.finish()
         base_offset = log.log_end_offset
         last_offset = base_offset + header.last_offset_delta
         if not segments.has_space(header.max_timestamp, last_offset, len(batch), wall_ms):
@@ -80,9 +82,12 @@ class LogAppender:
         A truncated batch at the end is ignored. All batches are checked before anything is written.
         Raises `CorruptRecordError` if a batch is corrupt or overlaps the log, `OffsetGapError` if
         offsets are skipped and `may_have_gaps` is false, and `BatchAroundStartError` if the log is
-        empty and the batch starts before the log start offset.
+        empty and the batch starts before the log start offset. After an `OSError`, the log keeps
+        only those of the batches that went into an earlier segment.
         """
         segments = self._segments
+        if segments.pending.queue:
+            segments.pending.finish()
         found = self._require_consecutive(batches, may_have_gaps=may_have_gaps)
         fitting: list[tuple[BatchHeader, memoryview]] = []
         fitting_bytes = 0
@@ -138,12 +143,18 @@ class LogAppender:
         if not batches:
             return
         segments = self._segments
-        for header, _ in batches:
-            if header.partition_leader_epoch != segments.last_batch_epoch:
-                # Do this before the write, because nothing may fail once the batches are in the
-                # log.
-                self._begin_epoch(header.partition_leader_epoch, header.base_offset)
-        segments.active.file.append([batch for _, batch in batches])
+        try:
+            for header, _ in batches:
+                if header.partition_leader_epoch != segments.last_batch_epoch:
+                    # Do this first, because nothing may fail once the batches are in the log.
+                    self._begin_epoch(header.partition_leader_epoch, header.base_offset)
+            segments.active.file.append([batch for _, batch in batches])
+        except OSError:
+            # A follower must not report an epoch of which it has no batch. The next append
+            # rewrites the checkpoint, and recovery ignores the entries beyond the log end.
+            self._leader_epochs.truncate_from_end(self._log.log_end_offset)
+            segments.last_batch_epoch = NO_EPOCH
+            raise
         for header, batch in batches:
             self._batch_written(header, header.base_offset, batch)
 
@@ -165,13 +176,8 @@ class LogAppender:
         completed = self._producers.update(header, base_offset, marker)
         if completed is not None and completed.aborted:
             index = segment.transaction_index
-            try:
+            with tolerating_shortage():  # The entry stays in memory until the next flush.
                 index.append(self._producers.transactions.aborted_entry(completed))
-            except OSError as error:
-                if not is_shortage(error):
-                    raise
-                # The marker is in the log and the entry is in memory. The next flush writes the
-                # index file.
             self._unflushed.add(index.path)
 
     def _begin_epoch(self, epoch: int, offset: int) -> None:
@@ -211,10 +217,18 @@ class LogAppender:
         base_offset = max(base_offset, self._log.log_end_offset)
         if base_offset == segments.active.base_offset:
             return
+        segments.pending.finish()
         sealed = segments.active
         unflushed.add(*sealed.write_indexes())
         self._snapshotter.begin(base_offset)
-        segments.add(base_offset)
+        try:
+            segments.add(base_offset)
+        except OSError:
+            self._snapshotter.withdraw()
+            raise
+        # A follower may have skipped offsets that the leader has compacted away. The log must not
+        # end before its active segment, even if the batch that caused the roll is refused.
+        self._log.log_end_offset = base_offset
         sealed.forget_indexes()
         unflushed.add(segments.active.files.path(LOG_SUFFIX))
         unflushed.request_flush()

@@ -1,5 +1,7 @@
 """Exceptions for problems with log files and log directories."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from errno import EDQUOT, ENOSPC
 from shlex import quote
 
@@ -74,6 +76,19 @@ class BatchAroundStartError(Exception):
 def is_shortage(error: OSError) -> bool:
     """Return whether `error` is a temporary lack of disk space or file descriptors."""
     return error.errno in (ENOSPC, EDQUOT) or lacks_descriptors(error)
+
+
+@contextmanager
+def tolerating_shortage() -> Iterator[None]:
+    """Leave the `with` block without an error if it runs out of disk space or file descriptors.
+
+    Use this only for work that is optional or that will be repeated.
+    """
+    try:
+        yield
+    except OSError as error:
+        if not is_shortage(error):
+            raise
 
 
 def repair_hint(directory: str) -> str:

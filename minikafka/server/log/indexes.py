@@ -146,6 +146,11 @@ class TimeIndex:
         """Return the last (timestamp, relative offset) entry, or (-1, 0) if the index is empty."""
         return (self.timestamps[-1], self.offsets[-1]) if self.timestamps else (-1, 0)
 
+    def last_below(self, relative_offset: int) -> tuple[int, int]:
+        """Return the entry that `last` would return after a truncation to `relative_offset`."""
+        at = bisect_left(self.offsets, relative_offset)
+        return (self.timestamps[at - 1], self.offsets[at - 1]) if at else (-1, 0)
+
     def lookup(self, timestamp: int) -> tuple[int, int]:
         """Return the last (timestamp, relative offset) entry at or before `timestamp`, or (-1, 0).
 

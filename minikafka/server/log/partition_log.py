@@ -5,10 +5,16 @@ the producer state and its snapshots consistent with each other. It knows nothin
 The high watermark is managed in `minikafka.server.replication` and passed in where needed.
 
 The same class stores user topics, the coordinators' internal topics and the cluster metadata.
+
+A change that fails for lack of space or file descriptors has not taken effect, and the log stays
+readable. `pending_operations` explains how.
 """
 
 import weakref
-from collections.abc import Callable, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -17,7 +23,10 @@ from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.appending import LogAppender
+from minikafka.server.log.checkpoints import LEADER_EPOCHS
+from minikafka.server.log.errors import tolerating_shortage
 from minikafka.server.log.log_loader import load
+from minikafka.server.log.pending_operations import PendingOperations
 from minikafka.server.log.producers.recovery import has_producer_batches, rebuild_producers
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading import LogReader
@@ -205,9 +214,29 @@ class PartitionLog:
 
         The renames are durable only after `fsync_dir` of the log's directory.
         """
-        segment = self.segments.replace(old, cleaned)
-        delete_superseded(self._snapshots, self.segments.all)
+        with self._change() as pending:
+            segment = self.segments.replace(old, cleaned)
+            pending.add(partial(delete_superseded, self._snapshots, self.segments.all))
         return segment
+
+    @contextmanager
+    def _change(self) -> Iterator[PendingOperations]:
+        """Finish the previous change, let the `with` block change the log in memory, and run the
+        file operations that the block has queued.
+
+        The change has taken effect by then, so a shortage does not fail it. A flush retries the
+        remaining operations and reports the shortage.
+        """
+        pending = self.segments.pending
+        pending.finish()
+        yield pending
+        with tolerating_shortage():
+            pending.finish()
+            # This needs space, but it can wait for the next batch, because recovery ignores the
+            # epochs outside the log.
+            self._unflushed.write_leader_epochs(self.leader_epochs)
+        if pending.queue:
+            self._unflushed.request_flush()
 
     # -- truncating and deleting ----------------------------------------------------------------
 
@@ -220,9 +249,13 @@ class PartitionLog:
         if offset > self.log_end_offset:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
         if offset > self.log_start_offset:
+            with self._change():
+                self._start_at(offset)
+
+    def _start_at(self, offset: int) -> None:
+        if offset > self.log_start_offset:
             self.log_start_offset = offset
             self.leader_epochs.truncate_from_start(offset)
-            self._unflushed.write_leader_epochs(self.leader_epochs)
             self.producers.transactions.forget_ended_below(offset)
             # The records that supersede the deleted ones should be durable as soon as possible.
             self._unflushed.request_flush()
@@ -281,39 +314,37 @@ class PartitionLog:
         if offset < segments.base_offsets[0]:
             self.truncate_fully_and_start_at(offset)
             return
-        self._require_descriptor()
         if producers is None:
             producers = run_to_completion(self.producers_after_truncation(offset))
-        self.log_end_offset = segments.truncate(offset)
-        # Until these paths are flushed, a power failure may restore the truncated data.
-        self._unflushed.add(self.directory, segments.active.files.path(LOG_SUFFIX))
-        if segments.active.transaction_index.exists:
-            self._unflushed.add(segments.active.transaction_index.path)
-        self.log_start_offset = min(self.log_start_offset, self.log_end_offset)
-        self.recovery_point = min(self.recovery_point, self.recovery_point_after_truncation(offset))
-        self.leader_epochs.truncate_from_end(self.log_end_offset)
-        self._unflushed.write_leader_epochs(self.leader_epochs)
-        self._snapshots.delete_above(self.log_end_offset)
-        self.producers.replace_with(producers)
+        recovery_point = self.recovery_point_after_truncation(offset)
+        with self._change() as pending:
+            end_offset = self.log_end_offset = segments.truncate(offset)
+            self.log_start_offset = min(self.log_start_offset, end_offset)
+            self.recovery_point = min(self.recovery_point, recovery_point)
+            self.leader_epochs.truncate_from_end(end_offset)
+            self._snapshots.cancel_above(end_offset)
+            self.producers.replace_with(producers)
+            pending.add(partial(self._snapshots.delete_above, end_offset))
+            # Until these paths are flushed, a power failure may restore the truncated data.
+            self._unflushed.add(self.directory, segments.active.files.path(LOG_SUFFIX))
+            if segments.active.transaction_index.exists:
+                self._unflushed.add(segments.active.transaction_index.path)
 
     def truncate_fully_and_start_at(self, offset: int) -> None:
         """Delete all data and restart the log at `offset`, as after fetching a Raft snapshot."""
-        self._require_descriptor()
-        self.segments.reset_to(offset)
-        self.log_start_offset = self.log_end_offset = self.recovery_point = offset
-        self.leader_epochs.clear()
-        self._unflushed.write_leader_epochs(self.leader_epochs)
-        self._snapshots.delete_above(-1)
-        self.producers.clear()
-        self._unflushed.add(self.segments.active.files.path(LOG_SUFFIX))
 
-    def _require_descriptor(self) -> None:
-        """Raise `OSError` if the process has run out of file descriptors.
+        def remove_derived_files() -> None:
+            self._snapshots.delete_above(-1)
+            with suppress(FileNotFoundError):
+                self._disk.unlink(f"{self.directory}/{LEADER_EPOCHS}")
 
-        Checking this in advance keeps a log truncation from failing halfway. A truncation needs
-        only one descriptor at a time.
-        """
-        self._disk.listdir(self.directory)
+        with self._change():
+            self.segments.reset_to(offset, remove_derived_files)
+            self.log_start_offset = self.log_end_offset = self.recovery_point = offset
+            self.leader_epochs.clear()
+            self._snapshots.cancel_above(-1)
+            self.producers.clear()
+            self._unflushed.add(self.segments.active.files.path(LOG_SUFFIX))
 
     def delete_old_segments(self, wall_ms: int, high_watermark: int) -> int:
         """Delete the segments that the topic's retention settings no longer keep, and return their
@@ -327,7 +358,7 @@ class PartitionLog:
         """Delete at most `max_count` old segments according to the retention rules.
 
         Return a dict that maps each reason for deletion to the number of segments that were deleted
-        for that reason.
+        for that reason. This needs no free space.
         """
         segments = self.segments
         counts = deletable_counts(
@@ -340,13 +371,28 @@ class PartitionLog:
             wall_ms=wall_ms,
             max_count=max_count,
         )
-        if count := sum(counts.values()):
-            if count == len(segments.all):
+        if not (count := sum(counts.values())):
+            return counts
+        segments.wall_ms = wall_ms
+        if count == len(segments.all):
+            with tolerating_shortage():
                 self.roll(wall_ms)
-            segments.wall_ms = wall_ms
+        if count == len(segments.all) > 1:
+            # The disk may not even have an inode for a new segment, so free the others first.
+            sealed = Counter(self.apply_retention(wall_ms, high_watermark, count - 1))
+            with tolerating_shortage():
+                sealed.update(self.apply_retention(wall_ms, high_watermark, 1))
+            return sealed
+        with self._change() as pending:
+            if count == len(segments.all):
+                # Roll without the indexes and the snapshot. An older snapshot must not stay either,
+                # because the markers of its open transactions are being deleted.
+                segments.add(self.log_end_offset)
+                self._unflushed.add(segments.active.files.path(LOG_SUFFIX))
+                pending.add(partial(self._snapshots.delete_above, -1))
             segments.delete_oldest(count)
-            self._snapshots.delete_below(segments.base_offsets[0])
-            self.advance_log_start(segments.base_offsets[0])
+            self._start_at(segments.base_offsets[0])
+            pending.add(partial(self._snapshots.delete_below, segments.base_offsets[0]))
         return counts
 
     # -- durability -------------------------------------------------------------------------------
@@ -373,6 +419,7 @@ class PartitionLog:
         paths: list[str] = []
         if clean:
             unflushed.require_no_failure()
+            self.segments.pending.finish()
             for segment in segments:
                 if not segment.indexes_written:
                     unflushed.add(*segment.write_indexes())
@@ -385,6 +432,7 @@ class PartitionLog:
             paths = unflushed.take_all()
             self.recovery_point = end_offset
         unflushed.is_closed = True
+        self.segments.pending.queue.clear()  # Another log may take over the paths.
         self._snapshots.cancel_above(-1)
         self.reader.close()
         for segment in segments:

@@ -18,7 +18,7 @@ from minikafka.runtime.shared_steps import SharedSteps
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.batches import NoBatchError, batch_holding, find_batch, walk_headers
 from minikafka.server.log.blocks import BLOCK_BYTES, Block, decode_block
-from minikafka.server.log.errors import CorruptLogError, repair_hint
+from minikafka.server.log.errors import CorruptLogError, repair_hint, tolerating_shortage
 from minikafka.server.log.indexes import OffsetIndex, TimeEntry, TimeIndex
 from minikafka.server.log.segment_files import (
     INDEX_SUFFIX,
@@ -136,11 +136,15 @@ class Segment:
         file is preallocated to `reserved_bytes` (see the `preallocate` setting).
         """
         segment = cls(disk, directory, base_offset, 0, wall_ms, file_suffix=file_suffix)
-        segment._file = disk.open(segment.files.path(LOG_SUFFIX))
-        segment._file.truncate(0)
-        if reserved_bytes:
-            segment._file.reserve(reserved_bytes)
+        segment.create_file(reserved_bytes)
         return segment
+
+    def create_file(self, reserved_bytes: int) -> None:
+        """Create the empty `.log` file, and preallocate it if the disk has the space."""
+        self._file = self.files.disk.open(self.files.path(LOG_SUFFIX))
+        self._file.truncate(0)
+        with tolerating_shortage():
+            self._file.reserve(reserved_bytes)
 
     @property
     def file(self) -> DataFile:
@@ -277,15 +281,15 @@ class Segment:
     def truncate(self, offset: int) -> int:
         """Remove the batches that end at or after `offset`, and return the new end offset.
 
-        If `offset` is inside a batch, the new end offset is that batch's base offset.
+        If `offset` is inside a batch, the new end offset is that batch's base offset. This only
+        reads the files, and changes nothing if that fails. The caller truncates them afterwards.
         """
+        run_to_completion(self.load_indexes())
         position, size, base_offset, _ = self.find(offset)
-        self.load_timestamps()
+        largest = _largest_below(self, offset, position)
+        self.transaction_index.hide_from(offset)
         self.index.truncate(offset - self.base_offset)
         self.time_index.truncate(offset - self.base_offset)
-        has_old_batches = min(self.preexisting_bytes, position) > 0
-        self.transaction_index.truncate(offset, has_old_batches=has_old_batches)
-        self.file.truncate(position)
         self.size = position
         self.preexisting_bytes = min(self.preexisting_bytes, position)
         self.verified, self._rebuild = (), None
@@ -293,7 +297,7 @@ class Segment:
         self.roll_at = ROLL_TIME_UNKNOWN
         self.last_offset_limit = self.base_offset + MAX_RELATIVE_OFFSET
         self.indexes_written = False
-        self.largest = _largest_after_truncation(self)
+        self.largest = largest
         return min(offset, base_offset) if size else offset
 
     # -- reading ----------------------------------------------------------------------------------
@@ -362,8 +366,8 @@ class Segment:
     # -- flushing and closing ---------------------------------------------------------------------
 
     def truncate_file(self) -> None:
-        """Truncate the segment's `.log` file to `self.size`, which recovery has set to the end of
-        the last valid batch.
+        """Truncate the segment's `.log` file to `self.size`, which recovery or `truncate` has
+        set to the end of the last valid batch.
         """
         self.file.truncate(self.size)
 
@@ -509,12 +513,13 @@ def _read_timestamps(segment: Segment) -> Steps[None]:
         segment.largest, segment.first_timestamp, segment.has_timestamps = largest, first, True
 
 
-def _largest_after_truncation(segment: Segment) -> TimeEntry:
-    timestamp, relative_offset = segment.time_index.last()
+def _largest_below(segment: Segment, offset: int, end: int) -> TimeEntry:
+    """Return the largest timestamp of the batches below `offset`, which end at the byte `end`."""
+    timestamp, relative_offset = segment.time_index.last_below(offset - segment.base_offset)
     indexed = TimeEntry(timestamp, segment.base_offset + relative_offset)
     # The time index is brought up to date whenever the offset index gets an entry.
-    position = segment.index.lookup(MAX_RELATIVE_OFFSET)[1]
-    return _largest_of(segment, indexed, segment.headers(position))
+    position = segment.index.lookup(offset - segment.base_offset - 1)[1]
+    return _largest_of(segment, indexed, segment.headers(position, end))
 
 
 def _largest_of(

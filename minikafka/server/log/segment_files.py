@@ -6,11 +6,13 @@
 00000000000000000000.log.swap      fully compacted, and replaces its sources after a crash
 """
 
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Wait
+from minikafka.server.log.errors import is_shortage
 
 LOG_SUFFIX = ".log"
 INDEX_SUFFIX = ".index"
@@ -31,16 +33,20 @@ class SegmentFiles:
     `file_suffix` is empty, or a temporary suffix such as `.cleaned` that follows each file name.
     """
 
-    __slots__ = ("_base_offset", "_directory", "_file_suffix", "disk")
+    __slots__ = ("_base_offset", "_directory", "_suffixes", "disk")
 
     def __init__(self, disk: Disk, directory: str, base_offset: int, file_suffix: str = "") -> None:
         self.disk = disk
         self._directory = directory
         self._base_offset = base_offset
-        self._file_suffix = file_suffix
+        # Each file has its own suffix, so that it can be found after `rename` has failed halfway.
+        self._suffixes = dict.fromkeys(KINDS, file_suffix) if file_suffix else {}
 
     def path(self, kind: str) -> str:
-        return f"{self._directory}/{self._base_offset:020d}{kind}{self._file_suffix}"
+        return self._final_path(kind) + self._suffixes.get(kind, "")
+
+    def _final_path(self, kind: str) -> str:
+        return f"{self._directory}/{self._base_offset:020d}{kind}"
 
     def read(self, kind: str) -> bytes:
         return self.disk.read_bytes(self.path(kind))
@@ -58,21 +64,31 @@ class SegmentFiles:
         suffix.
 
         The `.log` file is renamed last, because its name determines whether the rename counts as
-        complete.
+        complete. After an `OSError`, another call renames the remaining files.
         """
-        renamed = self._file_suffix
-        for path in self.existing():
-            self.disk.rename(path, path.removesuffix(renamed) + file_suffix)
-        self._file_suffix = file_suffix
+        for kind in reversed(KINDS):
+            source, target = self.path(kind), self._final_path(kind) + file_suffix
+            if source != target and self.disk.exists(source):
+                self.disk.rename(source, target)
+            self._suffixes[kind] = file_suffix
 
-    def delete(self) -> list[str]:
-        """Add the suffix `.deleted` to the segment's files and return their new paths."""
-        deleted = []
+    def delete(self) -> Iterator[str]:
+        """Add the suffix `.deleted` to the segment's files, and yield each new path.
+
+        If the disk has no space for the longer name, the file is removed immediately instead.
+        """
         for path in map(self.path, KINDS):
-            with suppress(FileNotFoundError):
+            try:
                 self.disk.rename(path, path + DELETED_SUFFIX)
-                deleted.append(path + DELETED_SUFFIX)
-        return deleted
+            except FileNotFoundError:
+                continue
+            except OSError as error:
+                if not is_shortage(error):
+                    raise
+                with suppress(FileNotFoundError):
+                    self.disk.unlink(path)
+            else:
+                yield path + DELETED_SUFFIX
 
     def remove(self) -> None:
         """Remove the segment's files immediately."""

@@ -2,6 +2,7 @@
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from random import Random
 
 from minikafka.records.batch import BatchHeader
@@ -9,8 +10,9 @@ from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
 from minikafka.server.log.leader_epochs import NO_EPOCH
+from minikafka.server.log.pending_operations import PendingOperations
 from minikafka.server.log.segment import ROLL_TIME_UNKNOWN, Segment
-from minikafka.server.log.segment_files import SWAP_SUFFIX
+from minikafka.server.log.segment_files import CLEANED_SUFFIX, SWAP_SUFFIX, SegmentFiles
 from minikafka.server.settings.topic import TopicSettings
 
 _RECENTLY_READ_MAX = 4
@@ -34,6 +36,8 @@ class LogSegments:
     `truncation_count` counts the truncations, so that readers and flushes can detect that their
     results are stale. `version` also counts the deletions and replacements of segments.
     `wall_ms` is the most recent time that a caller has passed in.
+
+    The methods that truncate, delete or replace segments leave their file operations in `pending`.
     """
 
     __slots__ = (
@@ -50,6 +54,7 @@ class LogSegments:
         "index_interval_bytes",
         "last_batch_epoch",
         "on_files_deleted",
+        "pending",
         "recent_positions",
         "segment_bytes",
         "settings",
@@ -71,9 +76,10 @@ class LogSegments:
         self._directory = directory
         self._random = random
         self._recently_read: tuple[Segment, ...] = ()
-        # These are (removal time, path) pairs for the files that were renamed to `.deleted`.
-        self.deleted_files: tuple[tuple[int, str], ...] = ()
+        # Maps the path of each file that was renamed to `.deleted` to the time of its removal.
+        self.deleted_files: dict[str, int] = {}
         self.on_files_deleted: Callable[[], None] | None = None
+        self.pending = PendingOperations()
         self.truncation_count = self.version = 0
         self.wall_ms = wall_ms
         self._use(segments)
@@ -229,13 +235,12 @@ class LogSegments:
 
     def add(self, base_offset: int) -> None:
         """Create a new active segment at `base_offset`."""
-        self._use([*self.all, self._create(base_offset)])
+        segment = Segment(self._disk, self._directory, base_offset, 0, self.wall_ms)
+        self._create_file(segment)
+        self._use([*self.all, segment])
 
-    def _create(self, base_offset: int) -> Segment:
-        reserved_bytes = self.settings.segment_bytes if self.settings.preallocate else 0
-        return Segment.create(
-            self._disk, self._directory, base_offset, self.wall_ms, reserved_bytes
-        )
+    def _create_file(self, segment: Segment) -> None:
+        segment.create_file(self.settings.segment_bytes if self.settings.preallocate else 0)
 
     # -- truncating, deleting, replacing ----------------------------------------------------------
 
@@ -245,20 +250,30 @@ class LogSegments:
         `offset` must not be before the first segment. If it is inside a batch, the new log end
         offset is that batch's base offset.
         """
-        self.truncation_count += 1
         count = bisect_right(self.base_offsets, offset)
         kept, dropped = self.all[:count], self.all[count:]
+        last = kept[-1]
+        end_offset = last.truncate(offset)
+        self.truncation_count += 1
         # Delete the last segment first, so that a crash cannot leave a gap.
         self._delete(dropped[::-1])
-        end_offset = kept[-1].truncate(offset)
+        is_old = last.preexisting_bytes > 0
+        self.pending.add(partial(last.transaction_index.truncate, offset, has_old_batches=is_old))
+        self.pending.add(last.truncate_file)
         self._use(kept)
         return end_offset
 
-    def reset_to(self, base_offset: int) -> None:
-        """Delete all segments and create an empty segment at `base_offset`."""
+    def reset_to(self, base_offset: int, remove_derived_files: Callable[[], None]) -> None:
+        """Delete all segments and create an empty segment at `base_offset`.
+
+        `remove_derived_files` runs in between, so that a crash cannot leave the new segment with
+        files that describe the old ones.
+        """
         self.truncation_count += 1
         self._delete(self.all)
-        self._use([self._create(base_offset)])
+        self._use([Segment(self._disk, self._directory, base_offset, 0, self.wall_ms)])
+        self.pending.add(remove_derived_files)
+        self.pending.add(partial(self._create_file, self.active))
 
     def delete_oldest(self, count: int) -> None:
         """Delete the `count` oldest segments, which must not include the active segment."""
@@ -270,10 +285,10 @@ class LogSegments:
         """Replace the adjacent sealed segments `old` with the compacted segment `cleaned`, and
         return the new segment.
 
-        The files of `cleaned` must already be flushed. The renames run without yielding, so no read
-        sees an intermediate state. A crash leaves a prefix of the renames, because directory
-        operations are persisted in order. Kafka uses the same names and order, so either broker can
-        complete the other's swap (see `log_loader`).
+        The files of `cleaned` must already be flushed. The change takes effect when they all have
+        the suffix `.swap`. A crash leaves a prefix of the renames, because directory operations are
+        persisted in order. Kafka uses the same names and order, so either broker can complete the
+        other's swap (see `log_loader`).
         """
         at = self.all.index(old[0])
         assert self.all[at : at + len(old)] == list(old), "the replaced segments must be adjacent"
@@ -285,37 +300,66 @@ class LogSegments:
             cleaned.size,
             cleaned.created_ms,
             has_transaction_index=cleaned.transaction_index.exists,
+            file_suffix=SWAP_SUFFIX,
         )
         segment.indexes_written = segment.transaction_index.is_verified = True
         cleaned.close()
+        for index in (cleaned.transaction_index, segment.transaction_index):
+            if not index.exists and self._disk.exists(index.path):
+                self._disk.unlink(index.path)  # An earlier pass failed and could not clean up.
         cleaned.files.rename(SWAP_SUFFIX)
+        # The log owns the files from now on, so discarding `cleaned` must not find them.
+        cleaned.files = SegmentFiles(
+            self._disk, self._directory, old[0].base_offset, CLEANED_SUFFIX
+        )
         self._delete(old)
-        cleaned.files.rename("")
+        self.pending.add(partial(_remove_suffix, segment))
         self._use([*self.all[:at], segment, *self.all[at + len(old) :]])
         return segment
 
     def _delete(self, segments: Sequence[Segment]) -> None:
-        """Add the suffix `.deleted` to the files of the given segments, and schedule their removal
-        after `file.delete.delay.ms`.
+        self.version += 1
+        for segment in segments:
+            segment.close()
+            self.pending.add(partial(self._delete_files, segment))
+
+    def _delete_files(self, segment: Segment) -> None:
+        """Add the suffix `.deleted` to a segment's files, and schedule their removal after
+        `file.delete.delay.ms`.
 
         Data from these files that is still being sent to clients stays readable.
         """
-        self.version += 1
         due_ms = self.wall_ms + self.settings.file_delete_delay_ms
-        paths = []
-        for segment in segments:
-            segment.close()
-            paths += segment.files.delete()
-        self.deleted_files += tuple((due_ms, path) for path in paths)
         if self.on_files_deleted is not None:
             self.on_files_deleted()
+        for path in segment.files.delete():
+            self.deleted_files[path] = due_ms
 
     async def purge(self, wall_ms: int) -> None:
         """Remove the files of segments deleted at least `file.delete.delay.ms` ago."""
-        due = [path for due_ms, path in self.deleted_files if due_ms <= wall_ms]
-        self.deleted_files = tuple(entry for entry in self.deleted_files if entry[0] > wall_ms)
-        if due:
-            await self._disk.remove(due)
+        await remove_due(self._disk, self.deleted_files, wall_ms)
+
+
+async def remove_due(disk: Disk, removal_times: dict[str, int], wall_ms: int) -> None:
+    """Remove the paths whose time has come, from the disk and from `removal_times`.
+
+    After an `OSError`, they stay in `removal_times` for the next attempt.
+    """
+    due = {path: due_ms for path, due_ms in removal_times.items() if due_ms <= wall_ms}
+    if not due:
+        return
+    for path in due:
+        del removal_times[path]
+    try:
+        await disk.remove(list(due))
+    except OSError:
+        removal_times.update(due)
+        raise
+
+
+def _remove_suffix(segment: Segment) -> None:
+    segment.close()  # A reader may have opened the file under its temporary name.
+    segment.files.rename("")
 
 
 def index_of_segment(segments: Sequence[Segment], offset: int) -> int:

@@ -5,6 +5,7 @@ snapshot at the log end offset, and flushed data. `resumption` reads them after 
 """
 
 from collections.abc import Sequence
+from functools import partial
 
 from minikafka.server.log.log_state import LogState
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
@@ -69,12 +70,17 @@ class Snapshotter:
         self._unflushed.add(self._snapshots.begin(offset, self._producers))
         self._position = 0
 
+    def withdraw(self) -> None:
+        """Queue the deletion of a snapshot beyond the log end, which a failed roll has begun."""
+        self._segments.pending.add(partial(self._snapshots.delete_above, self._log.log_end_offset))
+
     async def take(self) -> None:
         """Snapshot and flush the log at its end offset, and delete the superseded snapshots.
 
         Recovery uses the snapshot once the caller has saved the log's new recovery point. Raises
         `OSError` if the disk fails.
         """
+        self._segments.pending.finish()
         active = self._segments.active
         if is_resumable(active):
             if not active.indexes_written:

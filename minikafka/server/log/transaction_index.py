@@ -94,12 +94,14 @@ class TransactionIndex:
     have been checked against the batches (see `aborted_transactions`).
     """
 
-    __slots__ = ("_files", "_loaded", "_unwritten", "exists", "is_verified")
+    __slots__ = ("_files", "_loaded", "_size_limit", "_unwritten", "exists", "is_verified")
 
     def __init__(self, files: SegmentFiles, *, exists: bool) -> None:
         self._files = files
         self._loaded: AbortedEntries | None = None
         self._unwritten = b""
+        # Between `hide_from` and `truncate`, only this many bytes of the file are valid.
+        self._size_limit = _NO_LIMIT
         self.exists = exists
         self.is_verified = False
 
@@ -138,6 +140,7 @@ class TransactionIndex:
                 return self._loaded
             with closing(self._files.disk.open(self.path, create=False)) as file:
                 data = file.pread(_STEP_BYTES, len(entries.data))
+            data = data[: self._size_limit - len(entries.data)]
             entries.add_stored(data)
             if len(data) < _STEP_BYTES:
                 break
@@ -187,22 +190,36 @@ class TransactionIndex:
         elif self.exists:
             self._files.disk.unlink(self.path)
         self.exists, self._loaded, self._unwritten = bool(entries), entries, b""
+        self._size_limit = _NO_LIMIT
 
-    def truncate(self, offset: int, *, has_old_batches: bool) -> None:
-        """Remove from the transaction index the aborted transactions whose marker is at or after
-        `offset`.
+    def hide_from(self, offset: int) -> None:
+        """Hide the aborted transactions whose marker is at or after `offset` from readers.
 
-        If batches from an earlier run remain, even an empty file stays until it has been verified.
+        This only reads the file, and changes nothing if that fails. Call `truncate` next.
         """
+        if self.exists:
+            with closing(self._files.disk.open(self.path, create=False)) as file:
+                self._size_limit = _count_below(file, offset) * ENTRY_BYTES
+        self._forget_from(offset)
+
+    def _forget_from(self, offset: int) -> None:
         self.forget()
         kept = [each for each in decode_aborted(self._unwritten) if each.last_offset < offset]
         self._unwritten = b"".join(map(encode_aborted, kept))
+
+    def truncate(self, offset: int, *, has_old_batches: bool) -> None:
+        """Remove the aborted transactions whose marker is at or after `offset` from the file.
+
+        If batches from an earlier run remain, even an empty file stays until it has been verified.
+        """
+        self._forget_from(offset)
         if self.exists:
             with closing(self._files.disk.open(self.path, create=False)) as file:
                 file.truncate(_count_below(file, offset) * ENTRY_BYTES)
             if not file.size and (self.is_verified or not has_old_batches):
                 self._files.disk.unlink(self.path)
                 self.exists = False
+        self._size_limit = _NO_LIMIT
 
 
 def _count_below(file: DataFile, offset: int) -> int:

@@ -58,7 +58,8 @@ class UnflushedFiles:
         self.is_closed = False
 
     def add(self, *paths: str) -> None:
-        self._paths += paths
+        # A roll that keeps failing adds the same paths with each attempt.
+        self._paths += [path for path in paths if path not in self._paths]
 
     def write_leader_epochs(self, epochs: LeaderEpochs) -> None:
         """Write the leader epoch checkpoint if the epochs have changed."""
@@ -86,6 +87,7 @@ class UnflushedFiles:
                 log.recovery_point < min(wanted, log.log_end_offset)
                 or self._paths
                 or self._being_flushed
+                or self._segments.pending.queue
             ):
                 await self._flush_once()
             return log.recovery_point
@@ -98,6 +100,7 @@ class UnflushedFiles:
         """
         self.require_no_failure()
         log, segments = self._log, self._segments
+        segments.pending.finish()
         unflushed = segments.from_offset(log.recovery_point)
         for segment in unflushed:
             segment.transaction_index.write_missing()

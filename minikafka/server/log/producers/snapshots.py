@@ -223,5 +223,5 @@ class ProducerSnapshots:
             self._remove(found)
 
     def _remove(self, offset: int) -> None:
-        self.offsets.remove(offset)
         self._disk.unlink(self.path(offset))
+        self.offsets.remove(offset)

@@ -1,0 +1,34 @@
+"""Keeps a log consistent when the disk refuses a part of a change (ADR 72).
+
+A change that involves several files has three phases:
+
+1. It prepares. This may fail, and leaves the log as it was.
+2. It takes effect in memory, without any I/O, and queues its file operations here.
+3. The operations run, in an order that recovery can handle after a crash at any point.
+
+An operation that fails stays in the queue. Readers already see the complete change, and the log
+accepts no other change and no flush until the queue is empty.
+"""
+
+from collections.abc import Callable
+
+
+class PendingOperations:
+    """The file operations that are still needed to make a log's files match its state in memory.
+
+    Each operation must be safe to repeat after it has failed, and should need no free space.
+    """
+
+    __slots__ = ("queue",)
+
+    def __init__(self) -> None:
+        self.queue: list[Callable[[], object]] = []
+
+    def add(self, operation: Callable[[], object]) -> None:
+        self.queue.append(operation)
+
+    def finish(self) -> None:
+        """Run the queued operations in order. Raises `OSError` at the first that fails."""
+        while self.queue:
+            self.queue[0]()
+            del self.queue[0]
