@@ -1,5 +1,6 @@
 """Fails each disk call of an operation in turn, and compares a log with a replay of its batches."""
 
+import logging
 import pickle
 from collections.abc import Iterator
 from errno import EIO, EMFILE, ENOSPC
@@ -59,7 +60,7 @@ class FailingCall(Fault):
         self.after -= 1
         fails = self.after == -1 or (self.after < 0 and self.lasts and operation not in READS)
         if fails:
-            print(f"failing {operation} of {path}")
+            logging.getLogger(__name__).warning("failing %s of %s", operation, path)
             self.failed.append((operation, path))
         return fails
 

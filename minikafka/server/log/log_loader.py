@@ -79,6 +79,7 @@ def load(
         loaded.snapshots.delete_above(-1)
         loaded.leader_epochs.clear()
         return loaded
+    loaded.snapshots.delete_below(segments[0].base_offset)
     if clean and not (yield from _ends_with_whole_batch(segments[-1], loaded, may_have_gaps)):
         clean, recovery_point = False, segments[-1].base_offset
     if not clean:

@@ -385,11 +385,9 @@ class PartitionLog:
             return sealed
         with self._change() as pending:
             if count == len(segments.all):
-                # Roll without the indexes and the snapshot. An older snapshot must not stay either,
-                # because the markers of its open transactions are being deleted.
+                # Roll without the indexes and the producer snapshot, which need space.
                 segments.add(self.log_end_offset)
                 self._unflushed.add(segments.active.files.path(LOG_SUFFIX))
-                pending.add(partial(self._snapshots.delete_above, -1))
             segments.delete_oldest(count)
             self._start_at(segments.base_offsets[0])
             pending.add(partial(self._snapshots.delete_below, segments.base_offsets[0]))

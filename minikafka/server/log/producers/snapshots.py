@@ -216,10 +216,11 @@ class ProducerSnapshots:
             self._remove(found)
 
     def delete_below(self, offset: int) -> None:
-        """Delete the producer state snapshots below `offset`, but always keep the newest
-        snapshot.
+        """Delete the producer state snapshots below `offset`, the start of the first segment.
+
+        A replay cannot continue from them, so their open transactions would never end.
         """
-        for found in [found for found in self.offsets[:-1] if found < offset]:
+        for found in [found for found in self.offsets if found < offset]:
             self._remove(found)
 
     def _remove(self, offset: int) -> None:
