@@ -24,7 +24,7 @@ from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.appending import LogAppender
 from minikafka.server.log.checkpoints import LEADER_EPOCHS
-from minikafka.server.log.errors import tolerating_shortage
+from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
 from minikafka.server.log.log_loader import load
 from minikafka.server.log.pending_operations import PendingOperations
 from minikafka.server.log.producers.recovery import has_producer_batches, rebuild_producers
@@ -457,7 +457,10 @@ class PartitionLog:
         if first is None:
             return high_watermark
         if first < self.log_start_offset:
-            _, _, first, _ = self.segments.at(self.log_start_offset).find(self.log_start_offset)
+            # The lower offset is safe too. An error here would fail the other partitions of a
+            # fetch, so it is left to the reads of that batch.
+            with suppress(CorruptLogError, OSError):
+                _, _, first, _ = self.segments.at(self.log_start_offset).find(self.log_start_offset)
         return min(first, high_watermark)
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:

@@ -82,6 +82,29 @@ def test_follower_neither_stores_nor_skips_a_corrupt_batch(caplog):
     run_scenario(scenario, 0)
 
 
+def test_damage_that_a_truncation_finds_stops_only_that_partition(caplog):
+    async def scenario(world):
+        old, new = await start_pair(world)
+        world.create(1, 2, topic="intact")
+        await world.produce(1, b"committed")
+        world.loop.network.cut("b1", "b2")
+        position = old.partition().log.segments.active.size
+        await world.produce(1, b"unreplicated", acks=1)
+        old.disk.flip(SEGMENT, position + 16)
+        for topic in ("orders", "intact"):
+            world.change(topic=topic, isr=[2], leader=2)
+        await world.until(lambda: new.partition(topic="intact").is_leader)
+        world.loop.network.heal("b1", "b2")
+        await world.until(lambda: "replication has stopped" in caplog.text)
+        append(new.partition(topic="intact").log, batch(), epoch=1)
+        await world.until(lambda: new.partition(topic="intact").isr == {1, 2})
+        await world.until(lambda: old.values(topic="intact") == [bytes(10)])
+        assert new.partition().isr == {2}
+        assert caplog.text.count("replication has stopped") == 1
+
+    run_scenario(scenario, 0)
+
+
 def test_follower_that_is_elected_while_it_waits_for_the_disk_drops_the_fetched_records():
     async def scenario(world):
         leader, follower = await start_pair(world)

@@ -185,7 +185,7 @@ async def test_unexpected_exception_does_not_stop_periodic_work(
     partition.high_watermark = Incomparable()  # This simulates a bug in the broker.
     await aging.pass_by(301_000)
     (fault,) = [record for record in caplog.records if record.levelno == logging.ERROR]
-    assert fault.getMessage() == "retention failed"
+    assert fault.getMessage() == "orders-0: retention failed"
     partition.high_watermark = 1
     await aging.pass_by(301_000)
     assert offsets(aging.broker.paths[0] / "replication-offset-checkpoint") == {("orders", 0): 1}

@@ -23,7 +23,7 @@ from minikafka.records.batch import HEADER_BYTES, in_groups, read_header
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.slices import is_slice_over, slice_clock_ns
 from minikafka.runtime.tasks import let_loop_poll
-from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError
+from minikafka.server.log.errors import BatchAroundStartError, CorruptLogError, OffsetGapError
 from minikafka.server.replication.follower.leader_endpoint import LeaderEndpoint
 from minikafka.server.replication.follower.partition_fetch_state import (
     PartitionFetchState,
@@ -199,10 +199,10 @@ class ReplicaFetcher:
                 if fetch_state.has_new_start:
                     await self._context.log_manager.keep_log_starts([partition])
                     fetch_state.has_new_start = False
-            except OSError as error:
+            except Exception as error:  # noqa: BLE001  # One partition must not stop the rest.
                 # Ignore the error if the log has moved to another directory.
                 if partition.log is log:
-                    self._storage_failed(fetch_state, error)
+                    self._partition_failed(fetch_state, error)
                 continue
             if not fetch_state.is_removed:
                 del self._unprepared[key]
@@ -267,8 +267,10 @@ class ReplicaFetcher:
             else:
                 await self._append(fetch_state, data)
                 return
-        except OSError as error:
-            self._storage_failed(fetch_state, error)
+        except ChannelError:
+            raise
+        except Exception as error:  # noqa: BLE001  # One partition must not stop the rest.
+            self._partition_failed(fetch_state, error)
             return
         if has_moved:
             self._fetch_next(fetch_state)
@@ -383,11 +385,23 @@ class ReplicaFetcher:
             partition, leader_id = fetch_state.partition, self._leader_id
             logger.log(level, "%r: leader %d returned %s", partition, leader_id, code.name)
 
-    def _storage_failed(self, fetch_state: PartitionFetchState, error: OSError) -> None:
-        """Report a failed write of the follower's log to the replica manager, and pause fetching
-        the partition.
+    def _partition_failed(self, fetch_state: PartitionFetchState, error: Exception) -> None:
+        """Handle a failure of the follower's own log, without affecting the other partitions.
+
+        After a disk error, the partition is retried. Any other error would only repeat, so the
+        partition is dropped until its next leader epoch (KIP-461).
         """
-        self._context.storage_failed(fetch_state.partition, error)
-        if not fetch_state.is_removed:
-            self._unprepared.pop(fetch_state.key, None)
-            self._pause(fetch_state)
+        partition = fetch_state.partition
+        if isinstance(error, OSError):
+            self._context.storage_failed(partition, error)
+            if not fetch_state.is_removed:
+                self._unprepared.pop(fetch_state.key, None)
+                self._pause(fetch_state)
+        elif not fetch_state.is_removed:
+            logger.error(
+                "%r: replication has stopped until the next leader election or restart: %s",
+                partition,
+                error,
+                exc_info=None if isinstance(error, CorruptLogError) else error,
+            )
+            self.remove_partition(partition)

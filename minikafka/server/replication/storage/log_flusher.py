@@ -101,7 +101,10 @@ class LogFlusher:
             while self._due:
                 partition = next(iter(self._due))
                 del self._due[partition]
-                await self._flush(partition)
+                try:
+                    await self._flush(partition)
+                except Exception:
+                    logger.exception("%s: flushing failed", partition.name)
         finally:
             self._is_running = False
 

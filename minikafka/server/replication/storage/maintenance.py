@@ -119,6 +119,8 @@ class Maintenance:
                 self._replicas.storage_failed(partition, error)
             except CorruptLogError as error:
                 logger.error("retention is skipping a corrupt log: %s", error)
+            except Exception:
+                logger.exception("%s: retention failed", partition.name)
             yield
 
     def _apply_retention(self, partition: Partition) -> Steps[None]:
@@ -175,6 +177,8 @@ class Maintenance:
                     self._replicas.directory_failed(directory, error)
             except CorruptLogError as error:
                 logger.error("cannot take a snapshot of a corrupt log: %s", error)
+            except Exception:
+                logger.exception("%s: taking a snapshot failed", log.directory)
         if self._is_online(directory):
             await directory.checkpoints.write_recovery_points()
 
