@@ -11,8 +11,8 @@
 `partition_log` implements the log of one partition with the help of `segments`, `appending`,
 `reading`, `leader_epochs`, `producers` and `unflushed_files`. `log_loader` opens a log, and
 `recovery` repairs it after a crash. `retention` selects the segments to delete, and `compaction`
-removes superseded records. `directory` manages a log directory with its lock, checkpoints and clean
-shutdown marker.
+removes superseded records. `jobs` says what happens when such jobs meet. `directory` manages a log
+directory with its lock, checkpoints and clean shutdown marker.
 
 Reads and writes are synchronous because they use the page cache, while fsync is asynchronous. A
 disk failure raises `OSError`, and the caller then takes the directory offline, unless it is only a

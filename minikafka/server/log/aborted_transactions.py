@@ -90,16 +90,14 @@ class _Scan:
     def confirms(self, abort: _Abort, stored: AbortedTransaction | None) -> bool:
         """Return whether `stored` can be the index entry for an abort marker."""
         seen = abort.entry
-        has_records = seen.first_offset < seen.last_offset
         if stored is None:
-            return not has_records
-        # The first records may precede the scan, or compaction may have removed them.
-        may_start_earlier = stored.first_offset < self.start or not has_records
+            return seen.first_offset == seen.last_offset  # The transaction has no records.
+        # The first records may precede the scan, or compaction may have removed them. A start that
+        # is too early hides nothing, provided that it follows the producer's previous marker.
         return (
             stored.producer_id == seen.producer_id
             and stored.last_stable_offset <= seen.last_stable_offset
             and abort.previous_marker < stored.first_offset <= seen.first_offset
-            and (may_start_earlier or stored.first_offset == seen.first_offset)
         )
 
 

@@ -7,6 +7,7 @@ generator to completion, so they may block.
 
 from bisect import bisect_left
 from collections.abc import Callable
+from contextlib import suppress
 from typing import NamedTuple, TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -15,6 +16,8 @@ from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.aborted_transactions import AbortedTransactionFinder
 from minikafka.server.log.batches import begins_with_batch
+from minikafka.server.log.empty_markers import without_empty_markers
+from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.integrity import verify_headers, verify_if_read_again, verify_preexisting
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.log_state import LogState
@@ -64,6 +67,10 @@ class BatchRange(NamedTuple):
     def region(self) -> FileRegion:
         """Return the range for reading or sending. The caller must release the result."""
         return self.segment.file.region(self.position, self.size)
+
+    def for_fetch(self) -> bytes | FileRegion:
+        """Like `region`, but in a form that every client can read. The result may be shorter."""
+        return without_empty_markers(self.segment, self.position, self.size)
 
 
 class LogRead:
@@ -197,11 +204,13 @@ class LogReader:
         if first_size > request.max_bytes and not request.min_one_batch:
             return None
         size = _size_of_read(request, segment, range(position, end), first_size, first_offset)
-        end_offset = self._end_of_read(segment, position + size) if request.with_aborted else 0
         is_sealed = segment is not segments.active
         reaches_end = position + size == end and (not is_sealed or end < segment.size)
         is_passed = is_sealed and position + size == segment.size
         frees_indexes = is_passed and len(segment.index) > _SMALL_INDEX_ENTRIES
+        end_offset = max_offset
+        if request.with_aborted:
+            end_offset = yield from self._end_of_read(segment, position + size, max_offset)
         yield from segment.warm(position, size)
         if position < segment.preexisting_bytes:
             limit = self._segments.end_offset(segment, self._log.log_end_offset)
@@ -212,7 +221,7 @@ class LogReader:
             yield from verify_if_read_again(segment, position, first_size)
         aborted = None
         if request.with_aborted:
-            aborted = yield from self._aborted(offset, min(end_offset, max_offset))
+            aborted = yield from self._aborted(offset, end_offset)
         if frees_indexes:
             segment.forget_indexes()
         return BatchRange(segment, position, size, first_size, reaches_end, aborted)
@@ -269,16 +278,21 @@ class LogReader:
         """
         return earlier_batches(self._segments.all, producer)
 
-    def _end_of_read(self, segment: Segment, end: int) -> int:
-        """Return an upper bound for the offsets before the byte position `end` of a segment.
+    def _end_of_read(self, segment: Segment, end: int, max_offset: int) -> Steps[int]:
+        """Return an upper bound for the offsets below `max_offset` that precede the byte position
+        `end` of a segment.
 
-        The bound is the offset of the next index entry, or the end offset of the segment.
+        The bound is the offset of the next index entry only if the batches confirm that entry. With
+        a bound that is too low, aborted records would appear committed.
         """
+        bound = min(max_offset, self._segments.end_offset(segment, self._log.log_end_offset))
         index = segment.index
         at = bisect_left(index.positions, end)
-        if at < len(index):
-            return segment.base_offset + index.offsets[at]
-        return self._segments.end_offset(segment, self._log.log_end_offset)
+        if at < len(index) and (offset := segment.base_offset + index.offsets[at]) < bound:
+            with suppress(CorruptLogError):  # The damage fails only the reads that reach it.
+                if (yield from segment.find_in_steps(offset))[0] >= end:
+                    return offset
+        return bound
 
     def aborted_transactions(self, from_offset: int, to_offset: int) -> list[AbortedTransaction]:
         """Return the aborted transactions that overlap [from_offset, to_offset), in any order."""

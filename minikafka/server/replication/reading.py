@@ -244,21 +244,20 @@ class PartitionReader:
                 records = log.reader.read_recent(
                     offset, bound, limit, self._in_memory_max_bytes - answer_bytes
                 )
-            if records is not None:
-                size = len(records) if isinstance(records, bytes) else records.size
-            else:
+            if records is None:
                 request = ReadRequest(
                     offset, limit, bound, not answer_bytes, params.min_bytes, with_aborted
                 )
                 found, fetch.pending = read_or_pause(log, request, fetch.pending)
                 if found is not None:
-                    records, size, aborted = found.region(), found.size, found.aborted
+                    records, aborted = found.for_fetch(), found.aborted
         except OSError as error:
             self.replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
         if records is None:
             fetch.has_read_all = offset >= bound
             return None
+        size = len(records) if isinstance(records, bytes) else records.size
         high_watermark = partition.high_watermark
         stable = log.last_stable_offset(high_watermark)
         return PartitionRead(records, size, high_watermark, stable, log.log_start_offset, aborted)

@@ -4,13 +4,14 @@ from collections.abc import Iterable
 
 from unit.log.making import NOW_MS, append, marker, stored
 
-from minikafka.records.batch import read_header, walk
+from minikafka.records.batch import encode_batch, read_header, walk
 from minikafka.records.builder import build_batch
 from minikafka.records.record import decode_records
 from minikafka.runtime.disk import Disk
 from minikafka.server.log.compaction.compaction_pass import compact
 from minikafka.server.log.compaction.dirty_range import dirty_span
 from minikafka.server.log.compaction.offset_map import ENTRY_BYTES, OffsetMap
+from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
 
 Row = tuple[int, bytes | None, bytes | None]
@@ -70,6 +71,14 @@ def end_transaction(log: PartitionLog, producer_id: int, epoch: int, *, committe
     return offset
 
 
+def empty_marker(producer_id: int) -> memoryview:
+    """Build a control batch without its record, as Kafka and release 0.4.0 leave them."""
+    header = read_header(marker(producer_id, 0, committed=True))
+    return memoryview(
+        bytearray(encode_batch(header._replace(record_count=0, base_timestamp=-1), b""))
+    )
+
+
 async def clean(
     disk: Disk,
     log: PartitionLog,
@@ -79,13 +88,15 @@ async def clean(
     high_watermark: int | None = None,
     keys_max: int = 1000,
     pace: NeverPausing | None = None,
+    copy: PartitionLog | None = None,
 ) -> int:
     """Run one compaction pass from `first_dirty` and return the new first dirty offset."""
     mark = log.log_end_offset if high_watermark is None else high_watermark
     span = dirty_span(log, first_dirty, high_watermark=mark, wall_ms=wall_ms)
     offsets = OffsetMap(keys_max * ENTRY_BYTES)
     pace = pace or NeverPausing()
-    return await compact(disk, log, span, offsets, wall_ms=wall_ms, pace=pace, is_open=lambda: True)
+    job = CompactionJob(log, lambda: True, copy)
+    return await compact(disk, job, span, offsets, wall_ms=wall_ms, pace=pace)
 
 
 def rows(log: PartitionLog) -> list[Row]:

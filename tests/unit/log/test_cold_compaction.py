@@ -25,6 +25,7 @@ def commits():
 async def test_compaction_waits_for_cold_data():
     old = OldLog()
     old.write(list(commits())[:50])
+    old.log.settings.cleanup_policy = frozenset({"compact"})
     assert await clean(old.mount, old.log) == 50
     assert old.log.segments.size_bytes < 40_000
     assert old.disk.cache.blocking_reads == 0

@@ -17,6 +17,7 @@ from minikafka.server.log.compaction.compaction_pass import compact
 from minikafka.server.log.compaction.dirty_range import dirty_span, is_due
 from minikafka.server.log.compaction.offset_map import ENTRY_BYTES, RECENT_KEYS_MAX, OffsetMap
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
+from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
 
 DAY_MS = 86_400_000
@@ -357,7 +358,7 @@ async def test_truncation_during_a_pass_abandons_the_pass(bench: Bench) -> None:
     assert not [name for name in bench.names() if ".cleaned" in name or ".swap" in name]
 
 
-async def test_retention_during_a_pass_abandons_the_pass(bench: Bench) -> None:
+async def test_pass_continues_after_retention(bench: Bench) -> None:
     bench.log.settings.cleanup_policy = frozenset({"compact", "delete"})
     bench.log.settings.retention_ms = 1000
     put(bench.log, ("a", "1"), ("a", "2"), timestamp=NOW_MS - 5000)
@@ -370,10 +371,7 @@ async def test_retention_during_a_pass_abandons_the_pass(bench: Bench) -> None:
         async def rest(self) -> None:
             bench.log.delete_old_segments(NOW_MS, 4)
 
-    with pytest.raises(LogChangedError):
-        await bench.clean(pace=Aging())
-    assert texts(bench.log) == ["2 a=3", "3 a=4"]
-    assert await bench.clean(2) == 4
+    assert await bench.clean(pace=Aging()) == 4
     assert texts(bench.log) == ["3 a=4"]
 
 
@@ -381,16 +379,9 @@ async def test_closing_the_log_abandons_the_pass(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("a", "2"))
     span = dirty_span(bench.log, 0, high_watermark=2, wall_ms=NOW_MS)
     offsets, pace = OffsetMap(ENTRY_BYTES), NeverPausing()
+    job = CompactionJob(bench.log, is_open=lambda: False)
     with pytest.raises(LogChangedError):
-        await compact(
-            bench.disk,
-            bench.log,
-            span,
-            offsets,
-            wall_ms=NOW_MS,
-            pace=pace,
-            is_open=lambda: False,
-        )
+        await compact(bench.disk, job, span, offsets, wall_ms=NOW_MS, pace=pace)
     assert not [name for name in bench.names() if ".cleaned" in name]
 
 
@@ -466,9 +457,9 @@ async def test_commit_marker_expires_only_after_its_records(bench: Bench) -> Non
     assert shape(log) == [(2, 2, 1), (3, 3, 1)]
 
 
-async def test_marker_that_fenced_a_producer_stays_as_an_empty_batch(bench: Bench) -> None:
+async def test_marker_that_fenced_a_producer_stays(bench: Bench) -> None:
     end_transaction(bench.log, 7, 1, committed=False)
     put(bench.log, ("a", "1"))
     for days in (0, 2, 4):
         await bench.clean(wall_ms=NOW_MS + days * DAY_MS)
-    assert shape(bench.log) == [(0, 0, 0), (1, 1, 1)]
+    assert shape(bench.log) == [(0, 0, 1), (1, 1, 1)]

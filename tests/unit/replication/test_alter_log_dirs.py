@@ -104,6 +104,20 @@ async def test_replica_moves_while_it_is_being_written(two_disks: Any, scope: Sc
     assert (directory_of(two_disks), values(two_disks)) == (1, written + 1 - 7)
 
 
+async def test_small_segments_are_not_left_for_the_blocking_step(two_disks, scope):
+    moves = two_disks.replicas.alter_log_dirs
+    moves.start(scope)
+    two_disks.create("t", directories=two_disks.directory_ids[:1])
+    for _ in range(3):
+        append(two_disks)
+        two_disks.replicas.partition("t", 0).log.roll(0)
+    reported = asyncio.Event()
+    two_disks.replicas.on_misplaced = lambda *_: reported.set()
+    move(two_disks, 1)
+    await reported.wait()
+    assert moves.future("t", 0).log.log_end_offset == 3
+
+
 async def test_move_to_the_current_directory_cancels_the_move(two_disks: Any, scope: Scope) -> None:
     run(two_disks, scope)
     two_disks.create("t", directories=two_disks.directory_ids[:1])

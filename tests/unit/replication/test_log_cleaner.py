@@ -4,12 +4,14 @@ import asyncio
 import logging
 import time
 from collections.abc import AsyncIterator
+from errno import ENOSPC
 from pathlib import Path
 from typing import Any
 
 import pytest
 from harness.waiting import eventually
-from unit.log.compacting import texts
+from unit.log.compacting import put, texts
+from unit.replication.test_alter_log_dirs import move, until_moved
 
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
@@ -118,6 +120,38 @@ async def test_corrupt_log_is_reported_once_and_other_logs_are_compacted(
     )
     assert texts(sound) == ["1 key=1"]
     assert path.read_bytes() == data
+
+
+async def test_log_without_space_for_its_pass_does_not_block_the_others(simulated, sim_disk):
+    cleaning = Cleaning(simulated)
+    large, small = cleaning.compacted("a"), cleaning.compacted("b")
+    sim_disk.fail("append", large.directory, error=ENOSPC, times=None)
+    await cleaning.wake()
+    assert (len(texts(large)), len(texts(small))) == (2, 1)
+    sim_disk.heal()
+    await cleaning.wake()
+    assert len(texts(large)) == 1
+    await cleaning.close()
+
+
+async def test_stalled_move_neither_stops_compaction_nor_misses_a_tombstone(two_disks):
+    cleaning, moves = Cleaning(two_disks), two_disks.replicas.alter_log_dirs
+    moves.start(Scope("moves", lambda _, error: cleaning.failures.append(error)))
+    log = cleaning.compacted("t")
+    two_disks.configure("t", "delete.retention.ms", "0")
+    two_disks.configure("t", "min.cleanable.dirty.ratio", "0")
+    two_disks.change("t", 0, directories=two_disks.directory_ids[:1])
+    move(two_disks, 1)
+    await eventually(lambda: moves.future("t", 0).is_reported, interval_s=0.001)
+    for pair in (("key", None), ("other", "1"), ("other", "2")):
+        put(log, pair)
+        two_disks.replicas.partition("t", 0).advance_high_watermark()
+        await cleaning.wake()
+    assert texts(log) == ["2 key=-", "4 other=2"]
+    two_disks.change("t", 0, directories=two_disks.directory_ids[1:])
+    await until_moved(two_disks)
+    assert texts(two_disks.replicas.partition("t", 0).log)[-2:] == ["2 key=-", "4 other=2"]
+    await cleaning.close()
 
 
 async def test_recreated_topic_is_dirty_from_its_start(cleaning: Cleaning) -> None:

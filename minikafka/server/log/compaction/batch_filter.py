@@ -12,7 +12,6 @@ import itertools
 from collections.abc import Generator, Iterator, Sequence
 
 from minikafka.records.batch import (
-    CONTROL_BIT,
     DELETE_HORIZON_BIT,
     NO_TIMESTAMP,
     TIMESTAMP_TYPE_BIT,
@@ -53,16 +52,17 @@ def filter_batch(
     live: LiveOffsets,
     *,
     wall_ms: int,
-    horizon_ms: int,
+    horizon_ms: int | None,
 ) -> Generator[int, None, Retained | None]:
     """Remove the superseded records from a data batch.
 
     Return the part of the batch that remains, or None if no record remains. This function is a
     generator that yields 0 after each step of its work. If the batch has tombstones but no delete
     horizon yet, it gets the horizon `horizon_ms`, which is the time after which the tombstones may
-    be removed.
+    be removed. If that is None, no tombstone expires or gets a horizon.
     """
-    keep_tombstones = not header.has_delete_horizon or wall_ms < header.base_timestamp
+    has_expired = header.has_delete_horizon and header.base_timestamp <= wall_ms
+    keep_tombstones = horizon_ms is None or not has_expired
     data, start = records_of(header, batch)
     found = RecordFilter(header, data)
     for candidates in _candidates(data, start, record_offsets(header), live):
@@ -78,7 +78,7 @@ def filter_batch(
         if new_horizon_ms is None:
             parts.append(data[start:stop])
         else:
-            parts.append(restamp(data, (start, stop), header.base_timestamp, horizon_ms))
+            parts.append(restamp(data, (start, stop), header.base_timestamp, new_horizon_ms))
             yield 0
     is_append_time = header.attributes & TIMESTAMP_TYPE_BIT
     timestamp = header.max_timestamp if is_append_time else found.max_timestamp
@@ -207,10 +207,10 @@ def replace_records(
 
 
 def empty_batch(header: BatchHeader) -> bytes:
-    """Build a record batch that has no records but keeps the offsets and producer sequence numbers
+    """Build a data batch that has no records but keeps the offsets and producer sequence numbers
     of `header`.
     """
-    attributes = header.attributes & (TIMESTAMP_TYPE_BIT | TRANSACTIONAL_BIT | CONTROL_BIT)
+    attributes = header.attributes & (TIMESTAMP_TYPE_BIT | TRANSACTIONAL_BIT)
     return encode_batch(
         header._replace(attributes=attributes, base_timestamp=NO_TIMESTAMP, record_count=0), b""
     )

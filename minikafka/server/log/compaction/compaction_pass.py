@@ -6,8 +6,8 @@ segments at a time and merges small adjacent segments. The active segment is nev
 
 The work is split into steps of less than a millisecond, so that the event loop can serve requests
 in between. Each generator yields the number of bytes that a step read or wrote, or a `Wait` for the
-disk. Concurrent appends are harmless. If segments are truncated or deleted, the pass is abandoned
-and its unfinished output is discarded.
+disk. Concurrent appends are harmless. `minikafka.server.log.jobs` decides what other changes mean
+for the pass. An abandoned pass discards its unfinished output.
 
 The rules match the observed behavior of Kafka 4.3:
 
@@ -18,11 +18,13 @@ The rules match the observed behavior of Kafka 4.3:
 * Aborted data is removed (see `cleaned_transactions`).
 
 minikafka also retains the last batch of each new segment, because it marks the segment's end
-offset.
+offset. A marker that is retained is never emptied (see `empty_markers`).
 """
 
 import struct
+from collections import deque
 from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import suppress
 from itertools import pairwise
 from typing import Protocol
 
@@ -43,9 +45,9 @@ from minikafka.server.log.compaction.cleaned_transactions import CleanedTransact
 from minikafka.server.log.compaction.dirty_range import DirtySpan
 from minikafka.server.log.compaction.offset_map import LiveOffsets, OffsetMap
 from minikafka.server.log.compaction.record_positions import record_offsets
-from minikafka.server.log.errors import LogChangedError
+from minikafka.server.log.empty_markers import as_data_batch
 from minikafka.server.log.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
-from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.jobs import CompactionJob, OvertakenError
 from minikafka.server.log.segment import MAX_RELATIVE_OFFSET, Segment
 from minikafka.server.log.segment_files import CLEANED_SUFFIX
 from minikafka.server.log.transaction_index import AbortedEntries
@@ -83,28 +85,21 @@ class Pace(Protocol):
 
 
 async def compact(
-    disk: Disk,
-    log: PartitionLog,
-    span: DirtySpan,
-    offsets: OffsetMap,
-    *,
-    wall_ms: int,
-    pace: Pace,
-    is_open: Callable[[], bool],
+    disk: Disk, job: CompactionJob, span: DirtySpan, offsets: OffsetMap, *, wall_ms: int, pace: Pace
 ) -> int:
-    """Run one compaction pass over `log`, and return the first offset that is still not compacted.
+    """Run one compaction pass over `job.log`, and return the first offset that is still dirty.
 
     `offsets` is the map from keys to their newest offsets that the pass fills. It must be empty.
-    `is_open` returns whether the log is still in use.
 
-    Raises `LogChangedError` if the log is closed, truncated or loses its first segment during the
-    pass. Raises `CorruptLogError` for unreadable data, `MissingExtraError` if a codec is not
-    installed, `OversizedRecordError` if a record in the uncompacted part exceeds
-    `max.decompressed.message.bytes`, and `OSError` for disk failures.
+    Raises `LogChangedError` if `job` abandons the pass, `CorruptLogError` for unreadable data,
+    `MissingExtraError` if a codec is not installed, `OversizedRecordError` if a record in the
+    uncompacted part exceeds `max.decompressed.message.bytes`, and `OSError` for disk failures.
     """
-    work = Compaction(disk, log, span, offsets, wall_ms)
+    log, work = job.log, Compaction(disk, job, span, offsets, wall_ms)
 
     async def walk(steps: Work) -> None:
+        job.oldest_in_use = None
+        job.check()
         for step in steps:
             if callable(step):
                 await step()
@@ -112,27 +107,35 @@ async def compact(
                 await pace.rest()
             else:
                 continue
-            work.require_unchanged(is_open())
+            job.check()
 
-    try:
-        if log.recovery_point < span.end:
-            # A record must not be removed while a power failure could lose its replacement.
-            await log.flush()
-            work.require_unchanged(is_open())
-        await walk(work.build_offset_map())
-        await walk(work.find_live_offsets())
-        await walk(work.form_groups())
-        for group in work.groups:
+    async def finish(phase: Callable[[], Work]) -> None:
+        while True:
+            with suppress(OvertakenError):  # The phase continues with the segments that are left.
+                return await walk(phase())
+
+    job.check()
+    if log.recovery_point < span.end:
+        # A record must not be removed while a power failure could lose its replacement.
+        await log.flush()
+    await finish(work.build_offset_map)
+    await finish(work.find_live_offsets)
+    await finish(work.form_groups)
+    while work.groups:
+        group = work.groups.popleft()
+        try:
             await walk(work.rewrite(group))
-            cleaned = work.cleaned
-            assert cleaned is not None, "compacting a group of segments must produce a new segment"
-            await cleaned.flush()
-            work.require_unchanged(is_open())
+            assert work.cleaned is not None, "`rewrite` must produce a new segment"
+            await work.cleaned.flush()
+            job.check()
             work.swap(group)
             await disk.fsync_dir(log.directory)
-            work.require_unchanged(is_open())
-    finally:
-        await work.discard()
+        except OvertakenError:
+            work.retry_rest_of(group)
+        finally:
+            await work.discard()
+    job.oldest_in_use = None
+    job.check()
     return offsets.latest_offset + 1
 
 
@@ -142,33 +145,21 @@ class Compaction:
     def __init__(
         self,
         disk: Disk,
-        log: PartitionLog,
+        job: CompactionJob,
         span: DirtySpan,
         offsets: OffsetMap,
         wall_ms: int,
     ) -> None:
         self._disk = disk
-        self._log = log
+        self._job = job
+        self._log = job.log
         self._span = span
         self._offsets = offsets
         self._live = _NOTHING_KNOWN
         self._wall_ms = wall_ms
         self._transactions = CleanedTransactionMetadata()
-        self._first = log.segments.all[0]
-        self._truncation_count = log.segments.truncation_count
-        self.groups: list[Group] = []
+        self.groups: deque[Group] = deque()
         self.cleaned: Segment | None = None
-
-    def require_unchanged(self, is_open: bool) -> None:
-        """Raise `LogChangedError` if the log has changed in a way that invalidates this compaction
-        pass.
-
-        That is the case if the log was closed or truncated, or if its first segment was deleted.
-        """
-        segments = self._log.segments
-        is_truncated = segments.truncation_count != self._truncation_count
-        if not is_open or is_truncated or segments.all[0] is not self._first:
-            raise LogChangedError
 
     # -- reading the dirty part -------------------------------------------------------------------
 
@@ -180,10 +171,12 @@ class Compaction:
         step.
         """
         span, offsets, log = self._span, self._offsets, self._log
+        segments = self._use_between(span.first_dirty, span.end)
         transactions = CleanedTransactionMetadata()
         aborted = yield from log.reader.aborted_transactions_in_steps(span.first_dirty, span.end)
         yield from transactions.add_aborted(aborted)
-        for segment, next_offset in self._between(span.first_dirty, span.end):
+        for segment, next_offset in segments:
+            self._job.oldest_in_use = segment
             ahead = ReadAhead(segment)
             yield from ahead.cover(0, 0)
             for position, header in segment.headers():
@@ -236,8 +229,8 @@ class Compaction:
         group is merged into one segment.
         """
         end = min(self._offsets.latest_offset + 1, self._span.end)
-        segments = self._between(0, end)
-        self.groups = yield from group_segments(segments, self._log.settings)
+        segments = self._use_between(0, end)
+        self.groups = deque((yield from group_segments(segments, self._log.settings)))
 
     def rewrite(self, group: Group) -> Work:
         """Compact a group of segments into one new segment, and store the new segment in
@@ -246,7 +239,8 @@ class Compaction:
         This generator yields the number of bytes read or written after each step.
         """
         log = self._log
-        first, _ = group[0]
+        first = self._job.oldest_in_use = group[0][0]
+        self._job.check()
         interval = log.settings.index_interval_bytes
         writer = CleanedSegmentWriter(self._disk, log.directory, first, interval)
         cleaned = self.cleaned = writer.segment
@@ -263,10 +257,10 @@ class Compaction:
                 except _MALFORMED as fault:
                     raise segment.corrupt(NoBatchError(position, str(fault))) from fault
                 is_last = segment is last and position + header.size_bytes == segment.size
+                if retained is None and (is_last or self._is_last_of_producer(header)):
+                    retained = yield from _placeholder(segment, position, header)
                 if retained is not None:
                     yield from writer.add(header.last_offset, *retained)
-                elif is_last or self._is_last_of_producer(header):
-                    yield from writer.add(header.last_offset, NO_TIMESTAMP, empty_batch(header))
         yield writer.write()
         cleaned.transaction_index.store(self._transactions.transaction_index)
         self._transactions.transaction_index = AbortedEntries()
@@ -278,10 +272,16 @@ class Compaction:
         """
         assert self.cleaned is not None, "`rewrite` must be called before `swap`"
         old = [segment for segment, _ in group]
-        segment = self._log.replace_segments(old, self.cleaned)
-        if old[0] is self._first:
-            self._first = segment
+        self._log.replace_segments(old, self.cleaned)
         self.cleaned = None
+
+    def retry_rest_of(self, group: Group) -> None:
+        """Queue the segments of `group` that retention has left, which now begin the log.
+
+        They are not merged, so that the next deletion wastes no work on a segment that remains.
+        """
+        self._transactions = CleanedTransactionMetadata()
+        self.groups.extendleft([each] for each in group[::-1] if not self._job.is_deleted(each[0]))
 
     async def discard(self) -> None:
         """Delete the files of the segment that compaction is writing, unless that segment is
@@ -308,8 +308,9 @@ class Compaction:
             yield HEADER_BYTES
             return None
         batch = yield from read_batch(segment, position, header)
-        wall_ms = self._wall_ms
-        horizon_ms = wall_ms + self._log.settings.delete_retention_ms
+        wall_ms, horizon_ms = self._wall_ms, None
+        if self._job.may_expire(header.last_offset):
+            horizon_ms = wall_ms + self._log.settings.delete_retention_ms
         if header.is_control:
             return self._keep_marker(header, batch, horizon_ms)
         if self._transactions.on_batch_read(header) or not header.record_count:
@@ -322,14 +323,17 @@ class Compaction:
             )
         )
 
-    def _keep_marker(self, header: BatchHeader, batch: bytes, horizon_ms: int) -> Retained | None:
+    def _keep_marker(
+        self, header: BatchHeader, batch: bytes, horizon_ms: int | None
+    ) -> Retained | None:
         is_needless = self._transactions.on_control_batch_read(header, batch)
         if not header.record_count:
             return None
-        if is_needless and not header.has_delete_horizon:
-            return expiring_marker(header, batch, horizon_ms)
-        if is_needless and header.base_timestamp <= self._wall_ms:
-            return None
+        if is_needless and horizon_ms is not None:
+            if not header.has_delete_horizon:
+                return expiring_marker(header, batch, horizon_ms)
+            if header.base_timestamp <= self._wall_ms:
+                return None
         return header.max_timestamp, batch
 
     def _is_last_of_producer(self, header: BatchHeader) -> bool:
@@ -345,16 +349,29 @@ class Compaction:
 
     # -- the segments of a pass -------------------------------------------------------------------
 
-    def _between(self, start: int, end: int) -> list[tuple[Segment, int]]:
-        """Return the sealed segments that overlap the offsets from `start` to `end`.
+    def _use_between(self, start: int, end: int) -> list[tuple[Segment, int]]:
+        """Start working on the sealed segments that overlap [start, end), and return them.
 
         Each segment is paired with the base offset of the following segment.
         """
-        return [
+        segments = [
             (segment, following.base_offset)
             for segment, following in pairwise(self._log.segments.all)
             if following.base_offset > start and segment.base_offset < end
         ]
+        self._job.oldest_in_use = segments[0][0] if segments else None
+        return segments
+
+
+def _placeholder(
+    segment: Segment, position: int, header: BatchHeader
+) -> Generator[int, None, Retained]:
+    """Return what remains of a batch that is needed only for its offsets or its producer."""
+    if not header.is_control:
+        return NO_TIMESTAMP, empty_batch(header)
+    if not header.record_count:
+        return NO_TIMESTAMP, as_data_batch(header)
+    return header.max_timestamp, (yield from read_batch(segment, position, header))
 
 
 def group_segments(

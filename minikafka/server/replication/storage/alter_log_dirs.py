@@ -29,6 +29,7 @@ from minikafka.server.log.future_log import (
     load_next_batches,
     replace_log,
 )
+from minikafka.server.log.jobs import LogJob
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.server.replication.throttling import ReplicationQuota
@@ -86,7 +87,7 @@ class FutureReplica:
         self.first_dirty = 0
         self.metadata_changed = asyncio.Event()
         self.task: asyncio.Task[None] | None = None
-        self.truncation_count = partition.log.segments.truncation_count
+        self.job = LogJob(partition.log)
 
     @property
     def directory_id(self) -> UUID | None:
@@ -256,9 +257,7 @@ class ReplicaAlterLogDirsManager:
         while True:
             copied_bytes = await self._copy_to_the_end(future)
             await future.log.flush()
-            source = future.partition.log
-            is_intact = source.segments.truncation_count == future.truncation_count
-            if copied_bytes <= threshold_bytes and is_intact:
+            if copied_bytes <= threshold_bytes and not future.job.is_outdated:
                 return
             threshold_bytes *= 2
 
@@ -279,16 +278,16 @@ class ReplicaAlterLogDirsManager:
             now_ms = loop_time_ms()
             self._quota.record(step_bytes, now_ms)
             await asyncio.sleep(self._quota.throttle_time_ms(now_ms) / 1000)
-            if step_bytes < COPY_STEP_BYTES // 2:
+            # A step also ends with its segment, which compaction may have made small.
+            active = future.partition.log.segments.active
+            if step_bytes < COPY_STEP_BYTES // 2 and future.log.log_end_offset > active.base_offset:
                 break
         return copied_bytes
 
     def _copy_step(self, future: FutureReplica) -> int:
         source = future.partition.log
-        if source.segments.truncation_count != future.truncation_count:
-            # The source was truncated, so the copy may contain records that no longer exist.
-            future.truncation_count = source.segments.truncation_count
-            future.first_dirty = 0
+        if future.job.is_outdated:
+            future.job = LogJob(source)
             future.log.truncate_fully_and_start_at(source.log_start_offset)
         return copy_next_batches(source, future.log, self._wall_clock.now_ms())
 

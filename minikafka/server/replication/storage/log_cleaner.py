@@ -5,12 +5,14 @@ compacts them one at a time (see `minikafka.server.log.compaction`). It shares t
 requests and runs for a fraction of a millisecond at a time (see `cleaner_pace` and ADR 22).
 
 If a log cannot be compacted, the cleaner logs the reason and skips that log until the next restart.
+After an I/O error, it skips the log only for `log.cleaner.backoff.ms`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from functools import partial
 from typing import NamedTuple
 
@@ -29,6 +31,7 @@ from minikafka.server.log.compaction.dirty_range import (
 )
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
+from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.replica_manager import ReplicaManager
@@ -51,7 +54,7 @@ class LogToClean(NamedTuple):
     not been compacted yet.
     """
 
-    log: PartitionLog
+    job: CompactionJob
     directory: LogDirectory
     dirty: DirtySpan
 
@@ -77,8 +80,9 @@ class LogCleaner:
         self._scope = scope
         self._task: asyncio.Task[None] | None = None
         self._backoff: AgeTimer | None = None
-        # Logs that failed to compact stay here until they are closed or their policy changes.
-        self._uncleanable: set[PartitionLog] = set()
+        # This maps each log that failed to compact to the time of its next attempt. A log is
+        # forgotten when it is closed or its policy changes.
+        self._retry_ms: dict[PartitionLog, float] = {}
 
     def reconfigure(self, settings: BrokerSettings) -> None:
         """Apply new log cleaner settings. If `log.cleaner.backoff.ms` has changed, restart the
@@ -116,9 +120,7 @@ class LogCleaner:
         self._task = self._scope.spawn(self._clean_all(), "log cleaner")
 
     async def _clean_all(self) -> None:
-        """Compact logs until none is due or an I/O error occurs, and check again after
-        `log.cleaner.backoff.ms`.
-        """
+        """Compact logs until none is due, and check again after `log.cleaner.backoff.ms`."""
         try:
             while await self._clean_filthiest_log():
                 pass
@@ -129,23 +131,28 @@ class LogCleaner:
 
     async def _clean_filthiest_log(self) -> bool:
         """Compact the log with the highest dirty ratio among those that are due. Return False if no
-        log is due or an I/O error occurred.
+        log is due.
         """
         pace = CleanerPace(self.settings.log_cleaner_io_max_bytes_per_second)
         filthiest = await self._find_filthiest_log(pace)
-        return filthiest is not None and await self._clean(filthiest, pace)
+        if filthiest is not None:
+            await self._clean(filthiest, pace)
+        return filthiest is not None
 
     async def _find_filthiest_log(self, pace: CleanerPace) -> LogToClean | None:
         """Return the log with the highest dirty ratio among those due for compaction, or None."""
         found: LogToClean | None = None
         wall_ms = self._wall_clock.now_ms()
         partitions = self._replicas.compacted()
-        self._uncleanable.intersection_update([partition.log for partition in partitions])
+        logs, now_ms = {partition.log for partition in partitions}, self._age_clock.now_ms()
+        self._retry_ms = {
+            log: ms for log, ms in self._retry_ms.items() if log in logs and ms > now_ms
+        }
         for number, partition in enumerate(partitions, 1):
             if not number % PARTITIONS_PER_STEP and pace.is_over(0):
                 await pace.rest()
             log = partition.log
-            if "compact" not in log.settings.cleanup_policy or log in self._uncleanable:
+            if "compact" not in log.settings.cleanup_policy or log in self._retry_ms:
                 continue
             directory = self._replicas.log_manager.directory_of(log.topic, log.partition)
             if directory is None or partition.retired:
@@ -154,16 +161,16 @@ class LogCleaner:
                 for wait in log.reader.consistently(partial(_load_for_check, directory, log)):
                     await (pace.rest() if wait is None else wait())
                     if not is_open(directory, log):
-                        return None
+                        raise LogChangedError("the log was closed")
                 dirty = self._dirty_span(partition, log, directory, wall_ms)
-            except CorruptLogError as error:
-                self._mark_uncleanable(log, error)
+            except Exception as error:  # noqa: BLE001  # One log must not affect the rest.
+                self._failed(log, directory, error)
                 continue
-            except OSError as error:
-                self._replicas.directory_failed(directory, error)
-                return None
             if dirty and (found is None or dirty.dirty_ratio > found.dirty.dirty_ratio):
-                found = LogToClean(log, directory, dirty)
+                move = self._replicas.alter_log_dirs.future(log.topic, log.partition)
+                copy = None if move is None else move.log
+                job = CompactionJob(log, partial(is_open, directory, log), copy)
+                found = LogToClean(job, directory, dirty)
         return found
 
     def _dirty_span(
@@ -174,7 +181,7 @@ class LogCleaner:
         This may seal the active segment of an internal topic. Raises `CorruptLogError` or `OSError`
         if the log cannot be read or rolled.
         """
-        first_dirty = directory.cleaner_offsets.first_dirty(log)
+        first_dirty = directory.checkpoints.first_dirty(log)
         committed = partition.high_watermark
         span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
         if _may_roll_early(log) and is_due_once_rolled(log, span):
@@ -182,44 +189,26 @@ class LogCleaner:
             span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
         return span if is_due(log, span) else None
 
-    async def _clean(self, filthiest: LogToClean, pace: CleanerPace) -> bool:
-        """Run one compaction pass over a log. Return False after an I/O error."""
+    async def _clean(self, filthiest: LogToClean, pace: CleanerPace) -> None:
+        """Run one compaction pass over a log."""
         # Imported on first use, because no log is compacted during startup (ADR 16).
         from minikafka.server.log.compaction.compaction_pass import compact
         from minikafka.server.log.compaction.offset_map import OffsetMap
 
-        log, directory, dirty = filthiest
-        settings = self.settings
+        job, directory, dirty = filthiest
+        log, settings = job.log, self.settings
         size_before = log.segments.size_bytes
         keys = OffsetMap(
             settings.log_cleaner_dedupe_buffer_size, settings.log_cleaner_io_buffer_load_factor
         )
-        has_io_error = False
         try:
-            await directory.cleaner_offsets.record_gaps(log)
-            first_dirty = await compact(
-                self._disk,
-                log,
-                dirty,
-                keys,
-                wall_ms=self._wall_clock.now_ms(),
-                pace=pace,
-                is_open=lambda: is_open(directory, log),
-            )
-            if is_open(directory, log):
-                await directory.cleaner_offsets.advance(log, first_dirty)
-        except LogChangedError:
-            logger.info(
-                "%s-%d: the log changed during compaction, which will be retried",
-                log.topic,
-                log.partition,
-            )
-        except (CorruptLogError, MissingExtraError, OversizedRecordError) as error:
-            self._mark_uncleanable(log, error)
-        except OSError as error:
-            if is_open(directory, log):
-                self._replicas.directory_failed(directory, error)
-            has_io_error = True
+            job.check()
+            await directory.checkpoints.record_gaps(log)
+            wall_ms = self._wall_clock.now_ms()
+            first_dirty = await compact(self._disk, job, dirty, keys, wall_ms=wall_ms, pace=pace)
+            await directory.checkpoints.record_compaction(log, first_dirty)
+        except Exception as error:  # noqa: BLE001  # One log must not affect the rest.
+            self._failed(log, directory, error)
         else:
             logger.info(
                 "%s-%d: compacted up to offset %d; %d of %d bytes remain",
@@ -232,16 +221,25 @@ class LogCleaner:
         for _ in keys.clear():
             if pace.is_over(0):
                 await pace.rest()
-        return not has_io_error
 
-    def _mark_uncleanable(self, log: PartitionLog, error: Exception) -> None:
-        self._uncleanable.add(log)
-        logger.error(
-            "%s-%d: compaction failed and is disabled for this log until a restart: %s",
-            log.topic,
-            log.partition,
-            error,
-        )
+    def _failed(self, log: PartitionLog, directory: LogDirectory, error: Exception) -> None:
+        """Report why a log was not compacted, and decide when to try it again."""
+        name = f"{log.topic}-{log.partition}"
+        if isinstance(error, LogChangedError):
+            logger.info("%s: compaction stopped because %s", name, error)
+        elif isinstance(error, OSError):
+            self._retry_ms[log] = self._age_clock.now_ms() + self.settings.log_cleaner_backoff_ms
+            if is_open(directory, log):
+                self._replicas.directory_failed(directory, error)
+        else:
+            self._retry_ms[log] = math.inf
+            is_known = isinstance(error, CorruptLogError | MissingExtraError | OversizedRecordError)
+            logger.error(
+                "%s: compaction failed and is disabled for this log until a restart: %s",
+                name,
+                error,
+                exc_info=None if is_known else error,
+            )
 
 
 def _may_roll_early(log: PartitionLog) -> bool:
@@ -250,7 +248,7 @@ def _may_roll_early(log: PartitionLog) -> bool:
 
 def _load_for_check(directory: LogDirectory, log: PartitionLog) -> Steps[None]:
     """Load what is needed to check whether a log is due for compaction, and to roll it."""
-    yield from load_timestamps(log, directory.cleaner_offsets.first_dirty(log))
+    yield from load_timestamps(log, directory.checkpoints.first_dirty(log))
     if _may_roll_early(log):
         yield from log.segments.active.load_indexes()
 

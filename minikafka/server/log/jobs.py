@@ -1,0 +1,78 @@
+"""Coordinates the background jobs that work on one log (ADR 74).
+
+No job waits for another, because a throttled job may never end. Retention, truncation and a change
+of policy take effect at once. The two long jobs adapt after their next pause:
+
+    meanwhile               a compaction pass                   a move to another directory
+    ----------------------  ----------------------------------  ---------------------------
+    retention               continues after the deleted part    skips the deleted part
+    truncation              is abandoned                        starts over
+    `compact` is removed    is abandoned                        continues
+    the log is closed       is abandoned                        is cancelled
+    the other long job      expires only what the copy has      continues
+"""
+
+from collections.abc import Callable
+
+from minikafka.server.log.errors import LogChangedError
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segment import Segment
+
+
+class OvertakenError(Exception):
+    """Retention has deleted a segment that a compaction pass was working on."""
+
+
+class LogJob:
+    """A job that reads `log` over many event loop iterations, such as a move."""
+
+    def __init__(self, log: PartitionLog) -> None:
+        self.log = log
+        self._truncation_count = log.segments.truncation_count
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether a truncation may have removed records that the job has read."""
+        return self.log.segments.truncation_count != self._truncation_count
+
+
+class CompactionJob(LogJob):
+    """Decides what one compaction pass may do. Create it together with the pass's `DirtySpan`.
+
+    `is_open` returns whether the log is still in use. `copy` is the log's copy in another
+    directory, if the log is being moved. The pass sets `oldest_in_use` to the first of the segments
+    that it is working on.
+    """
+
+    def __init__(
+        self, log: PartitionLog, is_open: Callable[[], bool], copy: PartitionLog | None = None
+    ) -> None:
+        super().__init__(log)
+        self._is_open = is_open
+        self._copied_to = copy.log_end_offset if copy and copy.segments.size_bytes else None
+        self.oldest_in_use: Segment | None = None
+
+    def check(self) -> None:
+        """Raise `LogChangedError` if the pass must be abandoned, and `OvertakenError` if it must
+        leave the segments that it is working on. Call this after every pause.
+        """
+        if not self._is_open():
+            raise LogChangedError("the log was closed")
+        if self.is_outdated:
+            raise LogChangedError("the log was truncated")
+        if "compact" not in self.log.settings.cleanup_policy:
+            raise LogChangedError("cleanup.policy no longer includes compact")
+        if self.oldest_in_use is not None and self.is_deleted(self.oldest_in_use):
+            raise OvertakenError
+
+    def is_deleted(self, segment: Segment) -> bool:
+        """Return whether retention has deleted `segment`."""
+        return segment.base_offset < self.log.segments.base_offsets[0]
+
+    def may_expire(self, offset: int) -> bool:
+        """Return whether a tombstone or transaction marker at `offset` may expire.
+
+        A copy may hold the records that it deletes or aborts, so the copy must get it first. A copy
+        that begins during the pass is safe, because an earlier pass has removed those records.
+        """
+        return self._copied_to is None or offset < self._copied_to
