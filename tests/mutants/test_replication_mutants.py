@@ -94,7 +94,7 @@ def skip_replica_check(self: FollowerFetches, *_: Any) -> None:
     return None
 
 
-def everybody_is_eligible(self: IsrManager, broker_id: int, broker_epoch: int) -> bool:
+def everybody_is_eligible(self: IsrManager, *_: object) -> bool:
     return True
 
 

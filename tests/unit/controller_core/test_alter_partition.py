@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from uuid import UUID
 
 import pytest
 
@@ -133,6 +134,15 @@ def test_unknown_topic_or_partition_is_rejected(bench: Any) -> None:
     unknown = bench.controller.state.new_uuid()
     assert refusal(bench, [1], topic_id=unknown) == ErrorCode.UNKNOWN_TOPIC_ID
     assert refusal(bench, [1], partition_index=1) == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+
+
+def test_replica_in_a_failed_directory_cannot_join_the_isr(bench: Any) -> None:
+    directory = bench.partition("orders").directory_of(2)
+    incarnation = bench.image.brokers[2].incarnation_id
+    bench.register(2, incarnation_id=incarnation, log_dirs=[directory, UUID(int=5000)])
+    bench.heartbeat(2, offline_log_dirs=[directory])
+    assert bench.image.brokers[2].is_active
+    assert refusal(bench, [1, 2, 3]) == ErrorCode.INELIGIBLE_REPLICA
 
 
 def test_ineligible_replicas_cannot_join_the_isr(bench: Any) -> None:

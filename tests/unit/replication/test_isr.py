@@ -10,6 +10,7 @@ from unit.log.making import NOW_MS, batch, open_log
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_partition import AlterPartitionResponsePartitionData
+from minikafka.protocol.records.metadata.register_broker_record import RegisterBrokerRecord
 from minikafka.records.batch import read_header
 from minikafka.server.metadata.topic_image import PartitionImage
 from minikafka.server.replication.leader.follower_state import NEVER_MS, Follower
@@ -202,3 +203,20 @@ def test_new_leader_epoch_cancels_the_pending_isr_change(leader: Partition) -> N
     leader.apply(image(leader=2, leader_epoch=6, partition_epoch=12), 5000)
     assert leader.followers == {}
     assert prepare_isr_expand(leader, 7, LAG_MS) is None
+
+
+@pytest.mark.parametrize("is_online", [False, True])
+async def test_follower_in_a_failed_directory_is_neither_added_nor_awaited(
+    simulated: Any, is_online: bool
+) -> None:
+    good, failed = uuid.UUID(int=2001), uuid.UUID(int=2002)
+    simulated.commit(RegisterBrokerRecord(broker_id=2, fenced=False, log_dirs=[good]))
+    directories = [*simulated.directory_ids, good if is_online else failed]
+    simulated.create("t", replicas=(1, 2), directories=directories)
+    partition = simulated.replicas.partition("t", 0)
+    partition.followers[2].update_fetch_state(0, 0, 0)
+    simulated.change("t", isr=[1])
+    assert (prepare_isr_expand(partition, 0, LAG_MS) is not None) is is_online
+    made = batch()
+    partition.append(made, read_header(made), acks=1, wall_ms=NOW_MS)
+    assert partition.high_watermark == (0 if is_online else 1)

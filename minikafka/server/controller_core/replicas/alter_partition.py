@@ -20,7 +20,7 @@ from minikafka.protocol.messages.alter_partition import (
 )
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.nodes.brokers import check_broker_epoch
-from minikafka.server.controller_core.replicas.leadership import may_lead
+from minikafka.server.controller_core.replicas.leadership import is_directory_online, may_lead
 from minikafka.server.controller_core.replicas.partition_change import (
     RECOVERED,
     RECOVERING,
@@ -105,7 +105,7 @@ def _altered(
     isr = proposal.new_isr_with_epochs or [BrokerState(broker_id=r) for r in proposal.new_isr]
     replicas = [member.broker_id for member in isr]
     _check_isr(partition, leader, replicas, proposal.leader_recovery_state)
-    if not all(_is_eligible(state, member) for member in isr):
+    if not all(_is_eligible(state, partition, member) for member in isr):
         raise KafkaError(ErrorCode.INELIGIBLE_REPLICA)
     return partition, _change(state, topic, proposal, replicas, defaults)
 
@@ -142,15 +142,21 @@ def _check_isr(partition: PartitionImage, leader: int, isr: list[int], recovery_
         raise KafkaError(ErrorCode.INVALID_REQUEST)
 
 
-def _is_eligible(state: ControllerState, member: BrokerState) -> bool:
+def _is_eligible(state: ControllerState, partition: PartitionImage, member: BrokerState) -> bool:
     """Return whether a broker may be in the ISR that a partition leader proposes.
 
     The broker must be neither fenced nor shutting down. If the proposal includes a broker epoch,
-    that epoch must be current.
+    that epoch must be current. A replica that joins the ISR must be in an online log directory.
     """
     broker = state.image.brokers.get(member.broker_id)
     return (
-        broker is not None and broker.is_active and member.broker_epoch in (ANY_EPOCH, broker.epoch)
+        broker is not None
+        and broker.is_active
+        and member.broker_epoch in (ANY_EPOCH, broker.epoch)
+        and (
+            member.broker_id in partition.isr
+            or is_directory_online(state, partition, member.broker_id)
+        )
     )
 
 

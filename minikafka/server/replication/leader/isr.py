@@ -3,7 +3,8 @@
 A follower is removed if it has not caught up for `replica.lag.time.max.ms`. A follower that has all
 records never counts as lagging, however long ago it fetched. A follower is added once it has
 reached both the high watermark and the start of the leader's epoch. Its broker must also be
-unfenced, not shutting down, and fetching with its current broker epoch (KIP-841, KIP-903).
+unfenced, not shutting down, and fetching with its current broker epoch (KIP-841, KIP-903), and its
+log directory must be online.
 
 Each partition has at most one pending change. The change includes the partition epoch that it is
 based on, and the controller rejects it if the partition has changed since then (KIP-497).

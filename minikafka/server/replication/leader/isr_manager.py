@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from functools import partial
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import error_code
+from minikafka.server.metadata.directory_ids import is_online_directory
 from minikafka.server.replication.leader.alter_partition_manager import AlterPartitionManager
 from minikafka.server.replication.leader.isr import (
     IsrChange,
@@ -71,7 +73,7 @@ class IsrManager:
         """Start or stop managing a partition's ISR, depending on whether this broker leads it."""
         if partition.is_leader:
             self._leading[partition] = None
-            partition.is_eligible = self.is_eligible
+            partition.is_eligible = partial(self.is_eligible, (partition.topic, partition.index))
             self.maybe_expand_isr(partition)
         else:
             self._leading.pop(partition, None)
@@ -90,14 +92,19 @@ class IsrManager:
                 # DeleteRecords waits only for live followers, so it may be able to complete now.
                 self._purgatory.deleted(partition)
 
-    def is_eligible(self, broker_id: int, broker_epoch: int) -> bool:
-        """Return whether a broker may join an ISR.
+    def is_eligible(self, key: tuple[str, int], broker_id: int, broker_epoch: int) -> bool:
+        """Return whether a broker's replica of the partition `key` may join the ISR.
 
         The broker must be registered with the given broker epoch, and must be neither fenced nor
-        shutting down. An epoch of -1 matches any broker epoch.
+        shutting down. An epoch of -1 matches any broker epoch. The replica's log directory must be
+        online, because the last fetch of a failed replica can still make it look caught up.
         """
         broker = self._image.brokers.get(broker_id)
-        return broker is not None and broker.is_active and broker_epoch in (NO_EPOCH, broker.epoch)
+        if broker is None or not broker.is_active or broker_epoch not in (NO_EPOCH, broker.epoch):
+            return False
+        partition = self._image.partition(*key)
+        directory = None if partition is None else partition.directory_of(broker_id)
+        return directory is None or is_online_directory(directory, broker.log_dirs)
 
     def maybe_expand_isr(self, partition: Partition) -> None:
         """Propose to the controller that the followers that have caught up join the partition's
