@@ -26,7 +26,9 @@ from minikafka.protocol.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
+from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.runtime.slices import slices_of
+from minikafka.server.metadata.replay import replay_record
 
 GROUPS = [f"g{number}" for number in range(120)]
 EVERY_GROUP = [OffsetFetchRequestGroup(group_id=each, topics=None) for each in GROUPS]
@@ -96,7 +98,9 @@ async def test_listing_fails_if_a_coordinator_moves(full: Any) -> None:
 
 async def test_offsets_of_a_deleted_topic_are_removed_in_steps(full: Any) -> None:
     (coordinator,) = full.services.groups.contexts()
+    replay_record(full.image, RemoveTopicRecord(topic_id=full.image.topics["t"].topic_id))
     coordinator.on_topics_deleted(["t"])
     assert len(list(coordinator.remove_deleted_topics())) > 1
+    assert not coordinator.shard.state.offsets
     fetched = await full.ask(OffsetFetchRequest(groups=EVERY_GROUP), 8)
     assert not any(group.topics for group in fetched.groups)

@@ -240,10 +240,12 @@ async def test_a_topic_that_is_deleted_during_the_verification_gets_no_offset(re
 async def test_a_commit_does_not_bring_back_the_offsets_of_a_deleted_topic(ready: Any) -> None:
     producer = await new_producer(ready)
     assert await stage(ready, producer, 7) == 0
+    ready.replay(RemoveTopicRecord(topic_id=ready.image.topics["t"].topic_id))
     for context in ready.services.groups.contexts():
         context.on_topics_deleted(["t"])
         list(context.remove_deleted_topics())
     await end(ready, producer, version=5)
+    assert not any(context.shard.state.offsets for context in ready.services.groups.contexts())
     assert await fetch(ready, stable=True) == (-1, 0)
 
 

@@ -124,6 +124,14 @@ class GroupsState:
             reason = f"Group {group_id} is not a {kind} group."
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, reason)
 
+    def valid_offsets(self, group_id: str, topic: str) -> dict[int, OffsetCommitValue]:
+        """Return a group's offsets in a topic, without those in a deleted topic of that name.
+
+        Such offsets are still stored if no coordinator was running when the topic was deleted.
+        """
+        stored, is_deleted = self.offsets.get(group_id, {}).get(topic, {}), self.topics.is_deleted
+        return {index: value for index, value in stored.items() if not is_deleted(value.topic_id)}
+
     def has(self, group_id: str) -> bool:
         return group_id in self.groups or group_id in self.modern_groups
 

@@ -58,6 +58,15 @@ class TopicsView:
         topic = self._image.topics_by_id.get(topic_id)
         return None if topic is None else topic.name
 
+    def is_deleted(self, topic_id: UUID) -> bool:
+        """Return whether the topic id of a committed offset is that of a deleted topic.
+
+        The result is false for an offset that was stored without an id. An unknown id cannot be
+        that of a newer topic, because this broker's metadata is at least as new as that of every
+        earlier coordinator of the group.
+        """
+        return bool(topic_id.int) and topic_id not in self._image.topics_by_id
+
     def partition_count(self, name: str) -> int:
         """Return a topic's number of partitions, or 0 if the topic does not exist."""
         topic = self._image.topics.get(name)

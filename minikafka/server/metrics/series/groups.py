@@ -42,9 +42,9 @@ class GroupSeries:
         """
         for state in self._states():
             for group_id in list(state.offsets):
-                topics = state.offsets.get(group_id, {})
-                for topic in list(topics):
-                    yield group_id, topic, dict(topics.get(topic, ()))
+                for topic in list(state.offsets.get(group_id, ())):
+                    if offsets := state.valid_offsets(group_id, topic):
+                        yield group_id, topic, offsets
 
     def write_members(self, out: Exposition) -> Iterator[None]:
         members = out.gauge("kafka_consumergroup_members", "Number of members in the group.")

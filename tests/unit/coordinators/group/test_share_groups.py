@@ -129,6 +129,20 @@ def test_recreated_topic_is_initialized_again(bench: Bench) -> None:
     assert (a.partitions, initialize(bench)) == ([], [{0: -1}])
 
 
+def test_topic_recreated_without_a_coordinator_is_initialized_again(bench: Bench) -> None:
+    a = Worker(bench, "a")
+    working(bench, a)
+    bench.refuses = True
+    bench.remove_topic("t")
+    bench.refuses = False
+    bench.now_ms += 1
+    topic_id = bench.add_topic("t", 1)
+    bench.restart()
+    a.beat()
+    assert (a.partitions, initialize(bench)) == ([], [{0: -1}])
+    assert bench.shard.state.require(ShareGroup, "g").partitions.topic_ids == [topic_id]
+
+
 def test_topic_deleted_without_a_coordinator_is_not_initialized(bench: Bench) -> None:
     a = Worker(bench, "a")
     a.beat()

@@ -6,7 +6,7 @@ have already removed unknown topics from the requests.
 
 from __future__ import annotations
 
-from itertools import islice
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -200,7 +200,8 @@ def remove_topics(state: GroupsState, names: Collection[str], decision: Decision
     """Add tombstones for all groups' offsets in the given topics, including the offsets of open
     transactions.
 
-    One call deletes at most `MAX_TOMBSTONES_PER_STEP` committed offsets.
+    Offsets in a recreated topic are kept. An earlier coordinator may have stored them before this
+    broker learned of the deletion. One call deletes at most `MAX_TOMBSTONES_PER_STEP` offsets.
     """
     committed = (
         (group_id, name, index)
@@ -209,9 +210,21 @@ def remove_topics(state: GroupsState, names: Collection[str], decision: Decision
         if name in names
         for index in indexes
     )
-    some = islice(committed, MAX_TOMBSTONES_PER_STEP)
-    keys = dict.fromkeys((*some, *state.pending_offsets.of_topics(names)))
-    decision.records.extend(records.offset_tombstone(*key) for key in keys)
+    only_pending = (
+        (group_id, name, index)
+        for group_id, name, index in state.pending_offsets.of_topics(names)
+        if index not in state.offsets.get(group_id, {}).get(name, ())
+    )
+    keys = (key for key in chain(committed, only_pending) if not _has_current_offset(state, *key))
+    some = islice(keys, MAX_TOMBSTONES_PER_STEP)
+    decision.records.extend(records.offset_tombstone(*key) for key in some)
+
+
+def _has_current_offset(state: GroupsState, group_id: str, topic: str, index: int) -> bool:
+    """Return whether a partition's committed or pending offset has the id of an existing topic."""
+    committed = state.offsets.get(group_id, {}).get(topic, {}).get(index)
+    values = (committed, *state.pending_offsets.values(group_id, (topic, index)))
+    return any(value is not None and state.topics.name(value.topic_id) for value in values)
 
 
 def _delete_topic(

@@ -81,9 +81,12 @@ def _expire(
     decision: Decision,
     now: CurrentTime,
 ) -> int:
-    """Add tombstones for a group's expired offsets and return the number of remaining offsets."""
+    """Add tombstones for a group's offsets that have expired or whose topic was deleted.
+
+    Return the number of remaining offsets.
+    """
     retention_ms = state.settings.offsets_retention_minutes * _MS_PER_MINUTE
-    left, earlier_count = 0, len(decision.records)
+    left = count = 0
     for topic, partitions in state.offsets.get(group_id, {}).items():
         for index, value in partitions.items():
             base_ms = retained_since(topic, value)
@@ -91,11 +94,12 @@ def _expire(
                 expired = base_ms is not None and now.wall_ms >= value.expire_timestamp
             else:
                 expired = base_ms is not None and now.wall_ms - base_ms >= retention_ms
-            if expired:
+            count += expired
+            if expired or state.topics.is_deleted(value.topic_id):
                 decision.records.append(records.offset_tombstone(group_id, topic, index))
             else:
                 left += 1
-    if count := len(decision.records) - earlier_count:
+    if count:
         decision.log("group %s: %d offsets expired (offsets.retention.minutes)", group_id, count)
     return left
 

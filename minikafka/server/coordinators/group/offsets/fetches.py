@@ -24,7 +24,7 @@ def fetch(
     state: GroupsState, request: OffsetFetchRequestGroup, *, require_stable: bool
 ) -> OffsetFetchResponseGroup:
     """Return a group's committed offsets for an OffsetFetch request. A request without a topic list
-    gets all of them.
+    gets all of them. Offsets that were committed for a deleted topic of the same name are ignored.
 
     An unknown group or a partition without a commit yields offset -1 and no error. With
     `require_stable`, a partition that has an offset in an open transaction gets
@@ -37,7 +37,11 @@ def fetch(
     committed = state.offsets.get(request.group_id, {})
     unstable = set(state.pending_offsets.partitions(request.group_id)) if require_stable else set()
     if request.topics is None:
-        wanted = {name: list(partitions) for name, partitions in committed.items()}
+        wanted = {
+            name: list(valid)
+            for name in committed
+            if (valid := state.valid_offsets(request.group_id, name))
+        }
     else:
         wanted = {topic.name: topic.partition_indexes for topic in request.topics}
     return OffsetFetchResponseGroup(
@@ -48,7 +52,7 @@ def fetch(
                 partitions=[
                     _unstable_offset(index)
                     if (name, index) in unstable
-                    else _offset(index, committed.get(name, {}).get(index))
+                    else _offset(state, index, committed.get(name, {}).get(index))
                     for index in indexes
                 ],
             )
@@ -57,8 +61,10 @@ def fetch(
     )
 
 
-def _offset(index: int, value: OffsetCommitValue | None) -> OffsetFetchResponsePartitions:
-    if value is None:
+def _offset(
+    state: GroupsState, index: int, value: OffsetCommitValue | None
+) -> OffsetFetchResponsePartitions:
+    if value is None or state.topics.is_deleted(value.topic_id):
         return OffsetFetchResponsePartitions(partition_index=index, committed_offset=NO_OFFSET)
     return OffsetFetchResponsePartitions(
         partition_index=index,

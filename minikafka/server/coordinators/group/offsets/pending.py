@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 from minikafka.protocol.types import TopicPartition
 
 if TYPE_CHECKING:
@@ -45,6 +46,12 @@ class PendingOffsets:
         """
         for group_id, partitions in self._groups.items():
             yield from ((group_id, name, index) for name, index in partitions if name in names)
+
+    def values(self, group_id: str, partition: TopicPartition) -> Iterator[OffsetCommitValue]:
+        """Yield the offsets for a group's partition that open transactions may still commit."""
+        for record in self._groups.get(group_id, {}).get(partition, {}).values():
+            if record is not None and isinstance(record.value, OffsetCommitValue):
+                yield record.value
 
     def add(
         self, producer_id: int, group_id: str, partition: TopicPartition, record: CoordinatorRecord
