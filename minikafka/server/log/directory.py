@@ -9,6 +9,8 @@ meta.properties         the node id, the cluster id and the permanent directory 
 
 import logging
 from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import partial
 from random import Random
 from typing import Any
 from uuid import UUID
@@ -16,6 +18,7 @@ from uuid import UUID
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk, Lock
 from minikafka.runtime.slices import Steps, result_in_slices, run_to_completion
+from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.log.checkpoints import (
     CLEAN_SHUTDOWN,
     META_PROPERTIES,
@@ -24,7 +27,7 @@ from minikafka.server.log.checkpoints import (
     encode_clean_shutdown,
 )
 from minikafka.server.log.directory_checkpoints import DirectoryCheckpoints, LogOffsets
-from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.log.errors import LogDirectoryError, tolerating_shortage
 from minikafka.server.log.partition_directories import (
     DELETE_SUFFIX,
     FUTURE_SUFFIX,
@@ -70,8 +73,10 @@ class LogDirectory:
         self.was_clean = False
         self._has_marker = False
         self.previous_broker_epoch = NO_BROKER_EPOCH
-        # These are (removal time, path) pairs for the partition directories renamed to `-delete`.
-        self._deleted: list[tuple[int, str]] = []
+        # Maps the path of each deleted partition directory to the time of its removal.
+        self._deleted: dict[str, int] = {}
+        # These operations free the names of the logs that are gone, and have failed so far.
+        self._pending: dict[TopicPartition, Callable[[], None]] = {}
         self.checkpoints = self.cleaner_offsets = DirectoryCheckpoints(disk, path, self.logs)
         # These logs still need recovery, so the directory must not be marked as clean.
         self._unrecovered: set[TopicPartition] = set()
@@ -164,7 +169,7 @@ class LogDirectory:
         self._remove_marker()
         disk, path = self.disk, self.path
         found, deleted, future = scan_partitions(disk, path, was_clean=self.was_clean)
-        self._deleted += [(wall_ms, path) for path in deleted]
+        self._deleted |= dict.fromkeys(deleted, wall_ms)
         self.future_paths = {renamed_partition(path): path for path in future}
         present = {(each.topic, each.partition) for each in found}
         for key in set(map(renamed_partition, deleted)) - present:
@@ -256,9 +261,11 @@ class LogDirectory:
         `OSError`, the partially created log is removed.
         """
         path = self.log_path(topic, partition)
+        self.finish_deletion((topic, partition))
         self.checkpoints.replace((topic, partition), LogOffsets(), may_have_gaps=False)
-        create_partition_directory(self.disk, path, topic_id)
+        is_name_taken = self.disk.exists(path)  # The file system may ignore case.
         try:
+            create_partition_directory(self.disk, path, topic_id)
             return self.open_log(
                 topic,
                 partition,
@@ -268,7 +275,11 @@ class LogDirectory:
                 random=random,
             )
         except OSError:
-            remove_partition_directory(self.disk, path)
+            if self.disk.exists(path) and not is_name_taken:
+                self._pending[topic, partition] = partial(
+                    remove_partition_directory, self.disk, path
+                )
+                self.finish_deletion((topic, partition))
             raise
 
     async def truncate_log(
@@ -314,10 +325,25 @@ class LogDirectory:
     def schedule_delete(
         self, topic: str, partition: int, unique: UUID, *, wall_ms: int, delay_ms: int
     ) -> None:
-        """Close a log and rename its directory. `purge` removes the directory after `delay_ms`."""
-        path = self._rename(topic, partition, unique, DELETE_SUFFIX)
-        self.checkpoints.forget((topic, partition))
-        self._deleted.append((wall_ms + delay_ms, path))
+        """Close a log and rename its directory. `purge` removes the directory after `delay_ms`.
+
+        The log is gone even if a shortage prevents the rename, which `purge` then retries.
+        """
+        key = topic, partition
+
+        def rename() -> None:
+            self._deleted[self._rename(*key, unique, DELETE_SUFFIX)] = wall_ms + delay_ms
+            self.checkpoints.forget(key)
+
+        self._pending[key] = rename
+        with tolerating_shortage():
+            self.finish_deletion(key)
+
+    def finish_deletion(self, key: TopicPartition) -> None:
+        """Free a partition's name if a deleted log still has it. Raises `OSError` on failure."""
+        if key in self._pending:
+            self._pending[key]()
+            del self._pending[key]
 
     def discard_future(self, path: str, wall_ms: int) -> None:
         """Schedule the deletion of the unfinished copy of a log that was being moved to this
@@ -326,8 +352,11 @@ class LogDirectory:
         Raises `OSError` if the disk fails.
         """
         deleted = path.removesuffix(FUTURE_SUFFIX) + DELETE_SUFFIX
-        self.disk.rename(path, deleted)
-        self._deleted.append((wall_ms, deleted))
+        # `replace_log` deletes a copy that it has already renamed.
+        with suppress(FileNotFoundError), tolerating_shortage():
+            self.disk.rename(path, deleted)
+            path = deleted
+        self._deleted[path] = wall_ms
 
     def set_aside(self, topic: str, partition: int, unique: UUID) -> str:
         """Rename the directory of a partition that is not assigned to this broker, to mark it as
@@ -354,17 +383,21 @@ class LogDirectory:
 
     async def purge(self, wall_ms: int) -> None:
         """Remove the deleted partition directories and segments whose deletion delay has passed."""
-        due = [path for due_ms, path in self._deleted if due_ms <= wall_ms]
-        self._deleted = [entry for entry in self._deleted if entry[0] > wall_ms]
+        due = [path for path, due_ms in self._deleted.items() if due_ms <= wall_ms]
         # Without its `-delete` directory, a log that still has a recovery point would look lost.
         await self.checkpoints.write_removals()
         if due:
             await self.disk.remove(due)
+        for path in due:
+            self._deleted.pop(path, None)
         if self._may_have_deleted_files:  # The flag saves an idle broker from checking every log.
             logs = [log for log in self.logs.values() if log.segments.deleted_files]
             self._may_have_deleted_files = bool(logs)
             for log in logs:
                 await log.segments.purge(wall_ms)
+        for key in list(self._pending):
+            self.finish_deletion(key)
+            await yield_to_loop()
 
     # -- stop -------------------------------------------------------------------------------------
 
@@ -387,6 +420,8 @@ class LogDirectory:
                 unsynced += log.close(clean)
             if clean:
                 await self.disk.sync_paths(unsynced)
+                for key in list(self._pending):
+                    self.finish_deletion(key)
                 await self.checkpoints.write_recovery_points()
                 await self.checkpoints.write_log_start_offsets()
                 if high_watermarks is not None:

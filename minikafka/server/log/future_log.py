@@ -7,7 +7,9 @@ until it replaces the original.
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
+from uuid import UUID
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.server.log.checkpoints import PARTITION_METADATA, encode_partition_metadata
@@ -20,8 +22,6 @@ from minikafka.server.log.reading import ReadRequest
 from minikafka.server.log.segments import LogSegments
 
 if TYPE_CHECKING:
-    from uuid import UUID
-
     from minikafka.runtime.slices import Steps
     from minikafka.server.log.directory import LogDirectory
 
@@ -38,19 +38,25 @@ def create_future_log(
     disk = directory.disk
     name = renamed_directory_name(source.topic, source.partition, unique, FUTURE_SUFFIX)
     path = f"{directory.path}/{name}"
+    # After a crash, an undeleted earlier log would be mistaken for the finished copy.
+    directory.finish_deletion((source.topic, source.partition))
     disk.mkdir(path)
-    disk.replace(f"{path}/{PARTITION_METADATA}", encode_partition_metadata(topic_id))
-    return PartitionLog.open(
-        disk,
-        path,
-        topic=source.topic,
-        partition=source.partition,
-        settings=source.settings,
-        wall_ms=wall_ms,
-        clean=True,
-        producer_expiration_ms=source.producers.expiration_ms,
-        log_start_offset=source.log_start_offset,
-    )
+    try:
+        disk.replace(f"{path}/{PARTITION_METADATA}", encode_partition_metadata(topic_id))
+        return PartitionLog.open(
+            disk,
+            path,
+            topic=source.topic,
+            partition=source.partition,
+            settings=source.settings,
+            wall_ms=wall_ms,
+            clean=True,
+            producer_expiration_ms=source.producers.expiration_ms,
+            log_start_offset=source.log_start_offset,
+        )
+    except OSError:
+        directory.discard_future(path, wall_ms)
+        raise
 
 
 def load_next_batches(source: PartitionLog, future: PartitionLog) -> Steps[None]:
@@ -122,8 +128,11 @@ def replace_log(
             disk, path, future.leader_epochs, source.producers, future.log_end_offset
         )
     except OSError:
-        # Undo the rename, so that the source remains the replica's only log.
-        disk.rename(path, future.directory)
+        # The source remains the replica's log. It must not change while the copy has its name,
+        # because a restart would prefer the copy.
+        unique = UUID(future.directory.removesuffix(FUTURE_SUFFIX).rpartition(".")[2])
+        directory.schedule_delete(topic, partition, unique, wall_ms=wall_ms, delay_ms=0)
+        source.segments.pending.add(partial(directory.finish_deletion, (topic, partition)))
         raise
     segments = LogSegments(disk, path, loaded.segments, source.settings, None, wall_ms)
     log = PartitionLog(disk, path, topic, partition, segments, loaded)

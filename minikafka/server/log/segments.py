@@ -337,24 +337,16 @@ class LogSegments:
 
     async def purge(self, wall_ms: int) -> None:
         """Remove the files of segments deleted at least `file.delete.delay.ms` ago."""
-        await remove_due(self._disk, self.deleted_files, wall_ms)
-
-
-async def remove_due(disk: Disk, removal_times: dict[str, int], wall_ms: int) -> None:
-    """Remove the paths whose time has come, from the disk and from `removal_times`.
-
-    After an `OSError`, they stay in `removal_times` for the next attempt.
-    """
-    due = {path: due_ms for path, due_ms in removal_times.items() if due_ms <= wall_ms}
-    if not due:
-        return
-    for path in due:
-        del removal_times[path]
-    try:
-        await disk.remove(list(due))
-    except OSError:
-        removal_times.update(due)
-        raise
+        due = {path: due_ms for path, due_ms in self.deleted_files.items() if due_ms <= wall_ms}
+        if not due:
+            return
+        for path in due:
+            del self.deleted_files[path]  # Compaction may use the name again during the removal.
+        try:
+            await self._disk.remove(list(due))
+        except OSError:
+            self.deleted_files.update(due)
+            raise
 
 
 def _remove_suffix(segment: Segment) -> None:

@@ -18,7 +18,7 @@ from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.clock import WallClock
-from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.runtime.slices import Steps, run_in_slices, run_to_completion
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import UnusableNameError, is_shortage
 from minikafka.server.log.partition_log import PartitionLog
@@ -80,6 +80,7 @@ class ReplicaManager:
         # file system cannot hold.
         self._new = LogCreationQueue(wall_clock, self._start_replica)
         self._waiting_for_space: dict[tuple[str, int], None] = {}
+        self._retry: Steps[None] | None = None
         self._offline: dict[tuple[str, int], None] = {}
         self._unusable_names = UnusableNames(self._new)
         self.on_started: list[Callable[[Partition], None]] = []
@@ -373,14 +374,24 @@ class ReplicaManager:
 
     def _retry_after_shortage(self) -> None:
         """Retry opening or creating the logs that failed for lack of disk space or descriptors."""
-        self._new.waiting.update(self._waiting_for_space)
-        self._waiting_for_space.clear()
-        self._new.run()
+
+        def retry() -> Steps[None]:
+            yield from self.log_manager.load_again(self._configs)
+            self._retry = None
+            self._new.waiting.update(self._waiting_for_space)
+            self._waiting_for_space.clear()
+            self._new.run()
+
+        if self._retry is None:
+            self._retry = retry()
+            run_in_slices(self._retry)
 
     async def close(self, broker_epoch: int) -> None:
         """Close the logs of each directory cleanly, and write the directory's clean shutdown
         marker.
         """
+        if self._retry is not None:
+            self._retry.close()
         self._new.waiting.clear()
         self._unusable_names.reasons.clear()
         self._deleted.finish_all()

@@ -9,6 +9,7 @@ from unit.log.making import NOW_MS, batch, marker
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
+from minikafka.runtime.slices import slices_of
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.storage import full_directories
@@ -177,3 +178,27 @@ async def test_unopened_log_is_deleted_with_its_topic(simulated: Any, sim_disk: 
     assert simulated.offline == []
     assert simulated.replicas.partition("orders", 0).log.log_end_offset == 0
     assert sum("-delete" in name for name in sim_disk.mount().listdir("/sim/data-0")) == 1
+
+
+@pytest.mark.parametrize("is_recreated", [False, True])
+async def test_postponed_recovery_yields_to_the_event_loop(
+    simulated: Any, sim_disk: SimDisk, is_recreated: bool
+) -> None:
+    simulated.create("orders")
+    for _ in range(50):
+        append(simulated.replicas.partition("orders", 0), batch(size=20_000))
+    await simulated.close()
+    sim_disk.fail("scan", "/sim/data-0/orders-0", error=ENOSPC, times=2)
+    simulated.replicas = simulated.fresh_replicas()
+    with slices_of(0):
+        simulated.replicas.load()
+    for _ in range(30):
+        await asyncio.sleep(0)
+    assert simulated.replicas.absence("orders", 0).code == ErrorCode.KAFKA_STORAGE_ERROR
+    if is_recreated:
+        simulated.commit(simulated.delete_records("orders"))
+        simulated.create("orders")
+    for _ in range(200):
+        await asyncio.sleep(0)
+    assert append(simulated.replicas.partition("orders", 0), batch()) == (0 if is_recreated else 50)
+    assert simulated.offline == []

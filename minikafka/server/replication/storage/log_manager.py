@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import logging
-from functools import partial
+from errno import EIO
 from typing import TYPE_CHECKING
 
 from minikafka.runtime.entropy import random_uuid
-from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.server.metadata.directory_ids import LOST, is_real_directory
 from minikafka.server.metadata.topic_image import NO_LEADER
 from minikafka.server.replication.storage.absent_logs import AbsentLogs
@@ -89,18 +89,40 @@ class LogManager:
         unclean_count = sum(not directory.was_clean for directory in self._directories.values())
         progress = LoadingProgress(self._wall_clock, len(self._directories), unclean_count)
         for key, directory in self._directories.items():
-            opening = directory.open_log_in_steps(
-                *key,
-                settings=settings[key[0]],
-                wall_ms=self._wall_clock.now_ms(),
-                producer_expiration_ms=self.producer_expiration_ms,
-                random=self._random,
-            )
+            opening = self._open(key, settings[key[0]])
             try:
                 yield from progress.follow(directory.log_path(*key), opening)
             except OSError as error:
                 self._load_errors[key] = error
         progress.finish()
+
+    def _open(self, key: tuple[str, int], settings: TopicSettings) -> Steps[PartitionLog]:
+        return self._directories[key].open_log_in_steps(
+            *key,
+            settings=settings,
+            wall_ms=self._wall_clock.now_ms(),
+            producer_expiration_ms=self.producer_expiration_ms,
+            random=self._random,
+        )
+
+    def load_again(self, configs: TopicConfigs) -> Steps[None]:
+        """Open the logs that `load` could not open. A log may be deleted between the steps."""
+        errors = self._load_errors
+        for key in list(errors):
+            if key not in errors:
+                continue
+            try:
+                for wait in self._open(key, configs.of(key[0])):
+                    yield wait
+                    if key not in errors:
+                        break
+            except OSError as error:
+                errors[key] = error
+            except CorruptLogError as error:  # This would have been fatal at startup.
+                errors[key] = OSError(EIO, str(error))
+            else:
+                errors.pop(key, None)
+            yield
 
     def _scan(self, image: MetadataImage) -> list[tuple[LogDirectory, tuple[str, int]]]:
         """Find the partition logs in all online log directories at startup. Return the stray ones,
@@ -271,20 +293,20 @@ class LogManager:
     def open_log(
         self, directory: LogDirectory, topic: TopicImage, index: int, settings: TopicSettings
     ) -> PartitionLog:
-        """Return a partition's log. Open or create the log unless `load` has opened it.
+        """Return a partition's log. Create the log unless `load` has found it.
 
-        Raises `CorruptLogError` if the log is corrupt, `UnusableNameError` if the file system
-        cannot hold the name of a new log, and `OSError` if the disk fails.
+        Raises `UnusableNameError` if the file system cannot hold the name of a new log, and
+        `OSError` if the disk fails or the existing log could not be opened yet.
         """
         key = (topic.name, index)
         if key in self._load_errors:
-            raise self._load_errors.pop(key)
+            raise self._load_errors[key].with_traceback(None)
         if (loaded := directory.logs.get(key)) is not None:
             loaded.settings = settings
             return loaded
-        create = partial(directory.create_log, topic_id=topic.topic_id)
-        log = (directory.open_log if key in self._directories else create)(
+        log = directory.create_log(
             *key,
+            topic.topic_id,
             settings=settings,
             wall_ms=self._wall_clock.now_ms(),
             producer_expiration_ms=self.producer_expiration_ms,
