@@ -129,7 +129,8 @@ def assert_matches_replay(log: PartitionLog) -> None:
             for each in entries
         )
     ]
-    assert all(each.last_offset < end for each in entries)
+    markers = {header.base_offset for _, header in walk(data) if header.is_control}
+    assert {each.last_offset for each in entries} <= markers
     assert log.segments.largest_timestamp() == max(timestamps, default=-1)
     for timestamp in (0, None):
         assert bool(run_to_completion(log.reader.search_by_time(timestamp))) == bool(data)

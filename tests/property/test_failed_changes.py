@@ -18,7 +18,7 @@ from property.failing_calls import (
 from unit.log.compacting import Row, clean, rows
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, settings
 
-from minikafka.records.batch import assign_offsets
+from minikafka.records.batch import assign_offsets, read_header
 from minikafka.server.log.checkpoints import MetaProperties
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.errors import is_shortage
@@ -108,6 +108,11 @@ async def compact(process: Process) -> None:
     await clean(process.directory.disk, process.log)
 
 
+async def remove_markers(process: Process) -> None:
+    for wall_ms in (NOW_MS, LATER_MS):
+        await clean(process.directory.disk, process.log, wall_ms=wall_ms)
+
+
 CHANGES: dict[str, Callable[[Process], Awaitable[None]]] = {
     "append": partial(lead, size=10),
     "append that rolls": partial(lead, size=700),
@@ -122,11 +127,15 @@ CHANGES: dict[str, Callable[[Process], Awaitable[None]]] = {
     "expire some segments": partial(expire, below=8),
     "expire all segments": partial(expire, below=12),
     "compact": compact,
+    "compact twice": remove_markers,
 }
+SLOW = {"compact twice", "restart at offset 0", "expire some segments", "append that rolls"}
 
 
 @pytest.mark.parametrize("failure", FAILURES)
-@pytest.mark.parametrize("name", CHANGES)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=[pytest.mark.slow] * (name in SLOW)) for name in CHANGES]
+)
 async def test_change_is_atomic(start: Callable[[], Process], name: str, failure: Failure) -> None:
     change, process = CHANGES[name], start()
     before = process.state()
@@ -197,3 +206,18 @@ async def test_retention_needs_no_free_space(
     files = process.directory.disk.scan("/data/t-0")
     assert [file.size for file in files if ".log" in file.name] == [0]
     assert process.crash(power=False).state() == (12, 12, [])
+
+
+@pytest.mark.parametrize("offset", [8, 20])
+async def test_truncation_on_a_full_disk_forgets_the_removed_batches(
+    start: Callable[[], Process], offset: int
+) -> None:
+    """A retry of a removed batch must be stored again, and a removed transaction must end."""
+    process = start()
+    log, retry = process.log, read_header(batch(producer=(1, 0, 2)))
+    append(log, batch(producer=(3, 0, 0), transactional=True), epoch=6)
+    assert log.producers.check(retry) is not None
+    process.disk.fail("append", error=ENOSPC, times=None)
+    (log.truncate_to if offset == 8 else log.truncate_fully_and_start_at)(offset)
+    assert process.state()[1] == offset
+    assert log.producers.check(retry) is None

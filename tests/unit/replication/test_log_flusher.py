@@ -7,6 +7,7 @@ import asyncio
 import random
 import uuid
 from collections.abc import AsyncIterator, Callable
+from errno import EMFILE
 from typing import Any
 
 import pytest
@@ -245,3 +246,21 @@ async def test_a_failed_fsync_takes_the_directory_offline_and_acknowledges_nothi
     assert broker.offline == ["/d"]
     assert not partition.is_acknowledged(end, 1)
     assert not partition.is_leader
+
+
+async def test_idle_log_finishes_its_truncation_after_a_long_shortage(start: Any) -> None:
+    broker = start()
+    partition = broker.topic("t", flush_messages="1")
+    for _ in range(3):
+        await acknowledged(broker, partition, produce(partition))
+    broker.disk.fail("truncate", error=EMFILE, times=None)
+    partition.log.truncate_to(1)
+    await all_flushed(broker)
+    await broker.age_clock.advance(60_000)
+    with pytest.raises(OSError, match="open files"):
+        produce(partition)
+    assert (partition.log.log_end_offset, broker.surely_end(partition)) == (1, 3)
+    broker.disk.heal()
+    await broker.age_clock.advance(1_000)
+    await all_flushed(broker)
+    assert (broker.surely_end(partition), broker.offline) == (1, [])

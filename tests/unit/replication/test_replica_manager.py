@@ -278,7 +278,7 @@ async def test_recreated_topic_does_not_inherit_a_log_that_could_not_be_deleted(
 ):
     simulated.create("orders")
     append(simulated.replicas.partition("orders", 0))
-    sim_disk.fail("rename", error=ENOSPC)
+    sim_disk.fail("rename", error=ENOSPC, times=2)
     simulated.commit(simulated.delete_records("orders"))
     simulated.create("orders")
     assert code_of(simulated, "orders") == ErrorCode.KAFKA_STORAGE_ERROR

@@ -15,6 +15,7 @@ import logging
 from minikafka.protocol.errors import KafkaError
 from minikafka.runtime.clock import AgeClock
 from minikafka.runtime.tasks import Scope
+from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.partition import NEVER_FLUSH, Partition
 from minikafka.server.replication.purgatory import Purgatory
@@ -22,6 +23,8 @@ from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.replicas")
+
+RETRY_INTERVAL_MS = 1_000
 
 
 class LogFlusher:
@@ -45,6 +48,7 @@ class LogFlusher:
         self._scope = scope
         self._check_interval_ms = max(1, settings.log_flush_scheduler_interval_ms)
         self._due: dict[Partition, None] = {}
+        self._refused: dict[Partition, None] = {}
         self._is_running = False
         # Maps each partition with unflushed records to the time when a check first saw them.
         self._unflushed_since_ms: dict[Partition, int] = {}
@@ -118,6 +122,19 @@ class LogFlusher:
             # Ignore errors from a log that was moved or deleted.
             if partition.log is log and not partition.retired:
                 self._replicas.storage_failed(partition, error)
+                if is_shortage(error):
+                    self._retry_later(partition)
             return
         partition.advance_high_watermark()
         self._purgatory.committed(partition)
+
+    def _retry_later(self, partition: Partition) -> None:
+        """Repeat a flush that could not start, because no append may come to request it again."""
+        if not self._refused:
+            self._age_clock.call_later(RETRY_INTERVAL_MS, self._retry)
+        self._refused[partition] = None
+
+    def _retry(self) -> None:
+        refused, self._refused = self._refused, {}
+        for partition in refused:
+            self.request(partition)
