@@ -25,7 +25,7 @@ MYPY_FOR = $(BIN)/mypy --platform $(1) --cache-dir .mypy_cache/$(1) --follow-imp
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools upstream metrics test-kit windows image coverage bench answers clean
+.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills exactly-once mixed operating security setting-effects tools upstream metrics test-kit windows image coverage bench answers clean
 
 ##@ Every day
 
@@ -125,6 +125,10 @@ upstream: $(VENV)/.test  ## run Apache Kafka's own integration tests; needs Linu
 
 metrics: $(VENV)/.test  ## let Prometheus scrape three nodes under load; about two minutes
 	PYTHONPATH=tests $(BIN)/python -m long_runs.metrics
+
+simulate: $(VENV)/.run  ## search random combined seeds for MINUTES (default 10) on JOBS cores (default all)
+	$(BIN)/python -m minikafka.sim --workload combined --nodes any --first random \
+		--minutes $(or $(MINUTES),10) --jobs $(or $(JOBS),0) $(SIM_ARGS)
 
 cluster-kills: $(VENV)/.test  ## kill, pause and disconnect three nodes under load; disconnecting needs root
 	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults kills --cycles 50 --records 1000000

@@ -33,7 +33,7 @@ Steps: TypeAlias = Generator[Any, None, ResultT]
 It yields None or a `Wait`. The type says `Any`, because mypy would otherwise reject a bare `yield`.
 """
 
-_SLICE_NS: ContextVar[float] = ContextVar("slice_ns", default=1_000_000)
+SLICE_NS: ContextVar[float] = ContextVar("slice_ns", default=1_000_000)
 _LATE_S: Final = 0.1
 _GRACE_MAX_S: Final = 3.0
 _CATCH_UP_ITERATIONS: Final = 4
@@ -46,7 +46,7 @@ def slice_clock_ns() -> int:
 
 def is_slice_over(began_ns: int) -> bool:
     """Return whether work that began at `began_ns` must now yield to the event loop."""
-    return abs(WALL_TIME_NS.get()() - began_ns) >= _SLICE_NS.get()
+    return abs(WALL_TIME_NS.get()() - began_ns) >= SLICE_NS.get()
 
 
 class Turns:
@@ -121,7 +121,7 @@ def run_in_slices(steps: Steps[None]) -> None:
     Most work finishes in the first run. The generator must handle its own errors, and must stop
     when the component that started it is closed.
     """
-    time_ns, slice_ns = WALL_TIME_NS.get(), _SLICE_NS.get()
+    time_ns, slice_ns = WALL_TIME_NS.get(), SLICE_NS.get()
     began_ns = time_ns()
     for wait in steps:
         if wait is not None and slice_ns != inf:
@@ -152,7 +152,7 @@ async def in_slices(steps: Iterator[Wait | None]) -> None:
     This function also yields at the end, so that consecutive calls do not block the event loop for
     longer.
     """
-    time_ns, slice_ns = WALL_TIME_NS.get(), _SLICE_NS.get()
+    time_ns, slice_ns = WALL_TIME_NS.get(), SLICE_NS.get()
     began_ns = time_ns()
     for wait in steps:
         if wait is not None and slice_ns != inf:
@@ -183,8 +183,8 @@ def slices_of(duration_ns: float = inf) -> Iterator[None]:
 
     The default `duration_ns` is infinite, so the work runs without pausing.
     """
-    before = _SLICE_NS.set(duration_ns)
+    before = SLICE_NS.set(duration_ns)
     try:
         yield
     finally:
-        _SLICE_NS.reset(before)
+        SLICE_NS.reset(before)

@@ -5,143 +5,107 @@ the run. `docs/internals/simulation.md` describes the options and has examples.
 """
 
 import argparse
-import gc
 import logging
 import os
+import secrets
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Collection, Iterator
 from functools import partial
+from itertools import count, takewhile
 
-from minikafka.sim.cluster import lost_disks, single_broker
+from minikafka.sim.cluster import single_broker
 from minikafka.sim.cluster.cluster import ClusterOutcome
-from minikafka.sim.cluster.findings import BRANCHES
-from minikafka.sim.cluster.parameters import FAULTS as CLUSTER_FAULTS
-from minikafka.sim.cluster.scenario import run_cluster
-from minikafka.sim.cluster.schedule import shrink
 from minikafka.sim.cluster.topologies import TOPOLOGIES
-from minikafka.sim.files import scenario as files
-from minikafka.sim.queues import parameters as queues
-from minikafka.sim.queues.scenario import run_queues
-from minikafka.sim.rights import scenario as rights
-from minikafka.sim.transactions import parameters as transactions
-from minikafka.sim.transactions.scenario import run_transactions
+from minikafka.sim.combined import catalog
+from minikafka.sim.runner import Options
+from minikafka.sim.search import WORKLOADS, Summary, run_in_processes, run_seed, shrink_run
 
 ONE_NODE = single_broker.TOPOLOGY
-RECORDS, TRANSACTIONS, RIGHTS, DISKS = "records", "transactions", "rights", "disks"
-QUEUES, FILES = "queues", "files"
-_BRANCHES = {
-    RECORDS: BRANCHES,
-    TRANSACTIONS: transactions.BRANCHES,
-    QUEUES: queues.BRANCHES,
-    RIGHTS: rights.BRANCHES,
-    DISKS: lost_disks.BRANCHES,
-    FILES: files.BRANCHES,
-}
-_FAULTS = {
-    TRANSACTIONS: transactions.FAULTS,
-    QUEUES: queues.FAULTS,
-    DISKS: lost_disks.DISK_FAULTS,
-    FILES: files.FAULTS,
-}
+RECORDS = "records"
 
 
 def main() -> int:
-    """Run a simulation for each random seed that the command line selects, and return the exit
-    status.
+    """Run the seeds that the command line selects, and return the exit status.
 
-    The status is 1 if a run violates a guarantee. With `--all-branches`, it is also 1 if one of the
-    rare events that the workload is meant to cover, such as a log truncation, occurred in no run.
+    The status is 1 if a run violates a guarantee. With `--all-branches`, it is also 1 if a rare
+    event or a pair of features that the workload is meant to cover occurred in no run.
     """
-    options = _options()
+    arguments = _parse_arguments()
+    workload, options = arguments.workload, _options(arguments)
+    configure_logging = partial(_configure_logging, arguments.log_level)
+    configure_logging()
+    summary, started = Summary(workload, options), time.perf_counter()
+    run, seeds = partial(run_seed, workload, options), _seeds(arguments, started)
+    jobs = arguments.jobs or os.cpu_count() or 1
+    outcomes = (
+        run_in_processes(run, seeds, jobs, configure_logging) if jobs > 1 else map(run, seeds)
+    )
+    for outcome in outcomes:
+        summary.add(outcome)
+        sys.stdout.writelines(f"{line}\n" for line in outcome.trace)
+        if arguments.story:
+            sys.stdout.writelines(f"{at:9.3f} s  {what}\n" for at, what in outcome.timeline)
+        if outcome.violations or arguments.seed is not None:
+            _print_outcome(workload, options, outcome)
+        if outcome.violations and arguments.shrink:
+            _print_shrunk(workload, shrink_run(workload, options, outcome), outcome)
+    if arguments.seed is None:
+        print(*summary.lines(arguments.first, time.perf_counter() - started), sep="\n")
+    has_missed = summary.missed_branches or summary.missed_pairs
+    return 1 if summary.failed or (arguments.all_branches and has_missed) else 0
+
+
+def _configure_logging(level: str) -> None:
     handler = logging.StreamHandler()
-    handler.setLevel(options.log_level)
-    # The checkers need the ERROR log records even when the user does not want to see them.
+    handler.setLevel(level)
+    # The checkers need the warnings and errors even when the user does not want to see them.
     logging.basicConfig(
-        level=min(handler.level, logging.ERROR),
+        level=min(handler.level, logging.WARNING),
         handlers=[handler],
         format="%(levelname)s %(message)s (%(name)s)",
     )
-    outcomes: list[ClusterOutcome] = []
-    started = time.perf_counter()
-    is_one = options.seed is not None
-    for seed in [options.seed] if is_one else _seeds(options, started):
-        # Garbage is collected once per seed, when all objects of the run have become unreachable.
-        # The next seed then reuses their memory.
-        gc.disable()
-        outcome = run(seed, options)
-        # A full collection is needed now and then, because finalizers keep some objects alive.
-        gc.collect(0 if len(outcomes) % 20 else 2)
-        gc.enable()
-        # The traces and timelines of thousands of seeds would fill the memory.
-        outcomes.append(outcome._replace(trace=[], timeline=[]))
-        sys.stdout.writelines(f"{line}\n" for line in outcome.trace)
-        if options.story:
-            sys.stdout.writelines(f"{at:9.3f} s  {what}\n" for at, what in outcome.timeline)
-        if outcome.violations or is_one:
-            _print_outcome(outcome, options)
-        if outcome.violations and options.shrink:
-            _print_shrunk(outcome, options)
-    branches = _BRANCHES[options.workload]
-    missed = [name for name in branches if not any(name in each.reached for each in outcomes)]
-    if not is_one:
-        _summarize(outcomes, time.perf_counter() - started, missed)
-    has_failed = any(outcome.violations for outcome in outcomes)
-    return 1 if has_failed or (options.all_branches and missed) else 0
 
 
-def run(seed: int, options: argparse.Namespace) -> ClusterOutcome:
-    """Run one simulation from `seed`, with the workload and the faults that the command line
-    selects.
-    """
-    known = _FAULTS.get(options.workload, CLUSTER_FAULTS)
-    only_by_name: tuple[str, ...] = ()
-    if options.nodes == ONE_NODE and options.workload == RECORDS:
-        known, only_by_name = single_broker.FAULTS, single_broker.STORAGE_FAULTS
-    workloads: dict[str, Callable[..., ClusterOutcome]] = {
-        RECORDS: partial(run_cluster, light=options.light, durability=options.durability),
-        TRANSACTIONS: run_transactions,
-        QUEUES: run_queues,
-        RIGHTS: rights.run_rights,
-        DISKS: lost_disks.run_lost_disks,
-        FILES: files.run_files,
-    }
-    return workloads[options.workload](
-        seed,
-        topology=None if options.nodes == "any" else options.nodes,
-        order=options.order,
-        faults=_fault_names(options.faults, known, only_by_name),
-        keep=None if options.keep is None else [int(n) for n in options.keep.split(",") if n],
-        with_trace=options.trace,
+def _options(arguments: argparse.Namespace) -> Options:
+    faults = WORKLOADS[arguments.workload].faults
+    if arguments.nodes == ONE_NODE and arguments.workload == RECORDS:
+        faults = (*single_broker.FAULTS, *single_broker.STORAGE_FAULTS)
+    has_parts = arguments.workload in ("combined", "files")
+    parts = (*catalog.PARTS, *catalog.FAULTS) if has_parts else ()
+    return Options(
+        topology=None if arguments.nodes == "any" else arguments.nodes,
+        order=arguments.order,
+        faults=None if arguments.faults is None else _names(arguments.faults, faults, "fault"),
+        keep=None if arguments.keep is None else [int(n) for n in arguments.keep.split(",") if n],
+        forced=_names(arguments.forced, parts, "part"),
+        omitted=_names(arguments.omitted, parts, "part"),
+        with_trace=arguments.trace,
+        durability=arguments.durability,
+        light=arguments.light,
     )
 
 
-def _seeds(options: argparse.Namespace, started: float) -> Iterator[int]:
-    seed = options.first
-    if options.minutes is None:
-        yield from range(seed, seed + options.seeds)
-        return
-    while time.perf_counter() - started < 60 * options.minutes:
-        yield seed
-        seed += 1
+def _seeds(arguments: argparse.Namespace, started: float) -> Iterator[int]:
+    if arguments.seed is not None:
+        return iter([arguments.seed])
+    if arguments.minutes is None:
+        return iter(range(arguments.first, arguments.first + arguments.seeds))
+    deadline = started + 60 * arguments.minutes
+    return takewhile(lambda _: time.perf_counter() < deadline, count(arguments.first))
 
 
-def _options() -> argparse.Namespace:
+def _first_seed(text: str) -> int:
+    return secrets.randbelow(10**9) if text == "random" else int(text)
+
+
+def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m minikafka.sim",
         description="Run brokers, clients and faults in a deterministic simulation. Each seed "
         "produces one reproducible run. The exit status is 1 if a seed violates a guarantee.",
     )
-    parser.add_argument("--seed", type=int, help="run only this seed and print its result")
-    parser.add_argument(
-        "--seeds", type=int, default=100, help="the number of seeds to run (default: 100)"
-    )
-    parser.add_argument(
-        "--minutes",
-        type=float,
-        help="keep running seeds for this many minutes, and ignore the count in --seeds",
-    )
-    parser.add_argument("--first", type=int, default=0, help="the first seed to run (default: 0)")
+    _add_seed_options(parser)
     parser.add_argument(
         "--nodes",
         choices=(ONE_NODE, *(topology for topology in TOPOLOGIES if topology != ONE_NODE), "any"),
@@ -152,9 +116,10 @@ def _options() -> argparse.Namespace:
     )
     parser.add_argument(
         "--workload",
-        choices=(RECORDS, TRANSACTIONS, QUEUES, RIGHTS, DISKS, FILES),
+        choices=WORKLOADS,
         default=RECORDS,
-        help="what to simulate. records (the default): producers and consumers; transactions: "
+        help="what to simulate. combined: each seed draws clients, features, operations and "
+        "faults; records (the default): producers and consumers; transactions: "
         "transactions and KIP-848 groups; queues: share and streams groups; rights: ACL changes; "
         "disks: voters that lose their disks; files: logs that are deleted or moved during reads, "
         "on disks that refuse to rename or delete open files, as Windows does",
@@ -180,7 +145,7 @@ def _options() -> argparse.Namespace:
         "--all-branches",
         action="store_true",
         help="exit with status 1 unless each difficult situation that the workload should cover, "
-        "such as a log truncation, occurs in at least one seed",
+        "such as a log truncation or a pair of combined features, occurs in at least one seed",
     )
     parser.add_argument(
         "--light",
@@ -191,18 +156,50 @@ def _options() -> argparse.Namespace:
     return parser.parse_args()
 
 
+def _add_seed_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--seed", type=int, help="run only this seed and print its result")
+    parser.add_argument(
+        "--seeds", type=int, default=100, help="the number of seeds to run (default: 100)"
+    )
+    parser.add_argument(
+        "--minutes",
+        type=float,
+        help="keep running seeds for this many minutes, and ignore the count in --seeds",
+    )
+    parser.add_argument(
+        "--first", type=_first_seed, default=0, help="the first seed, or 'random' (default: 0)"
+    )
+    parser.add_argument(
+        "--jobs",
+        type=int,
+        default=1,
+        help="the number of processes, or 0 for one per core (default: 1)",
+    )
+
+
 def _add_fault_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--with",
+        dest="forced",
+        default="",
+        metavar="NAMES",
+        help="a comma-separated list of the parts and faults that every combined seed has, if its "
+        f"layout allows them. The parts are: {', '.join(catalog.PARTS)}.",
+    )
+    parser.add_argument(
+        "--without",
+        dest="omitted",
+        default="",
+        metavar="NAMES",
+        help="the parts and faults that no combined seed has",
+    )
     parser.add_argument(
         "--faults",
         help="a comma-separated list of the faults that seeds choose from, or 'none'. "
-        f"For one node: {', '.join(single_broker.FAULTS)}. Also for one node, but only if named "
+        f"For records on one node: {', '.join(single_broker.FAULTS)}. Also, but only if named "
         "in this option: "
         f"{', '.join(single_broker.STORAGE_FAULTS)}. "
-        f"For clusters: {', '.join(CLUSTER_FAULTS)}. "
-        f"For the transactions workload: {', '.join(transactions.FAULTS)}. "
-        f"For the queues workload: {', '.join(queues.FAULTS)}. "
-        f"For the disks workload: {', '.join(lost_disks.DISK_FAULTS)}. "
-        f"For the files workload: {', '.join(files.FAULTS)}.",
+        + " ".join(f"For {name}: {', '.join(each.faults)}." for name, each in WORKLOADS.items()),
     )
     parser.add_argument(
         "--keep",
@@ -212,8 +209,8 @@ def _add_fault_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--shrink",
         action="store_true",
-        help="rerun a failing seed with fewer faults, and print a reduced set of faults that "
-        "still causes a failure",
+        help="rerun a failing seed with fewer faults, operations and parts, and print a smaller "
+        "run that violates the same guarantee",
     )
 
 
@@ -233,22 +230,17 @@ def _add_output_options(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def _fault_names(
-    text: str | None, known: tuple[str, ...], only_by_name: tuple[str, ...] = ()
-) -> tuple[str, ...]:
-    if text is None:
-        return known
+def _names(text: str, known: Collection[str], what: str) -> tuple[str, ...]:
     names = tuple(name.strip() for name in text.split(",") if name.strip() not in ("", "none"))
-    unknown = [name for name in names if name not in (*known, *only_by_name)]
-    if unknown:
+    if unknown := [name for name in names if name not in known]:
         raise SystemExit(
-            f"unknown fault for this workload and layout: {', '.join(unknown)}. --help lists the "
-            "faults."
+            f"unknown {what} for this workload and layout: {', '.join(unknown)}. --help lists the "
+            f"{what}s."
         )
     return names
 
 
-def _print_outcome(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
+def _print_outcome(workload: str, options: Options, outcome: ClusterOutcome) -> None:
     status = "failed" if outcome.violations else "ok"
     print(
         f"seed {outcome.seed}: {status}, digest {outcome.digest:08x}, {outcome.callbacks} "
@@ -258,66 +250,35 @@ def _print_outcome(outcome: ClusterOutcome, options: argparse.Namespace) -> None
     for violation in outcome.violations[:10]:
         print(f"  {violation}")
     if outcome.violations:
-        print(f"  again: {command(outcome.seed, options)}")
+        print(f"  again: {_command(workload, options, outcome.seed)}", flush=True)
 
 
-def _print_shrunk(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
-    def fails(keep: list[int]) -> bool:
-        trial = argparse.Namespace(**{**vars(options), "trace": False})
-        trial.keep = ",".join(map(str, keep))
-        return bool(run(outcome.seed, trial).violations)
-
-    kept = shrink([fault.number for fault in outcome.schedule], fails)
+def _print_shrunk(workload: str, smaller: Options, outcome: ClusterOutcome) -> None:
     for fault in outcome.schedule:
-        if fault.number in kept:
+        if fault.number in (smaller.keep or ()):
             print(f"  fault {fault}")
-    again = command(outcome.seed, argparse.Namespace(**{**vars(options), "keep": None}))
-    print(f"  smaller: {again} --keep {','.join(map(str, kept))!r}")
+    if parts := [name for name in outcome.parts if name not in smaller.omitted]:
+        print(f"  parts: {', '.join(parts)}")
+    print(f"  smaller: {_command(workload, smaller, outcome.seed)}", flush=True)
 
 
-def command(seed: int, options: argparse.Namespace) -> str:
-    """Return the command line that repeats the simulation run with this seed and these options."""
-    flags = f"--order {options.order}"
-    if options.workload != RECORDS:
-        flags = f"--workload {options.workload} --nodes {options.nodes} {flags}"
-    elif options.nodes == ONE_NODE:
-        flags = f"--durability {options.durability} {flags}"
-    else:
-        flags = f"--nodes {options.nodes} {flags}"
-    if options.light:
-        flags += " --light"
-    for name in ("faults", "keep"):
-        if getattr(options, name) is not None:
-            flags += f" --{name} {getattr(options, name)!r}"
+def _command(workload: str, options: Options, seed: int) -> str:
+    """Return the command line that repeats a run."""
+    flags = f"--nodes {options.topology or 'any'}"
+    if workload != RECORDS:
+        flags = f"--workload {workload} {flags}"
+    elif options.topology == ONE_NODE:
+        flags = f"--durability {options.durability}"
+    flags += f" --order {options.order}{' --light' if options.light else ''}"
+    for name, values in (
+        ("faults", options.faults),
+        ("with", options.forced or None),
+        ("without", options.omitted or None),
+        ("keep", options.keep),
+    ):
+        if values is not None:
+            flags += f" --{name} {','.join(map(str, values))!r}"
     return f"python -m minikafka.sim --seed {seed} {flags}"
-
-
-def _summarize(outcomes: list[ClusterOutcome], seconds: float, missed: list[str]) -> None:
-    failed = sum(bool(outcome.violations) for outcome in outcomes)
-    callbacks = sum(outcome.callbacks for outcome in outcomes)
-    virtual_s = sum(outcome.virtual_s for outcome in outcomes)
-    print(
-        f"{len(outcomes)} seeds, {failed} failed, {sum(os.times()[:2]):,.0f} s of CPU; "
-        f"{60 * len(outcomes) / seconds:,.0f} seeds/min, {callbacks / seconds:,.0f} callbacks/s, "
-        f"{virtual_s / seconds:,.0f} virtual s/s, {virtual_s:,.0f} virtual s"
-    )
-    print(
-        f"{sum(outcome.acknowledged for outcome in outcomes)} records acknowledged, "
-        f"{sum(outcome.lost for outcome in outcomes)} of them at risk; faults: "
-        + _counts([outcome.injected for outcome in outcomes])
-    )
-    topologies = [{f"--nodes {outcome.parameters.topology}:": 1} for outcome in outcomes]
-    print(f"seeds: {_counts(topologies)}")
-    print(f"reached: {_counts([outcome.reached for outcome in outcomes])}")
-    print(f"not reached: {', '.join(missed) or 'nothing'}")
-
-
-def _counts(counted: list[dict[str, int]]) -> str:
-    total: dict[str, int] = {}
-    for counts in counted:
-        for name, times in counts.items():
-            total[name] = total.get(name, 0) + times
-    return ", ".join(f"{name} {total[name]}" for name in sorted(total))
 
 
 if __name__ == "__main__":

@@ -6,7 +6,8 @@ The device outlives the machine's processes, which access it through `SimDisk.mo
 import errno
 import math
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from random import Random
 from typing import Final, Literal
 
@@ -78,6 +79,8 @@ class SimDevice:
             kill. It must call `crash`.
         refusals: The number of changes that were refused because of `follow_windows_rules`.
         note: Called with every modification, for the simulation's trace.
+        before_change: Callbacks that get the operation and the path of every modification, and may
+            inject a fault into it.
         has_failed_fsync: True from a failed fsync until the next power loss. During that time,
             reads may return data that is not durable and that no later fsync will make durable.
     """
@@ -104,6 +107,7 @@ class SimDevice:
         self.stall: Callable[[float], None] = _no_time
         self.note: Callable[..., None] = _no_note
         self.on_crash: Callable[[bool], None] = self.crash
+        self.before_change: list[Callable[[str, str], None]] = []
         self._numbers = 0
         self._crash_point: tuple[int, bool, CrashTiming] | None = None
         self.names = Names(self.new_directory())
@@ -188,6 +192,17 @@ class SimDevice:
         """Remove all injected errors. Data that was lost because of them stays lost."""
         self.faults.clear()
 
+    @contextmanager
+    def without_faults(self) -> Iterator[None]:
+        """Suspend errors and the capacity limit in the `with` block, and cancel a planned crash."""
+        usual = self.faults, self.capacity, self.before_change
+        self.faults, self.capacity, self.before_change = [], _DEFAULT_CAPACITY, []
+        self.cancel_crash()
+        try:
+            yield
+        finally:
+            self.faults, self.capacity, self.before_change = usual
+
     def flip(self, path: str, position: int, mask: int = 1) -> None:
         """Simulate bit rot by flipping bits of one byte, both in the page cache and on the disk."""
         self.names.file(path).flip(position, mask)
@@ -240,6 +255,8 @@ class SimDevice:
         if operation not in _READS:
             self.operations += 1
             self.note(operation, path)
+            for notify in self.before_change:
+                notify(operation, path)
             self._crash_if("before")
         for fault in self.faults:
             if fault.matches(operation, path):

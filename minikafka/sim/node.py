@@ -191,6 +191,10 @@ class BrokerNode:
         If no log directory contains the log, return the path that it would have in the first log
         directory.
         """
+        logs = self.broker._log_directories if self.broker and len(self.log_dirs) > 1 else None
+        topic, _, index = log.rpartition("-")
+        if logs and logs.replicas and (served := logs.replicas._by_name.get((topic, int(index)))):
+            return served.log.directory  # An offline directory may hold an older log of this name.
         for path in self.log_dirs[1:]:
             if self.disk.names.find(f"{path}/{log}") is not None:
                 return f"{path}/{log}"

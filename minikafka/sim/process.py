@@ -14,6 +14,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.entropy import NEW_SEED
+from minikafka.runtime.slices import SLICE_NS
 from minikafka.sim.disk import SimDisk
 
 T = TypeVar("T")
@@ -21,6 +22,7 @@ T = TypeVar("T")
 PROCESS: Final[ContextVar["Process"]] = ContextVar("sim_process")
 
 _WALL_START_NS: Final = 1_700_000_000 * 1_000_000_000
+_SLICE_S: Final = 0.00005
 
 
 class LoopServices(Protocol):
@@ -118,6 +120,20 @@ class Process:
         self.context.run(PROCESS.set, self)
         self.context.run(WALL_TIME_NS.set, machine.wall_ns)
         self.context.run(NEW_SEED.set, lambda: machine.seeds.getrandbits(64))
+        self._ended_slices = 0
+        if machine.slice_end_share:
+            self.context.run(SLICE_NS.set, 1)
+            self.context.run(WALL_TIME_NS.set, self._read_ticking_clock)
+
+    def _read_ticking_clock(self) -> int:
+        """Return the wall time, which at random has advanced by a slice of one nanosecond.
+
+        Virtual time stands still during a callback, so no time slice would end otherwise.
+        """
+        if self.machine.slice_ends.random() < self.machine.slice_end_share:
+            self._ended_slices += 1
+            self.stall(_SLICE_S)  # Requests can then arrive before the work continues.
+        return self.machine.wall_ns() + self._ended_slices
 
     def stop(self) -> None:
         """Suspend the process until every call of `stop` is matched by a call of `resume`."""
@@ -161,6 +177,8 @@ class Machine:
         powered: False from a power loss until the next start.
         packet_loss: The share of outgoing packets that must be retransmitted, which lets other
             connections overtake them.
+        slice_end_share: The probability that sliced work pauses at a step. A change applies to the
+            next process.
     """
 
     def __init__(self, loop: LoopServices, name: str) -> None:
@@ -175,6 +193,8 @@ class Machine:
         self.wall_offset_s = 0.0
         self.powered = True
         self.packet_loss = 0.0
+        self.slice_end_share = 0.0
+        self.slice_ends = loop.stream(f"slices {name}")
         self.seeds = loop.stream(f"seeds {name}")
 
     def attach(self, disk: SimDisk) -> None:

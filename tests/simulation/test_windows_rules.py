@@ -8,8 +8,9 @@ import asyncio
 import pytest
 
 from minikafka.runtime.held_files import HeldFiles
+from minikafka.sim.combined.windows import BRANCHES, NO_REFUSAL
+from minikafka.sim.combined.workload import run_files
 from minikafka.sim.disk import SimDisk
-from minikafka.sim.files.scenario import BRANCHES, NO_REFUSAL, run_files
 from minikafka.sim.mount import Mount
 
 

@@ -3,11 +3,12 @@
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from typing import Any, Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.records.batch import BatchHeader
 from minikafka.server.controller_runtime.quorum_controller import ACTIVATE_TASK
 from minikafka.sim.cluster.branch_probes import (
     count_branches,
@@ -66,6 +67,8 @@ class ClusterOutcome(NamedTuple):
     reached: dict[str, int]
     trace: list[str]
     timeline: list[tuple[float, str]]
+    parts: tuple[str, ...] = ()
+    cpu_s: float = 0.0
 
 
 class SimCluster:
@@ -164,7 +167,7 @@ class SimCluster:
                 count_branches(findings.reach),
                 loading_in_chunks(self.parameters.load_bytes),
                 frequent_snapshots() if self.parameters.frequent_snapshots else nullcontext(),
-                watch_producer_state(findings),
+                watch_producer_state(findings, self.has_producer_expired),
                 watch_refused_writes(findings),
                 report_logged_exceptions(partial(findings.violate, NO_EXCEPTION)),
             ):
@@ -179,6 +182,11 @@ class SimCluster:
         for error in loop.errors:
             message = f"{error['message']}: {error.get('exception')!r}"
             findings.violate(NO_EXCEPTION, message)
+
+    def has_producer_expired(self, last_batch: BatchHeader) -> bool:
+        """Return whether brokers may have forgotten a producer that wrote nothing since a batch."""
+        expiry_ms = self.parameters.settings.get("producer.id.expiration.ms", "inf")
+        return self.loop.outside.machine.wall_ms() - last_batch.max_timestamp >= float(expiry_ms)
 
     def outcome(
         self, seed: int, schedule: list[Fault], acknowledged: int, lost: int
@@ -282,24 +290,27 @@ class SimCluster:
         return "; ".join(behind[:3])
 
 
-class _ExceptionReporter(logging.Handler):
-    def __init__(self, report: Callable[[str], None]) -> None:
-        super().__init__(logging.ERROR)
-        self._report = report
+class _LogWatcher(logging.Handler):
+    def __init__(self, watch: Callable[[logging.LogRecord], None]) -> None:
+        super().__init__()
+        self._watch = watch
 
     def emit(self, record: logging.LogRecord) -> None:
-        error = record.exc_info[1] if record.exc_info else None
-        is_disk_error = (
-            isinstance(error, KafkaError) and error.code is ErrorCode.KAFKA_STORAGE_ERROR
-        )
-        if is_disk_error and ACTIVATE_TASK in record.getMessage():
-            return  # A controller that has no disk space for its first records stops on purpose.
-        if isinstance(error, Exception) and not isinstance(error, OSError):
-            self._report(f"{record.getMessage()}: {error!r}")
+        self._watch(record)
 
 
 @contextmanager
-def report_logged_exceptions(report: Callable[[str], None]) -> Iterator[None]:
+def watch_log_messages(watch: Callable[[logging.LogRecord], None]) -> Iterator[None]:
+    """Call `watch` with each message that minikafka logs inside the `with` block."""
+    logger, handler = logging.getLogger("minikafka"), _LogWatcher(watch)
+    logger.addHandler(handler)
+    try:
+        yield
+    finally:
+        logger.removeHandler(handler)
+
+
+def report_logged_exceptions(report: Callable[[str], None]) -> AbstractContextManager[None]:
     """Call `report` for each exception that minikafka logs inside the `with` block.
 
     A broker catches the exceptions of its requests and tasks. Since clients retry and nodes
@@ -307,9 +318,15 @@ def report_logged_exceptions(report: Callable[[str], None]) -> Iterator[None]:
 
     `OSError` is ignored, because injected faults cause it. Logging at level ERROR must be enabled.
     """
-    logger, handler = logging.getLogger("minikafka"), _ExceptionReporter(report)
-    logger.addHandler(handler)
-    try:
-        yield
-    finally:
-        logger.removeHandler(handler)
+
+    def watch(record: logging.LogRecord) -> None:
+        error = record.exc_info[1] if record.exc_info and record.levelno >= logging.ERROR else None
+        is_disk_error = (
+            isinstance(error, KafkaError) and error.code is ErrorCode.KAFKA_STORAGE_ERROR
+        )
+        if is_disk_error and ACTIVATE_TASK in record.getMessage():
+            return  # A controller that has no disk space for its first records stops on purpose.
+        if isinstance(error, Exception) and not isinstance(error, OSError):
+            report(f"{record.getMessage()}: {error!r}")
+
+    return watch_log_messages(watch)

@@ -47,7 +47,8 @@ class FaultInjector:
 
     A workload can add its own kinds of faults to `workload_faults`. It can also set the hook `aim`,
     which delays a fault until a moment that is critical for the workload, and the hook `describe`,
-    which words the timeline's entry for a fault on a machine.
+    which words the timeline's entry for a fault on a machine. A node is not restarted while its
+    count in `kept_down` is positive.
     """
 
     def __init__(
@@ -68,6 +69,8 @@ class FaultInjector:
         self.workload_faults: dict[str, WorkloadFault] = {}
         self.aim: WorkloadFault | None = None
         self.describe: Callable[[Fault, str], str] = _describe
+        self.kept_down: Counter[BrokerNode] = Counter()
+        self.reboots_after_failure = True
         self._active = 0
         self._last_ended_s = 0.0
         self._slow_disks: Counter[BrokerNode] = Counter()
@@ -108,7 +111,11 @@ class FaultInjector:
         while True:
             await node.down.wait()
             await asyncio.sleep(max(0.001, random() * self._parameters.restart_s))
-            if node.failure is not None or node.disk.has_failed_fsync:
+            while self.kept_down[node]:  # noqa: ASYNC110 -- several faults may keep it down
+                await asyncio.sleep(0.05)
+            if (
+                self.reboots_after_failure and node.failure is not None
+            ) or node.disk.has_failed_fsync:
                 # A disk failure reboots the whole machine, because after a failed fsync the page
                 # cache contains data that is not on disk.
                 node.disk.heal()

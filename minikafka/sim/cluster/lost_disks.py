@@ -15,7 +15,7 @@ The other checkers assume a single history, so this workload has its own checks:
 
 import asyncio
 from collections.abc import Collection, Sequence
-from typing import Final
+from typing import Any, Final
 
 from minikafka.runtime.entropy import random_uuid
 from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
@@ -29,7 +29,7 @@ from minikafka.sim.cluster.topologies import CONTROLLER_PORT, TOPOLOGIES
 from minikafka.sim.cluster.watcher import quorum_of
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import LOG_DIR
-from minikafka.sim.scheduler import Order
+from minikafka.sim.runner import Options
 from minikafka_client import Admin, NewTopic
 
 GROWN, REPLACED = "empty voters added", "a majority of disks replaced"
@@ -286,28 +286,21 @@ class LostDisksScenario:
         ]
 
 
-def run_lost_disks(
-    seed: int,
-    *,
-    topology: str | None = None,
-    order: Order = "hosts",
-    faults: Sequence[str] = DISK_FAULTS,
-    keep: Sequence[int] | None = None,
-    with_trace: bool = False,
-    until_violated: bool = False,
-) -> ClusterOutcome:
+def run_lost_disks(seed: int, **given: Any) -> ClusterOutcome:
     """Run one simulation in which voters of the controller quorum start with empty or outdated
     disks, and return its outcome.
 
-    The arguments have the same meaning as in `run_cluster`. The run injects a single fault, chosen
+    The keyword arguments are the fields of `Options`. The run injects a single fault, chosen
     from `faults`. If `faults` is empty or the quorum has only one voter, a majority of the disks is
     replaced. There is no fault schedule, so `keep` is ignored.
     """
-    with simulation(f"disks {seed}", order=order, limit_s=LIMIT_S) as loop:
-        loop.trace = [] if with_trace else None
+    options = Options(**given)
+    faults = options.faults_or(DISK_FAULTS)
+    with simulation(f"disks {seed}", order=options.order, limit_s=LIMIT_S) as loop:
+        loop.trace = [] if options.with_trace else None
         random = loop.stream("climate").random
         disk_fault = faults[int(random() ** 2 * len(faults))] if faults else REPLACED
-        topology = topology or _TOPOLOGIES[int(random() * len(_TOPOLOGIES))]
+        topology = options.topology or _TOPOLOGIES[int(random() * len(_TOPOLOGIES))]
         if sum(plan.is_controller for plan in TOPOLOGIES[topology]) == 1:
             disk_fault = REPLACED
         parameters = ClusterParameters(
@@ -322,5 +315,5 @@ def run_lost_disks(
         cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES), is_watched=False)
         cluster.fault_injector.injected[disk_fault] = 1
         scenario = LostDisksScenario(cluster, disk_fault, random)
-        cluster.play(scenario.run(), until_violated=until_violated)
+        cluster.play(scenario.run(), until_violated=options.until_violated)
         return cluster.outcome(seed, [], 0, 0)

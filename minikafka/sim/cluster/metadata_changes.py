@@ -2,12 +2,14 @@
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.directory_ids import is_real_directory
 from minikafka.server.metadata.image import NO_LEADER, MetadataImage, PartitionImage
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.metadata_checker import MetadataChecker
 from minikafka.sim.cluster.partition_checker import PartitionChecker
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 
+ONLINE = "no offline replica joins an ISR"
 _FROM_THE_ISR = "leaders come from the ISR"
 
 
@@ -112,6 +114,11 @@ class MetadataChangeChecker:
         key = (image.topics[name[0]].topic_id, name[1])
         for member in sorted(members):
             self._partition_checker.joined(key, f"{name[0]}-{name[1]}", member)
+            directory = image.topics[name[0]].partitions[name[1]].directory_of(member)
+            # A replica from a replaced disk may catch up before its new directory is reported.
+            if is_real_directory(directory) and member not in self._partition_checker.emptied:
+                message = f"broker {member} joined the ISR of {name} from a failed directory"
+                self._findings.require(directory in image.brokers[member].log_dirs, ONLINE, message)
 
     def _elected_from_outside(
         self,

@@ -140,13 +140,6 @@ class MetadataChecker:
     def _commit(self, node_id: int, batch: Batch, known: _CommittedBatch) -> None:
         self._batches[batch.header.base_offset] = known
         self.end_offset = known.next_offset
-        safe = [voter for voter in self._voters if self._is_durable_on(voter, batch)]
-        if len(safe) * 2 <= len(self._voters):
-            message = (
-                f"node {node_id} committed offset {known.next_offset - 1}, but the record is "
-                f"durable only on voters {safe}"
-            )
-            self._findings.violate("committed metadata is durable", message)
         try:
             self._replay(batch)
         except AssertionError as error:
@@ -155,6 +148,14 @@ class MetadataChecker:
                 f"replayed: {error}"
             )
             self._findings.violate("committed metadata is consistent with earlier records", message)
+        # A change of the voters is committed by a majority of the new voters.
+        safe = [voter for voter in self._voters if self._is_durable_on(voter, batch)]
+        if len(safe) * 2 <= len(self._voters):
+            message = (
+                f"node {node_id} committed offset {known.next_offset - 1}, but the record is "
+                f"durable only on voters {safe}"
+            )
+            self._findings.violate("committed metadata is durable", message)
 
     def _is_durable_on(self, voter: int, batch: Batch) -> bool:
         disk = self._nodes[voter].disk

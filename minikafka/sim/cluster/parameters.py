@@ -7,7 +7,7 @@ one extreme setting.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 
@@ -43,6 +43,7 @@ _DESTRUCTIVE_ADMINS_SHARE: Final = 0.3
 _RACKS_SHARE: Final = 0.3
 
 Random = Callable[[], float]
+Item = TypeVar("Item")
 
 
 class TopicPlan(NamedTuple):
@@ -168,6 +169,11 @@ def between(random: Random, low: float, high: float) -> float:
     as likely as a result between 10 and 100.
     """
     return float(low * (high / low) ** random())
+
+
+def pick(random: Random, items: Sequence[Item]) -> Item:
+    """Choose an item. Unlike `random.choice`, this gives the same result in every Python."""
+    return items[int(random() * len(items))]
 
 
 def _topics(random: Random, replicas: int) -> tuple[TopicPlan, ...]:

@@ -11,6 +11,7 @@ them at the moment when the loss becomes possible, and never after a loss has be
 
 from collections.abc import Callable
 from typing import Final, NamedTuple
+from uuid import UUID
 
 from minikafka.records.batch import BatchHeader
 from minikafka.records.record import decode_records
@@ -136,7 +137,8 @@ class PartitionChecker:
     producer may have sent the same value again and the new copy must not be lost.
 
     The callbacks in `on_commit` receive the partition name and the batch when a batch is first
-    committed.
+    committed. Those in `on_commit_by_id` can also tell a recreated topic from its predecessor.
+    `emptied` has the broker epoch in which a fault removed replicas from a broker.
     """
 
     def __init__(
@@ -150,6 +152,10 @@ class PartitionChecker:
         self.logs: dict[TopicIdPartition, CommittedLog] = {}
         self.leaders: dict[tuple[TopicIdPartition, int], int] = {}
         self.on_commit: list[Callable[[str, Batch], None]] = []
+        self.on_commit_by_id: list[Callable[[TopicIdPartition, str, Batch], None]] = []
+        self.emptied: dict[int, int] = {}
+        self.ever_compacted: set[UUID] = set()
+        metadata.after.append(lambda image, _: self._note_policies(image))
         self._nodes = nodes
         self._metadata = metadata
         self._unclean_shutdowns = unclean_shutdowns
@@ -231,7 +237,7 @@ class PartitionChecker:
             # offset. Then a power loss undid the truncation of the first copy. The two copies
             # differ only in the leader epoch, which the CRC does not cover.
             return
-        if header.base_offset < log.end_offset and self._is_compacted(name):
+        if header.base_offset < log.end_offset and key[0] in self.ever_compacted:
             # Compaction changes batches, so the workload checks what its clients read instead.
             return
         values = tuple(
@@ -258,6 +264,8 @@ class PartitionChecker:
         log.put(batch, values)
         for notify in self.on_commit:
             notify(name, batch)
+        for notify_by_id in self.on_commit_by_id:
+            notify_by_id(key, name, batch)
         image = partition_image(self._metadata.image, key)
         if image is not None and image.leader_epoch > epoch and log.was_at_risk:
             # The committing leader does not know yet that an unclean election has replaced it.
@@ -266,9 +274,11 @@ class PartitionChecker:
         elif image is not None:
             self._require_isr_has_batch(node_id, name, key, batch, image)
 
-    def _is_compacted(self, name: str) -> bool:
-        configs = self._metadata.image.topic_configs(name.rpartition("-")[0])
-        return name.startswith("__") or "compact" in configs.get("cleanup.policy", "")
+    def _note_policies(self, image: MetadataImage) -> None:
+        for name, topic in image.topics.items():
+            policy = image.topic_configs(name).get("cleanup.policy", "")
+            if name.startswith("__") or "compact" in policy:
+                self.ever_compacted.add(topic.topic_id)
 
     def _require_isr_has_batch(
         self, node_id: int, name: str, key: TopicIdPartition, batch: Batch, image: PartitionImage
@@ -277,7 +287,8 @@ class PartitionChecker:
         configs = self._metadata.image.topic_configs(topic.name)
         durable = configs.get("flush.messages") == "1"
         for member in image.isr:
-            if not durable and self._unclean_shutdowns.has_died(member):
+            is_emptied = self.emptied.get(member) == self._metadata.broker_epoch(member)
+            if is_emptied or (not durable and self._unclean_shutdowns.has_died(member)):
                 continue  # The broker will leave the ISR before it serves again.
             disk, directory = self._files(member, name)
             if holds(disk, directory, batch, surely=durable) and (

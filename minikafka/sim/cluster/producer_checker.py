@@ -3,10 +3,11 @@
 Clients notice a wrong state only if they happen to retry the affected batch.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
+from minikafka.records.batch import BatchHeader
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.sim.cluster.findings import Findings
@@ -16,17 +17,19 @@ _GUARANTEE: Final = "the producer state matches the log"
 
 
 @contextmanager
-def watch_producer_state(findings: Findings) -> Iterator[None]:
+def watch_producer_state(
+    findings: Findings, has_expired: Callable[[BatchHeader], bool]
+) -> Iterator[None]:
     """While the `with` block runs, check each log that a broker opens or truncates."""
     add, truncate_to = LogDirectory.add, PartitionLog.truncate_to
 
     def add_and_check(self: LogDirectory, log: PartitionLog) -> None:
         add(self, log)
-        _check(log, findings)
+        _check(log, findings, has_expired)
 
     def truncate_and_check(self: PartitionLog, offset: int, producers: Any = None) -> None:
         truncate_to(self, offset, producers)
-        _check(self, findings)
+        _check(self, findings, has_expired)
 
     directory_class: Any = LogDirectory
     log_class: Any = PartitionLog
@@ -37,7 +40,9 @@ def watch_producer_state(findings: Findings) -> Iterator[None]:
         directory_class.add, log_class.truncate_to = add, truncate_to
 
 
-def _check(log: PartitionLog, findings: Findings) -> None:
+def _check(
+    log: PartitionLog, findings: Findings, has_expired: Callable[[BatchHeader], bool]
+) -> None:
     entries = log.producers.entries
     for entry in entries.values():
         message = f"{log.directory}: producer {entry.producer_id} has a batch beyond the log end"
@@ -47,7 +52,7 @@ def _check(log: PartitionLog, findings: Findings) -> None:
     reader.rewind(max(log.log_start_offset, log.segments.active.base_offset))
     last = {header.producer_id: header for header, _ in reader.below(log.log_end_offset)}
     for producer_id, header in last.items():
-        if producer_id >= 0 and header.base_sequence >= 0:
+        if producer_id >= 0 and header.base_sequence >= 0 and not has_expired(header):
             known = entries[producer_id].last_offset if producer_id in entries else None
             message = (
                 f"{log.directory}: producer {producer_id} last wrote offset {header.last_offset}, "

@@ -7,7 +7,8 @@ content of the logs is then compared with all responses that the clients receive
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from minikafka.sim.cluster import single_broker
@@ -21,18 +22,17 @@ from minikafka.sim.cluster.clients import (
     Reader,
     Writer,
 )
-from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.final_state import offsets_of, read_all
 from minikafka.sim.cluster.parameters import FAULTS, ClusterParameters, random_parameters
 from minikafka.sim.cluster.schedule import Fault, draw_schedule
-from minikafka.sim.loop import simulation
-from minikafka.sim.scheduler import Order
+from minikafka.sim.loop import SimLoop
+from minikafka.sim.runner import Options, Part, Plan, simulate
 
 _GROUP: Final = "readers"
-_STAGGER_S: Final = 0.3
 
 
-class ClusterScenario:
+class Records(Part):
     """Runs the SDK's producers, consumers and admin clients on a simulated cluster."""
 
     def __init__(self, cluster: SimCluster, *, is_single_broker: bool = False) -> None:
@@ -43,34 +43,41 @@ class ClusterScenario:
         self._single_broker = (
             single_broker.SingleBroker(cluster, self.history) if is_single_broker else None
         )
+        self._clients = self._applications()
+        self._tasks: list[asyncio.Task[None]] = []
+        self.machines = [client.name for client in self._clients]
 
-    async def run(self, schedule: list[Fault]) -> None:
-        """Start the cluster and the clients, inject the faults, and run the final checks."""
-        cluster, loop = self._cluster, self._cluster.loop
-        applications = self._applications()
-        cluster.connect([app.name for app in applications])
-        await cluster.start(_STAGGER_S)
-        early = loop.stream("early").random() < 0.2
-        creating = self._start(self._make(Creator, "creator"))
-        if not early:
-            await cluster.within(RECOVERY_TIMEOUT_S, [creating], "the topics have not been created")
-        injecting = loop.create_task(cluster.fault_injector.run(schedule))
-        tasks = [self._start(app) for app in applications]
-        await injecting
-        loop.note("calm")
-        for app in applications:
-            app.stop()
-        await cluster.within(
-            RECOVERY_TIMEOUT_S, [creating, *tasks], "some clients have not finished"
-        )
+    async def set_up(self) -> None:
+        cluster = self._cluster
+        self._tasks.append(self._start(self._make(Creator, "creator")))
+        if cluster.loop.stream("early").random() >= 0.2:
+            await cluster.within(
+                RECOVERY_TIMEOUT_S, self._tasks, "the topics have not been created"
+            )
+
+    def start(self) -> None:
+        self._tasks += [self._start(client) for client in self._clients]
+
+    async def finish(self) -> None:
+        cluster = self._cluster
+        for client in self._clients:
+            client.stop()
+        await cluster.within(RECOVERY_TIMEOUT_S, self._tasks, "some clients have not finished")
         await cluster.recover()
+
+    async def check(self) -> None:
+        cluster = self._cluster
         if self._single_broker is not None:
             self._single_broker.crash_before_final_check()
             await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_down_nodes)
         # Reading a broken cluster takes long and adds little. A single broker is quick to read.
         if not cluster.findings.violations or self._single_broker is not None:
-            last = loop.machine("last").start(self._compare)
+            last = cluster.loop.machine("last").start(self._compare)
             await cluster.within(RECOVERY_TIMEOUT_S, [last], "the logs cannot be read")
+
+    def count_records(self) -> tuple[int, int]:
+        records = self.history.acknowledged
+        return len(records), sum(self.history.may_be_lost(*entry) for entry in records.items())
 
     async def _compare(self) -> None:
         for plan in self._cluster.parameters.topics:
@@ -111,47 +118,22 @@ class ClusterScenario:
         return self._cluster.loop.machine(app.name).start(app.run)
 
 
-def run_cluster(
-    seed: int,
-    *,
-    topology: str | None = None,
-    order: Order = "hosts",
-    faults: Sequence[str] | None = None,
-    durability: single_broker.Durability = "page-cache",
-    keep: Sequence[int] | None = None,
-    with_trace: bool = False,
-    until_violated: bool = False,
-    light: bool = False,
-) -> ClusterOutcome:
-    """Run one simulation of producers, consumers and admin clients on a cluster with faults, and
-    return its outcome.
+def _plan(loop: SimLoop, options: Options) -> Plan:
+    is_single = options.topology == single_broker.TOPOLOGY
+    faults = options.faults_or(single_broker.FAULTS if is_single else FAULTS)
+    parameters = random_parameters(loop.stream("climate").random, options.topology, faults)
+    if is_single:
+        parameters = single_broker.adapt_parameters(parameters, options.durability)
+    schedule = draw_schedule(loop.stream("schedule").random, parameters, options.keep)
+    return Plan(
+        _with_light_traffic(parameters, schedule) if options.light else parameters,
+        schedule,
+        lambda cluster: [Records(cluster, is_single_broker=is_single)],
+        has_rough_start=True,
+    )
 
-    Args:
-        topology: A key of `TOPOLOGIES`, or None for a random layout. "1" also enables the checks
-            and faults in `single_broker`.
-        faults: The kinds of faults that may be injected, by default the topology's usual kinds.
-        durability: Whether topics flush every record. It applies only to the topology "1".
-        keep: The numbers of the scheduled faults to inject, or None for all.
-        until_violated: Whether to stop at the first violated guarantee.
-        light: Whether producers write less between the faults.
-    """
-    is_single_broker = topology == single_broker.TOPOLOGY
-    if faults is None:
-        faults = single_broker.FAULTS if is_single_broker else FAULTS
-    with simulation(f"cluster {seed}", order=order, limit_s=LIMIT_S) as loop:
-        loop.trace = [] if with_trace else None
-        parameters = random_parameters(loop.stream("climate").random, topology, faults)
-        if is_single_broker:
-            parameters = single_broker.adapt_parameters(parameters, durability)
-        schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
-        if light:
-            parameters = _with_light_traffic(parameters, schedule)
-        cluster = SimCluster(loop, parameters)
-        scenario = ClusterScenario(cluster, is_single_broker=is_single_broker)
-        cluster.play(scenario.run(schedule), until_violated=until_violated)
-        history = scenario.history
-        lost = sum(history.may_be_lost(*entry) for entry in history.acknowledged.items())
-        return cluster.outcome(seed, schedule, len(history.acknowledged), lost)
+
+run_cluster: Final = partial(simulate, "cluster", _plan)
 
 
 def _with_light_traffic(parameters: ClusterParameters, schedule: list[Fault]) -> ClusterParameters:

@@ -127,8 +127,18 @@ def make_nodes(
         meta = MetaProperties(plan.node_id, cluster_id, directory_id)
         format_directory(mount, LOG_DIR, meta, first)
         mount.fsync_dir_now(LOG_DIR)
+        if LOG_DIR not in node.log_dirs:
+            mount.fsync_dir_now("/")
         nodes.append(node)
     return nodes
+
+
+def format_data_directory(node: BrokerNode, node_id: int, path: str) -> None:
+    """Format a log directory without a metadata log, as an operator does with a new disk."""
+    assert node.cluster_id is not None, "the node must belong to a cluster"
+    mount, directory_id = node.disk.mount(), random_uuid(node.machine.seeds)
+    format_directory(mount, path, MetaProperties(node_id, node.cluster_id, directory_id))
+    mount.fsync_dir_now("/")
 
 
 def sasl_plain_settings(listener: str, users: Sequence[str]) -> dict[str, str]:

@@ -153,14 +153,14 @@ class Watcher:
             self._findings.log_event(f"{message} {now.log_end_offset}")
         if before is not None and now.log_start_offset > before.log_end_offset:
             self._findings.reach("follower began behind the log's start")
-        is_new_leader = now.is_leader and before is not None and before[3:] != now[3:]
+        is_new_leader = now.is_leader and (before is None or before[3:] != now[3:])
         if now.high_watermark > now.log_end_offset:
             message = (
                 f"{name} on node {node_id} has high watermark {now.high_watermark} and log end "
                 f"offset {now.log_end_offset}"
             )
             self._findings.violate(_HW, message)
-        elif before is not None and (now.high_watermark > before.high_watermark or is_new_leader):
+        elif is_new_leader or (before is not None and now.high_watermark > before.high_watermark):
             # Only a high watermark that has moved is checked. A follower's checkpointed value
             # proves nothing: the records below it may predate an unclean election, and the first
             # fetch then truncates them.

@@ -139,12 +139,12 @@ def random_cluster(
     """
     weights = {fault: _WEIGHTS[fault] for fault in faults}
     parameters = short_timeout_cluster(
-        random, topology, weights, lambda n: _settings(random, n, workload)
+        random, topology, weights, lambda: _settings(random, workload)
     )
     return parameters._replace(faults_for_s=between(random, 0.4, 3.0), longest_fault_s=2.0)
 
 
-def _settings(random: Random, replicas: int, workload: WorkloadParameters) -> dict[str, float]:
+def _settings(random: Random, workload: WorkloadParameters) -> dict[str, float]:
     settings: dict[str, float] = {
         "transaction.state.log.num.partitions": 1,
         "group.share.record.lock.duration.ms": 1000 * LOCK_S,
@@ -154,8 +154,6 @@ def _settings(random: Random, replicas: int, workload: WorkloadParameters) -> di
         "group.streams.num.standby.replicas": workload.standby_count,
         "group.streams.initial.rebalance.delay.ms": 0 if random() < 0.7 else 200,
         "share.coordinator.state.topic.num.partitions": 1 + (random() < 0.3),
-        "share.coordinator.state.topic.replication.factor": replicas,
-        "share.coordinator.state.topic.min.isr": min(2, replicas),
         "share.coordinator.write.timeout.ms": between(random, 300, 5_000),
     }
     for kind in ("share", "streams"):

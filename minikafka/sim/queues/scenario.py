@@ -1,15 +1,13 @@
 """The `queues` workload, which runs a share group and a streams group on a cluster with faults."""
 
 import asyncio
-from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
 from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
-from minikafka.sim.cluster import findings
-from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
-from minikafka.sim.cluster.schedule import Fault, draw_schedule
-from minikafka.sim.loop import simulation
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
+from minikafka.sim.cluster.schedule import draw_schedule
+from minikafka.sim.loop import SimLoop
 from minikafka.sim.queues.context import ClientMain, QueueContext, keep_running
 from minikafka.sim.queues.dead_letter_checker import DeadLetterChecker
 from minikafka.sim.queues.feeder import Feeder
@@ -21,6 +19,7 @@ from minikafka.sim.queues.parameters import (
     FAULTS,
     RAW,
     SERVICE,
+    WorkloadParameters,
     random_cluster,
     random_workload,
 )
@@ -29,9 +28,8 @@ from minikafka.sim.queues.sdk_workers import run_consumer, run_service
 from minikafka.sim.queues.stream_thread import run_thread
 from minikafka.sim.queues.task_checker import TaskChecker
 from minikafka.sim.queues.worker import run_worker
-from minikafka.sim.scheduler import Order
+from minikafka.sim.runner import Options, Part, Patches, Plan, simulate
 
-_STAGGER_S: Final = 0.01
 _AFTER_FAULTS_S: Final = 0.5
 _WORKERS: Final[dict[str, ClientMain]] = {
     RAW: run_worker,
@@ -40,73 +38,61 @@ _WORKERS: Final[dict[str, ClientMain]] = {
 }
 
 
-async def _run(context: QueueContext, schedule: list[Fault]) -> None:
-    """Start the cluster and the members of the share and streams groups, inject the faults, and
-    check that both groups recover.
+class Queues(Part):
+    """The members of a share group and of a streams group, with their operator and checkers."""
 
-    The times in `schedule` count from the moment when the clients start.
-    """
-    cluster, loop, workload = context.cluster, context.cluster.loop, context.workload
-    client_mains = {f"w{slot}": _WORKERS[kind] for slot, kind in enumerate(workload.workers)}
-    client_mains |= {
-        f"t{slot}": partial(run_thread, each) for slot, each in enumerate(workload.threads)
-    }
-    operator = QueueOperator(context)
-    cluster.fault_injector.workload_faults = operator.faults
-    cluster.connect(list(client_mains))
-    await cluster.start(_STAGGER_S)
-    await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_down_nodes)
-    await operator.set_up()
-    feeding = loop.machine("feeder").start(Feeder(context).run)
-    clients = [loop.create_task(keep_running(context, *each)) for each in client_mains.items()]
-    await asyncio.gather(
-        cluster.fault_injector.run(schedule, start_s=loop.now),
-        asyncio.sleep(cluster.parameters.faults_for_s),
-    )
-    await asyncio.sleep(_AFTER_FAULTS_S)
-    context.faults_are_over = True
-    await cluster.within(RECOVERY_TIMEOUT_S, [feeding], "jobs cannot be written")
-    await cluster.recover()
-    await cluster.until(RECOVERY_TIMEOUT_S, context.queue.describe_unfinished)
-    await cluster.until(RECOVERY_TIMEOUT_S, context.tasks.describe_unconverged)
-    context.is_over = True
-    await cluster.within(RECOVERY_TIMEOUT_S, clients, "some clients have not exited")
-    states = cluster.metadata.image.topics.get(SHARE_GROUP_STATE_TOPIC)
-    if states is not None and cluster.partitions.log((states.topic_id, 0)).deleted_end:
-        cluster.findings.reach("state log pruned")
-
-
-def run_queues(
-    seed: int,
-    *,
-    topology: str | None = None,
-    order: Order = "hosts",
-    faults: Sequence[str] = FAULTS,
-    keep: Sequence[int] | None = None,
-    with_trace: bool = False,
-    until_violated: bool = False,
-) -> ClusterOutcome:
-    """Run one simulation of a share group and a streams group on a cluster with faults, and return
-    its outcome.
-
-    The arguments have the same meaning as in `run_cluster`.
-    """
-    with simulation(f"queues {seed}", order=order, limit_s=LIMIT_S) as loop:
-        loop.trace = [] if with_trace else None
-        workload = random_workload(loop.stream("workload").random)
-        parameters = random_cluster(loop.stream("cluster").random, topology, faults, workload)
-        schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
-        cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES))
+    def __init__(self, cluster: SimCluster, workload: WorkloadParameters) -> None:
         cluster.findings.log_event(str(workload))
         queue, tasks = QueueChecker(cluster, workload), TaskChecker(cluster, workload)
-        dead_letters = DeadLetterChecker(cluster, workload, queue)
+        self._dead_letters = dead_letters = DeadLetterChecker(cluster, workload, queue)
+        self._cluster = cluster
+        self._context = QueueContext(cluster, workload, queue, tasks)
+        self._operator = QueueOperator(self._context)
+        self._mains = {f"w{slot}": _WORKERS[kind] for slot, kind in enumerate(workload.workers)}
+        for slot, process in enumerate(workload.threads):
+            self._mains[f"t{slot}"] = partial(run_thread, process)
+        self.machines = list(self._mains)
         cluster.partitions.on_commit += [queue.on_commit, tasks.on_commit, dead_letters.on_commit]
         cluster.fault_injector.aim = dead_letters.aim
-        context = QueueContext(cluster, workload, queue, tasks)
-        with (
-            probe_leaders(queue, cluster.findings),
-            inject_dead_letter_outages(context),
-            dead_letters.reading_logs(),
-        ):
-            cluster.play(_run(context, schedule), until_violated=until_violated)
-        return cluster.outcome(seed, schedule, queue.answered_count, 0)
+        cluster.fault_injector.workload_faults = self._operator.faults
+
+    def patches(self) -> Patches:
+        yield probe_leaders(self._context.queue, self._cluster.findings)
+        yield inject_dead_letter_outages(self._context)
+        yield self._dead_letters.reading_logs()
+
+    async def set_up(self) -> None:
+        await self._cluster.until(RECOVERY_TIMEOUT_S, self._cluster.describe_down_nodes)
+        await self._operator.set_up()
+
+    def start(self) -> None:
+        loop, context, mains = self._cluster.loop, self._context, self._mains
+        self._feeding = loop.machine("feeder").start(Feeder(context).run)
+        self._clients = [loop.create_task(keep_running(context, *each)) for each in mains.items()]
+
+    async def finish(self) -> None:
+        cluster, context = self._cluster, self._context
+        await asyncio.sleep(_AFTER_FAULTS_S)
+        context.faults_are_over = True
+        await cluster.within(RECOVERY_TIMEOUT_S, [self._feeding], "jobs cannot be written")
+        await cluster.recover()
+        await cluster.until(RECOVERY_TIMEOUT_S, context.queue.describe_unfinished)
+        await cluster.until(RECOVERY_TIMEOUT_S, context.tasks.describe_unconverged)
+        context.is_over = True
+        await cluster.within(RECOVERY_TIMEOUT_S, self._clients, "some clients have not exited")
+        states = cluster.metadata.image.topics.get(SHARE_GROUP_STATE_TOPIC)
+        if states is not None and cluster.partitions.log((states.topic_id, 0)).deleted_end:
+            cluster.findings.reach("state log pruned")
+
+    def count_records(self) -> tuple[int, int]:
+        return self._context.queue.answered_count, 0
+
+
+def _plan(loop: SimLoop, options: Options) -> Plan:
+    workload, faults = random_workload(loop.stream("workload").random), options.faults_or(FAULTS)
+    parameters = random_cluster(loop.stream("cluster").random, options.topology, faults, workload)
+    schedule = draw_schedule(loop.stream("schedule").random, parameters, options.keep)
+    return Plan(parameters, schedule, lambda cluster: [Queues(cluster, workload)], BRANCHES)
+
+
+run_queues: Final = partial(simulate, "queues", _plan)

@@ -2,19 +2,18 @@
 are injected.
 """
 
-from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
-from minikafka.sim.cluster import findings
-from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.final_state import read_all
 from minikafka.sim.cluster.parameters import FAULTS, random_parameters
-from minikafka.sim.cluster.schedule import Fault, draw_schedule
-from minikafka.sim.loop import simulation
+from minikafka.sim.cluster.schedule import draw_schedule
+from minikafka.sim.loop import SimLoop
 from minikafka.sim.rights.checker import AuthorizationChecker
 from minikafka.sim.rights.clients import TOPICS, Operator, Tenant
-from minikafka.sim.scheduler import Order
+from minikafka.sim.runner import Options, Part, Plan, simulate
 
 BRANCHES: Final = (
     "WRITE allowed",
@@ -25,52 +24,55 @@ BRANCHES: Final = (
 )
 _USERS: Final = ("alice", "bob")
 _SETTINGS: Final = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "User:ANONYMOUS"}
-_STAGGER_S: Final = 0.3
 
 
-async def _run(cluster: SimCluster, checker: AuthorizationChecker, schedule: list[Fault]) -> None:
-    loop, creator = cluster.loop, Operator(cluster, "creator")
-    clients = [Operator(cluster, "operator"), *(Tenant(cluster, user, checker) for user in _USERS)]
-    cluster.connect([client.name for client in clients])
-    await cluster.start(_STAGGER_S)
-    creating = loop.machine(creator.name).start(creator.create_topics)
-    await cluster.within(RECOVERY_TIMEOUT_S, [creating], "the topics have not been created")
-    tasks = [loop.machine(client.name).start(client.run) for client in clients]
-    await cluster.fault_injector.run(schedule)
-    await cluster.recover()
-    for client in clients:
-        client.stop()
-    await cluster.within(RECOVERY_TIMEOUT_S, tasks, "some clients have not finished")
+class Rights(Part):
+    """An operator who changes ACLs, and users whose requests are checked against those ACLs."""
 
-    async def compare() -> None:
+    def __init__(self, cluster: SimCluster) -> None:
+        self._cluster = cluster
+        self._checker = AuthorizationChecker(cluster)
+        tenants = [Tenant(cluster, user, self._checker) for user in _USERS]
+        self._clients = [Operator(cluster, "operator"), *tenants]
+        self.machines = [client.name for client in self._clients]
+
+    async def set_up(self) -> None:
+        cluster = self._cluster
+        creating = cluster.loop.machine("creator").start(Operator(cluster, "creator").create_topics)
+        await cluster.within(RECOVERY_TIMEOUT_S, [creating], "the topics have not been created")
+
+    def start(self) -> None:
+        loop = self._cluster.loop
+        self._tasks = [loop.machine(client.name).start(client.run) for client in self._clients]
+
+    async def finish(self) -> None:
+        cluster = self._cluster
+        await cluster.recover()
+        for client in self._clients:
+            client.stop()
+        await cluster.within(RECOVERY_TIMEOUT_S, self._tasks, "some clients have not finished")
+
+    async def check(self) -> None:
+        if not self._cluster.findings.violations:
+            last = self._cluster.loop.machine("last").start(self._compare)
+            await self._cluster.within(RECOVERY_TIMEOUT_S, [last], "the logs cannot be read")
+
+    def count_records(self) -> tuple[int, int]:
+        return len(self._checker.sent) - len(self._checker.refused), 0
+
+    async def _compare(self) -> None:
         for topic in TOPICS:
-            checker.check_log((await read_all(cluster.bootstrap, topic)).values())
-
-    if not cluster.findings.violations:
-        last = loop.machine("last").start(compare)
-        await cluster.within(RECOVERY_TIMEOUT_S, [last], "the logs cannot be read")
+            self._checker.check_log((await read_all(self._cluster.bootstrap, topic)).values())
 
 
-def run_rights(
-    seed: int,
-    *,
-    topology: str | None = None,
-    order: Order = "hosts",
-    faults: Sequence[str] = FAULTS,
-    keep: Sequence[int] | None = None,
-    with_trace: bool = False,
-    until_violated: bool = False,
-) -> ClusterOutcome:
-    """Run one simulation of a cluster with faults and changing ACLs, and return its outcome.
+def _plan(loop: SimLoop, options: Options) -> Plan:
+    faults = options.faults_or(FAULTS)
+    drawn = random_parameters(loop.stream("climate").random, options.topology, faults)
+    parameters = drawn._replace(settings=drawn.settings | _SETTINGS, users=_USERS, refusals=0)
+    schedule = draw_schedule(loop.stream("schedule").random, parameters, options.keep)
+    return Plan(
+        parameters, schedule, lambda cluster: [Rights(cluster)], BRANCHES, has_rough_start=True
+    )
 
-    The arguments have the same meaning as in `run_cluster`.
-    """
-    with simulation(f"rights {seed}", order=order, limit_s=LIMIT_S) as loop:
-        loop.trace = [] if with_trace else None
-        drawn = random_parameters(loop.stream("climate").random, topology, faults)
-        parameters = drawn._replace(settings=drawn.settings | _SETTINGS, users=_USERS, refusals=0)
-        schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
-        cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES))
-        checker = AuthorizationChecker(cluster)
-        cluster.play(_run(cluster, checker, schedule), until_violated=until_violated)
-        return cluster.outcome(seed, schedule, len(checker.sent) - len(checker.refused), 0)
+
+run_rights: Final = partial(simulate, "rights", _plan)

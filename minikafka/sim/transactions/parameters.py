@@ -146,25 +146,24 @@ def random_cluster(
     If `topology` is None, the cluster has one or three nodes.
     """
     weights = {fault: _WEIGHTS[fault] for fault in faults}
-    return short_timeout_cluster(random, topology, weights, lambda _: _settings(random, workload))
+    return short_timeout_cluster(random, topology, weights, lambda: _settings(random, workload))
 
 
 def short_timeout_cluster(
     random: Random,
     topology: str | None,
     weights: Mapping[str, int],
-    own_settings: Callable[[int], Mapping[str, float]],
+    own_settings: Callable[[], Mapping[str, float]],
 ) -> ClusterParameters:
     """Return random parameters for a simulated cluster that has short timeouts and loses no
     committed records.
 
-    `weights` gives the relative frequency of each fault. `own_settings` receives the replication
-    factor and returns additional broker settings.
+    `weights` gives the relative frequency of each fault. `own_settings` returns more settings.
     """
     drawn = "3" if random() < 0.2 else "1"
     topology = topology or drawn
     replicas = min(3, sum(plan.is_broker for plan in TOPOLOGIES[topology]))
-    numbers = {**_short_timeouts(replicas), **own_settings(replicas)}
+    numbers = {**short_timeouts(replicas), **own_settings()}
     if random() < 0.2:
         # With these settings, transactions span segments and coordinators load compacted logs.
         numbers |= {"log.roll.ms": 150, "log.cleaner.backoff.ms": 100}
@@ -192,13 +191,13 @@ def short_timeout_cluster(
     )
 
 
-def _short_timeouts(replicas: int) -> dict[str, float]:
+def short_timeouts(replicas: int) -> dict[str, float]:
     return {
         "broker.session.timeout.ms": 700,
         "broker.heartbeat.interval.ms": 300,
         "replica.lag.time.max.ms": 700,
         "replica.fetch.backoff.ms": 50,
-        "request.timeout.ms": 1000 * BROKER_REQUEST_TIMEOUT_S,
+        "request.timeout.ms": int(1000 * BROKER_REQUEST_TIMEOUT_S),
         "controller.quorum.election.timeout.ms": 200,
         "controller.quorum.election.backoff.max.ms": 100,
         "controller.quorum.fetch.timeout.ms": 700,
@@ -210,6 +209,8 @@ def _short_timeouts(replicas: int) -> dict[str, float]:
         "offsets.topic.replication.factor": replicas,
         "transaction.state.log.replication.factor": replicas,
         "transaction.state.log.min.isr": min(2, replicas),
+        "share.coordinator.state.topic.replication.factor": replicas,
+        "share.coordinator.state.topic.min.isr": min(2, replicas),
     }
 
 

@@ -6,19 +6,19 @@ delayed until a moment when a transaction's outcome is decided but its markers a
 """
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Any, Final
 
 from minikafka.server.coordinators.transaction import initialization
 from minikafka.server.coordinators.transaction.transaction import Transaction
-from minikafka.sim.cluster import findings
-from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.cluster.parameters import Random, between
-from minikafka.sim.cluster.schedule import Fault, draw_schedule
-from minikafka.sim.loop import simulation
-from minikafka.sim.scheduler import Order
+from minikafka.sim.cluster.schedule import draw_schedule
+from minikafka.sim.loop import SimLoop
+from minikafka.sim.runner import Options, Part, Patches, Plan, simulate
 from minikafka.sim.transactions.client import ProtocolClient
 from minikafka.sim.transactions.consumer import fetch
 from minikafka.sim.transactions.group_checker import GroupChecker
@@ -39,12 +39,11 @@ from minikafka.sim.transactions.processor import Processor, Service
 from minikafka.sim.transactions.stable_offset_checker import StableOffsetChecker
 from minikafka.sim.transactions.transaction_checker import TransactionChecker
 
-_STAGGER_S: Final = 0.01
 _AIM_S: Final = 0.2
 _POLL_S: Final = 0.15
 
 
-class TransactionScenario:
+class Transactions(Part):
     """The clients of one simulation of transactions, and the checks of the guarantees that Kafka
     gives them.
     """
@@ -60,45 +59,56 @@ class TransactionScenario:
         self._prepared = asyncio.Event()
         self.transactions.on_prepare = self._prepared.set
         cluster.partitions.on_commit += [
+            self._log_batch,
             self.transactions.on_commit,
             self._service.group.on_commit,
             self._stable_offsets.on_commit,
         ]
         cluster.fault_injector.workload_faults = self._operator.faults
         cluster.fault_injector.aim = self._aim
+        self.machines = [f"p{slot}" for slot in range(len(workload.versions))]
 
-    async def run(self, schedule: list[Fault]) -> None:
-        """Start the cluster and the transactional clients, inject the faults, and check the final
-        records and offsets.
+    def patches(self) -> Patches:
+        return [_first_epoch(self._service.workload.first_epoch)]
 
-        The times in `schedule` count from the moment when the clients start.
-        """
-        cluster, loop, service = self._cluster, self._cluster.loop, self._service
-        machines = [f"p{slot}" for slot in range(len(service.workload.versions))]
-        cluster.connect(machines)
-        await cluster.start(_STAGGER_S)
-        await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_down_nodes)
+    async def set_up(self) -> None:
+        await self._cluster.until(RECOVERY_TIMEOUT_S, self._cluster.describe_down_nodes)
         await self._operator.create_topics(
             {INPUT: (INPUT_PARTITIONS, 1), OUTPUT: (OUTPUT_PARTITIONS, -1)}
         )
+
+    def start(self) -> None:
+        loop, service = self._cluster.loop, self._service
         loop.machine("checker").start(self._stable_offsets.run)
         service.tasks.append(loop.machine("reader").start(self._read_at_random))
-        for slot, machine in enumerate(machines):
+        for slot, machine in enumerate(self.machines):
             service.tasks.append(loop.machine(machine).start(Processor(service, slot).run))
-        await asyncio.gather(
-            cluster.fault_injector.run(schedule, start_s=loop.now),
-            asyncio.sleep(cluster.parameters.faults_for_s),
-        )
+
+    async def finish(self) -> None:
+        cluster, loop, service = self._cluster, self._cluster.loop, self._service
         service.faults_are_over = True
         await cluster.within(RECOVERY_TIMEOUT_S, service.tasks, "some clients have not finished")
         settling = loop.machine("members").start(self._settle_group)
         await cluster.within(RECOVERY_TIMEOUT_S, [settling], "the group has unassigned partitions")
         await cluster.until(RECOVERY_TIMEOUT_S, self._stable_offsets.describe_unstable)
         await cluster.recover()
+
+    async def check(self) -> None:
+        cluster = self._cluster
         if not cluster.findings.violations:
             self.transactions.check_final_state()
-            last = loop.machine("last").start(self._read_everything)
+            last = cluster.loop.machine("last").start(self._read_everything)
             await cluster.within(RECOVERY_TIMEOUT_S, [last], "records or offsets cannot be read")
+
+    def count_records(self) -> tuple[int, int]:
+        transactions = self.transactions.transactions
+        committed = [each for each in transactions if each.is_acknowledged and each.wants_commit]
+        at_risk = sum(len(each.writes) for each in committed if each.ended_by_stray)
+        return sum(len(each.writes) for each in committed), at_risk
+
+    def _log_batch(self, partition: str, batch: Batch) -> None:
+        for line in describe(partition, batch):
+            self._cluster.findings.log_event(line)
 
     async def _aim(self, random: Random) -> None:
         if random() < 0.5:
@@ -159,42 +169,14 @@ class TransactionScenario:
             await self._service.committed_offset(client, index)
 
 
-def run_transactions(
-    seed: int,
-    *,
-    topology: str | None = None,
-    order: Order = "hosts",
-    faults: Sequence[str] = FAULTS,
-    keep: Sequence[int] | None = None,
-    with_trace: bool = False,
-    until_violated: bool = False,
-) -> ClusterOutcome:
-    """Run one simulation of transactional clients on a cluster with faults, and return its outcome.
+def _plan(loop: SimLoop, options: Options) -> Plan:
+    workload, faults = random_workload(loop.stream("workload").random), options.faults_or(FAULTS)
+    parameters = random_cluster(loop.stream("cluster").random, options.topology, faults, workload)
+    schedule = draw_schedule(loop.stream("schedule").random, parameters, options.keep)
+    return Plan(parameters, schedule, lambda cluster: [Transactions(cluster, workload)], BRANCHES)
 
-    The arguments have the same meaning as in `run_cluster`.
-    """
-    with simulation(f"transactions {seed}", order=order, limit_s=LIMIT_S) as loop:
-        loop.trace = [] if with_trace else None
-        workload = random_workload(loop.stream("workload").random)
-        parameters = random_cluster(loop.stream("cluster").random, topology, faults, workload)
-        schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
-        cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES))
 
-        def log_event(partition: str, batch: Batch) -> None:
-            for line in describe(partition, batch):
-                cluster.findings.log_event(line)
-
-        cluster.partitions.on_commit.append(log_event)
-        scenario = TransactionScenario(cluster, workload)
-        with _first_epoch(workload.first_epoch):
-            cluster.play(scenario.run(schedule), until_violated=until_violated)
-        committed = [
-            each
-            for each in scenario.transactions.transactions
-            if each.is_acknowledged and each.wants_commit
-        ]
-        at_risk = sum(len(each.writes) for each in committed if each.ended_by_stray)
-        return cluster.outcome(seed, schedule, sum(len(each.writes) for each in committed), at_risk)
+run_transactions: Final = partial(simulate, "transactions", _plan)
 
 
 @contextmanager

@@ -1,0 +1,187 @@
+"""Compares every replica with the ledger, and watches the brokers' log messages.
+
+A follower's wrong state stays hidden from clients until that follower leads, and a wrong file stays
+hidden until a restart. The audit therefore fetches from all replicas, before and after a crash.
+"""
+
+import asyncio
+import logging
+import re
+from contextlib import closing, suppress
+from itertools import islice
+from typing import Final
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from minikafka.records.batch import walk
+from minikafka.records.record import decode_records
+from minikafka.server.replication.partition import Partition
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, watch_log_messages
+from minikafka.sim.cluster.parameters import Random, pick
+from minikafka.sim.cluster.watcher import partitions_of
+from minikafka.sim.combined.ledger import COPIES, Entry
+from minikafka.sim.combined.world import INTACT, World
+from minikafka.sim.runner import Part, Patches
+from minikafka.sim.transactions.client import Call, ProtocolClient
+from minikafka_client.aborted_transactions import AbortedTransactions
+
+STAYS_DELETED: Final = "deleted records stay deleted"
+NOT_DELETED: Final = "only retention and DeleteRecords delete records"
+LAST_VALUE: Final = "each key has its last value"
+NO_FALSE_ALARM: Final = "no damage is reported unless a file was damaged"
+_DAMAGE: Final = re.compile(
+    "rebuilding the|corrupt|not match the log|invalid rec|damaged", re.IGNORECASE
+)
+_MANY_BYTES: Final = 1 << 20
+
+
+class _Replica:
+    """Fetches from one replica with read_committed, whether or not it is the leader."""
+
+    def __init__(self, world: World, node_id: int, partition: Partition) -> None:
+        self.name = f"{partition.name} on node {node_id}"
+        self.partition = partition
+        self._world = world
+        self._node_id = node_id
+        self._log = world.ledger.log((partition.topic_id, partition.index), partition.name)
+
+    async def fetch(
+        self, client: ProtocolClient, offset: int, max_bytes: int
+    ) -> tuple[int, list[Entry]]:
+        """Fetch and check one response, and return the next offset and the records' entries."""
+        world, index, reader = self._world, self.partition.index, f"a fetch of {self.name}"
+        wanted = FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=max_bytes)
+        topic = FetchTopic(topic_id=self.partition.topic_id, partitions=[wanted])
+        request = FetchRequest(isolation_level=1, max_wait_ms=200, min_bytes=1, topics=[topic])
+        call = Call(None, request, 13, lambda done: done.responses[0].partitions[0].error_code)
+        try:
+            data = (await client.call_at(self._node_id, call)).responses[0].partitions[0]
+        except KafkaError as error:
+            if error.code in (ErrorCode.CORRUPT_MESSAGE, ErrorCode.UNKNOWN_SERVER_ERROR):
+                world.findings.violate(INTACT, f"{reader} got {error!r}")
+            raise
+        first = end = offset
+        if not self.partition.is_leader:
+            # As in Kafka, a follower may keep diverging batches below the leader's log start.
+            first = max(first, world.cluster.partitions.log(self._log.key).deleted_end)
+        aborted, records = AbortedTransactions(data.aborted_transactions or ()), []
+        for at, header in walk(data.records or b""):
+            batch, end = memoryview(data.records)[at : at + header.size_bytes], header.next_offset
+            if not aborted.covers(header, batch) and not header.is_control:
+                records += [each for each in decode_records(batch) if each.offset >= first]
+        entries = [entry for each in records if (entry := world.ledger.read(reader, each))]
+        got = {each.offset for each in records}
+        world.ledger.check_passed(reader, self._log, range(offset, end), got)
+        return end, entries
+
+    def check_log_start(self) -> None:
+        world, log, start = self._world, self._log, self.partition.log.log_start_offset
+        if self.partition.is_leader and start < log.deletion_confirmed:
+            message = f"{self.name} starts at {start}, below {log.deletion_confirmed}"
+            world.findings.violate(STAYS_DELETED, message)
+        if "retention" not in world.parts:
+            gone = [log.entries[at] for at in range(log.deletion_asked, start) if at in log.entries]
+            if lost := list(filter(world.ledger.survives_compaction, gone)):
+                world.findings.violate(NOT_DELETED, f"{self.name} has lost {lost[:3]}")
+
+    async def check_records(self, client: ProtocolClient) -> None:
+        partition, offset = self.partition, 0
+        last: dict[bytes | None, Entry] = {}
+        while (offset := max(offset, partition.log.log_start_offset)) < partition.high_watermark:
+            if partition.retired:
+                return
+            try:
+                offset, entries = await self.fetch(client, offset, _MANY_BYTES)
+                last |= {entry.record.key: entry for entry in entries}
+            except KafkaError:
+                await asyncio.sleep(0.2)
+        for key, entry in last.items():
+            newest = entry.log.newest[key]
+            if newest is not entry and not self._world.ledger.is_deleted(newest):
+                self._world.findings.violate(LAST_VALUE, f"{self.name} has {entry}, not {newest}")
+
+
+def _replicas(world: World) -> list[_Replica]:
+    return [
+        _Replica(world, node_id, partition)
+        for node_id, node in world.cluster.nodes.items()
+        if node.is_serving and node.broker is not None
+        for partition in partitions_of(node.broker)
+        if partition.topic in (*world.topics, COPIES)
+    ]
+
+
+async def auditor(world: World, name: str, random: Random) -> None:
+    """Fetch from random offsets of random replicas while the faults last."""
+    client = ProtocolClient(world.cluster, name)
+    while not world.is_calm:
+        await world.pause(random)
+        if found := _replicas(world):
+            replica = pick(random, found)
+            start, end = replica.partition.log.log_start_offset, replica.partition.high_watermark
+            offset = pick(random, range(start, max(start, end) + 1))
+            with suppress(KafkaError):
+                await replica.fetch(client, offset, pick(random, (300, _MANY_BYTES)))
+
+
+class Audit(Part):
+    """The last part of every combined run."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self._obstacle = ""
+
+    def patches(self) -> Patches:
+        return [watch_log_messages(self._check_message)]
+
+    async def finish(self) -> None:
+        world = self._world
+        await world.settle()
+        await world.cluster.until(RECOVERY_TIMEOUT_S, self._describe_unmet_goals)
+        for name in world.restarts:
+            world.loop.machine(name).crash(power=False)
+
+    async def check(self) -> None:
+        world = self._world
+        await self._audit()
+        world.ledger.check_transactions()
+        world.log_event("all nodes crash before the second audit")
+        for node in world.cluster.nodes.values():
+            node.crash(power="fsync" in world.parts)
+        await self._audit()
+
+    def _describe_unmet_goals(self) -> str:
+        return "; ".join(
+            f"{reader} did not get {entries}"
+            for reader, lacking in self._world.goals.items()
+            if (entries := list(islice(lacking(), 3)))
+        )
+
+    async def _audit(self) -> None:
+        world = self._world
+        await world.settle()
+        self._obstacle = "the audit has not started"
+        world.loop.machine(world.unique("audit")).start(self._read_all_replicas)
+        await world.cluster.until(RECOVERY_TIMEOUT_S, lambda: self._obstacle)
+
+    async def _read_all_replicas(self) -> None:
+        with closing(ProtocolClient(self._world.cluster, "audit")) as client:
+            for replica in _replicas(self._world):
+                self._obstacle = f"{replica.name} cannot be read to its end"
+                replica.check_log_start()
+                await replica.check_records(client)
+        self._obstacle = ""
+
+    def _check_message(self, record: logging.LogRecord) -> None:
+        world, message = self._world, record.getMessage()
+        machine, cluster = world.loop.current.machine, world.cluster
+        world.log_event(f"  {machine.name} logs {record.levelname} {message}")
+        if record.levelno < logging.WARNING or world.is_damaged or not _DAMAGE.search(message):
+            return
+        if message.endswith("index is missing"):
+            return  # A segment's files are created and renamed one by one, as in Kafka.
+        is_torn = any(
+            node.machine is machine and cluster.unclean_shutdowns.has_ever_lost_power(node_id)
+            for node_id, node in cluster.nodes.items()
+        )
+        world.findings.require(is_torn, NO_FALSE_ALARM, f"{machine.name} logs: {message}")

@@ -1,0 +1,225 @@
+"""The parts and faults that a combined seed can draw, and the combinations that it must avoid."""
+
+import errno
+from collections.abc import Awaitable, Callable
+from functools import partial
+from types import MappingProxyType
+from typing import Final, NamedTuple
+
+from minikafka.sim.combined import audit, operations, readers, storage_faults, windows, writers
+from minikafka.sim.combined.pauses import ShortSlices, SlowMoves
+from minikafka.sim.combined.storage_faults import aim, shortage
+from minikafka.sim.combined.world import Action, ClientMain, Clients, Settings, World
+from minikafka.sim.node import LOG_DIR
+from minikafka.sim.runner import Part
+
+# The layout provides these two names, which can be needed like parts.
+PEERS: Final = "several brokers"
+QUORUM: Final = "several controllers"
+
+
+class PartSpec(NamedTuple):
+    """A part that the fraction `share` of the seeds draws, if they have the parts that it `needs`.
+
+    `settings` apply to the brokers and `configs` to the topics. `prepare` runs before any client
+    starts. Other code may also look for the part's name in `World.parts`.
+    """
+
+    share: float
+    make: Callable[[World], Part] | None = None
+    prepare: Callable[[World], Awaitable[None]] | None = None
+    settings: Settings = MappingProxyType({})
+    configs: Settings = MappingProxyType({})
+    needs: tuple[str, ...] = ()
+
+
+class FaultSpec(NamedTuple):
+    """A kind of fault or operator's action. Without an `action`, `FaultInjector` implements it.
+
+    `weight` scales the share of the seeds that draw it. Each of those injects it up to `at_most`
+    times.
+    """
+
+    action: Action | None = None
+    needs: tuple[str, ...] = ()
+    weight: float = 1.0
+    at_most: int = 3
+
+
+class Exclusion(NamedTuple):
+    """A seed that has all of `given` and none of `unless` drops `names`, if they are not forced."""
+
+    names: tuple[str, ...]
+    given: tuple[str, ...] = ()
+    unless: tuple[str, ...] = ()
+
+
+def _clients(main: ClientMain, count: int = 1, *, exits: bool = False) -> Callable[[World], Part]:
+    return lambda world: Clients(world, main, count, exits=exits)
+
+
+SETTINGS: Final[Settings] = {
+    "broker.session.timeout.ms": 1_200,
+    "replica.lag.time.max.ms": 1_000,
+    "metadata.log.dir": LOG_DIR,
+    "log.dirs": ",".join(storage_faults.DATA_DIRS),
+    "auto.create.topics.enable": "false",
+    "log.initial.task.delay.ms": 100,
+    "log.retention.check.interval.ms": (300, 1_500),
+    "log.cleaner.backoff.ms": (200, 700, 2_000),
+    "log.cleaner.min.cleanable.ratio": (0.05, 0.3, 0.5),
+    "log.segment.delete.delay.ms": (0, 500, 60_000),
+    "log.index.interval.bytes": (1, 300, 4_096),
+    "transaction.state.log.num.partitions": 1,
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
+    "group.initial.rebalance.delay.ms": 0,
+    "group.min.session.timeout.ms": readers.SESSION_MS,
+    **{
+        f"group.{kind}.{name}.ms": value
+        for kind in ("consumer", "consumer.min", "share", "share.min")
+        for name, value in (
+            ("session.timeout", readers.SESSION_MS),
+            ("heartbeat.interval", readers.HEARTBEAT_MS),
+        )
+    },
+}
+CONFIGS: Final[Settings] = {
+    "internal.segment.bytes": (1_100, 1_100, 3_000, 20_000),
+    "segment.ms": (200, 600, 1 << 30),
+}
+
+PARTS: Final = {
+    # Clients
+    "writer": PartSpec(0.5, _clients(writers.writer, exits=True)),
+    "transactor": PartSpec(0.6, _clients(writers.transactor, 2, exits=True)),
+    "copier": PartSpec(0.2, _clients(writers.copier, 2), writers.create_copies_topic),
+    "reader": PartSpec(0.2, _clients(readers.reader)),
+    "seeker": PartSpec(0.25, _clients(readers.seeker, exits=True)),
+    "member": PartSpec(0.2, _clients(readers.member, 2)),
+    "latecomer": PartSpec(0.12, _clients(readers.latecomer)),
+    "service": PartSpec(0.12, _clients(readers.service, 2)),
+    "sharer": PartSpec(
+        0.15,
+        _clients(readers.sharer),
+        readers.configure_share_group,
+        settings={
+            "share.coordinator.state.topic.num.partitions": 1,
+            "group.share.record.lock.duration.ms": 2_000,
+            "group.share.min.record.lock.duration.ms": 2_000,
+            "group.share.delivery.count.limit": 10,
+        },
+    ),
+    "auditor": PartSpec(0.6, _clients(audit.auditor, exits=True)),
+    "slow reader": PartSpec(0.1, _clients(windows.slow_reader, 3, exits=True)),
+    "consumer protocol": PartSpec(0.6),
+    "mixed protocols": PartSpec(0.4, needs=("consumer protocol",)),
+    "transactions v1": PartSpec(0.2, prepare=operations.downgrade_transactions),
+    "compression": PartSpec(0.2),
+    "many keys": PartSpec(0.5),
+    "racks": PartSpec(0.3, needs=(PEERS,)),
+    # Topics
+    "second topic": PartSpec(0.5),
+    "compaction": PartSpec(0.7, configs={"cleanup.policy": ("compact", "compact,delete")}),
+    "tombstones expire": PartSpec(0.6, configs={"delete.retention.ms": (1, 500)}),
+    "retention": PartSpec(0.3, configs={"retention.bytes": (2_000, -1), "retention.ms": 2_000}),
+    "large values": PartSpec(
+        0.25,
+        configs={"internal.segment.bytes": 400_000, "retention.bytes": 600_000},
+        needs=("retention",),
+    ),
+    "producers expire": PartSpec(
+        0.15,
+        settings={
+            "producer.id.expiration.ms": writers.EXPIRY_MS,
+            "producer.id.expiration.check.interval.ms": 300,
+            "transactional.id.expiration.ms": (writers.EXPIRY_MS, 1 << 30),
+            "transaction.remove.expired.transaction.cleanup.interval.ms": 300,
+        },
+    ),
+    # Brokers
+    "fsync": PartSpec(0.3, settings={"log.flush.interval.messages": 1}),
+    "small key map": PartSpec(0.2, settings={"log.cleaner.io.buffer.load.factor": "0.000004"}),
+    "small fetches": PartSpec(0.3, settings={"replica.fetch.max.bytes": 300}, needs=(PEERS,)),
+    "internal segments": PartSpec(0.4, settings={"log.roll.ms": 700}),
+    "checkpoints": PartSpec(
+        0.5,
+        settings={
+            "log.flush.offset.checkpoint.interval.ms": 700,
+            "log.flush.start.offset.checkpoint.interval.ms": 900,
+            "replica.high.watermark.checkpoint.interval.ms": 500,
+        },
+    ),
+    "metadata snapshots": PartSpec(
+        0.3,
+        settings={
+            "metadata.log.max.record.bytes.between.snapshots": 1_000,
+            "metadata.max.retention.bytes": 1,
+        },
+    ),
+    "log snapshots": PartSpec(0.4),
+    "dynamic voters": PartSpec(0.6),
+    "short slices": PartSpec(0.5, ShortSlices),
+    "slow moves": PartSpec(0.5, lambda _: SlowMoves()),
+    "windows": PartSpec(
+        0.15,
+        windows.WindowsRules,
+        settings={"log.segment.delete.delay.ms": (0, 500, 3_000)},
+    ),
+}
+
+_POWER_LOSSES: Final = ("power", "power at an operation", "failing fsync")
+FAULTS: Final = {
+    # Operators' actions
+    "change policy": FaultSpec(operations.change_policy, weight=2),
+    "delete records": FaultSpec(operations.delete_records, weight=2),
+    "add partition": FaultSpec(operations.add_partition, at_most=2),
+    "recreate topic": FaultSpec(operations.recreate_topic, ("second topic",), weight=3),
+    "reassign": FaultSpec(operations.reassign, (PEERS,), weight=2),
+    "move leader": FaultSpec(operations.move_leader, (PEERS,), weight=2),
+    "move log": FaultSpec(operations.move_log, weight=3, at_most=4),
+    "change voters": FaultSpec(operations.change_voters, (QUORUM, "dynamic voters"), weight=4),
+    "rolling restart": FaultSpec(operations.rolling_restart, at_most=1),
+    "reserved name": FaultSpec(windows.use_reserved_name, ("windows",), weight=5, at_most=1),
+    # Processes
+    **dict.fromkeys(("kill", "kill at an operation", "clean stop", "pause"), FaultSpec()),
+    **dict.fromkeys((*_POWER_LOSSES, "wall jump"), FaultSpec(weight=1.5, at_most=2)),
+    "kill all": FaultSpec(needs=(PEERS,), at_most=1),
+    "power all": FaultSpec(needs=(PEERS, "fsync"), weight=2, at_most=1),
+    "long outage": FaultSpec(storage_faults.long_outage, weight=1.5, at_most=2),
+    "depose": FaultSpec(operations.depose, (PEERS,), weight=2),
+    "kill client": FaultSpec(operations.kill_client, weight=2),
+    "pause client": FaultSpec(operations.pause_client),
+    # The network
+    **dict.fromkeys(("cut", "isolate", "split", "reset", "slow link"), FaultSpec(needs=(PEERS,))),
+    **dict.fromkeys(("cut client", "packet loss"), FaultSpec()),
+    # Disks
+    **dict.fromkeys(("slow disk", "full disk", "failing append"), FaultSpec(at_most=2)),
+    **dict.fromkeys(("stalled disk", "refused writes"), FaultSpec(at_most=1)),
+    "full data disk": FaultSpec(partial(shortage, errno.ENOSPC, ("append", "mkdir"))),
+    "no inodes": FaultSpec(partial(shortage, errno.ENOSPC, ("create", "mkdir"))),
+    "failed data disk": FaultSpec(storage_faults.failed_data_disk, weight=1.5),
+    "aimed shortage": FaultSpec(partial(aim, storage_faults.full_disk), weight=2),
+    "aimed error": FaultSpec(partial(aim, storage_faults.disk_error), weight=1.5),
+    "aimed crash": FaultSpec(partial(aim, storage_faults.crash), weight=2),
+    "delete derived files": FaultSpec(storage_faults.delete_derived_files, at_most=2),
+    "rot derived files": FaultSpec(storage_faults.rot_derived_files, weight=1.5),
+    "lose replicas": FaultSpec(storage_faults.lose_replicas, (PEERS,), weight=1.5, at_most=2),
+}
+
+EXCLUSIONS: Final = {
+    "a single node loses unflushed records with its power": [
+        Exclusion(_POWER_LOSSES, unless=("fsync", PEERS))
+    ],
+    "a replica that is away for longer than delete.retention.ms misses tombstones and markers": [
+        Exclusion(("tombstones expire",), given=(PEERS,))
+    ],
+    "recovery does not notice a hole that a power failure leaves in a compacted log": [
+        Exclusion(_POWER_LOSSES, given=(compacting,), unless=("fsync",))
+        for compacting in ("compaction", "change policy", "internal segments")
+    ],
+    "a node with a wrong clock expires records and producers early": [
+        Exclusion(("wall jump",), given=(expiring,))
+        for expiring in ("retention", "producers expire")
+    ],
+}
+"""The known limits of the product, each with the combinations that would run into it."""

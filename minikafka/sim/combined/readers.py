@@ -1,0 +1,179 @@
+"""Applications that read with the SDK. All use read_committed, and the ledger judges each record.
+
+A lone reader must get the records in order. A group may repeat records, but must get them all.
+"""
+
+import asyncio
+from typing import Any, Final
+
+from minikafka.sim.cluster.parameters import Random, pick
+from minikafka.sim.cluster.topologies import rack_of
+from minikafka.sim.combined.ledger import MAIN, NONE_SKIPPED, AnyRecord, Entry, Log
+from minikafka.sim.combined.world import API_TIMEOUT_MS, TIMEOUTS, World
+from minikafka_client import Consumer, ResourceType, Service, ShareConsumer
+from minikafka_client.fetched import TopicPartition
+
+IN_ORDER: Final = "a reader never moves back"
+SESSION_MS: Final = 1_500
+HEARTBEAT_MS: Final = 400
+_SHARE_GROUP: Final = "sharers"
+
+
+def consumer_options(world: World, random: Random, **own: Any) -> dict[str, Any]:
+    """Return random options for a consumer. A group's members may use different protocols."""
+    options: dict[str, Any] = TIMEOUTS | {
+        "start": "earliest",
+        "on_out_of_range": "earliest",
+        "isolation_level": "read_committed",
+        "api_timeout_ms": API_TIMEOUT_MS,
+        "partition_max_bytes": pick(random, (200, 1 << 20)),
+    }
+    if "racks" in world.parts:
+        options["client_rack"] = rack_of(int(random() * 3))
+    if "group" in own:
+        options["rebalance_timeout_ms"] = 2_000
+        stays_classic = "mixed protocols" in world.parts and random() < 0.5
+        if "consumer protocol" in world.parts and not stays_classic:
+            options["group_protocol"] = "consumer"
+        else:
+            options |= {"session_timeout_ms": SESSION_MS, "heartbeat_interval_ms": HEARTBEAT_MS}
+    return options | own
+
+
+def _advance(world: World, name: str, positions: dict[Log, int], record: AnyRecord) -> None:
+    """Check that a record is the next one after the reader's position, and move the position."""
+    if entry := world.ledger.read(name, record):
+        position = positions.get(entry.log, 0)
+        if entry.offset < position:
+            world.findings.violate(IN_ORDER, f"{name} got {entry} at position {position}")
+        world.ledger.check_passed(name, entry.log, range(position, entry.offset))
+        positions[entry.log] = entry.offset + 1
+
+
+def _expect_everything(world: World, group: str) -> None:
+    world.goals[group] = lambda: (
+        each for each in world.ledger.required(world.topics) if each not in world.seen[group]
+    )
+
+
+async def _process(world: World, group: str, record: AnyRecord) -> Entry | None:
+    """Process a record. That takes time, so a kill exposes an offset that was committed early."""
+    if entry := world.ledger.read(group, record):
+        await asyncio.sleep(0.002)
+        world.seen[group].add(entry)
+    return entry
+
+
+async def reader(world: World, name: str, random: Random) -> None:
+    """Read all topics from their start, without a group."""
+    positions: dict[Log, int] = {}
+    world.goals[name] = lambda: (
+        each
+        for each in world.ledger.required(world.topics)
+        if each.offset >= positions.get(each.log, 0)
+    )
+    options = consumer_options(world, random)
+    async with Consumer(world.cluster.bootstrap, *world.topics, **options) as consumer:
+        async for record in consumer:
+            _advance(world, name, positions, record)
+
+
+async def seeker(world: World, name: str, random: Random) -> None:
+    """Keep changing a manual assignment, and jump to random offsets, to times and to the end."""
+    options = consumer_options(world, random, start="latest")
+    async with Consumer(world.cluster.bootstrap, **options) as consumer:
+        while not world.is_calm:
+            where, _ = world.any_partition(random, [MAIN])
+            log = world.log_of(where)
+            if random() < 0.3:
+                consumer.assign([])
+            if log.entries and random() < 0.7:
+                target = pick(random, list(log.entries.values()))
+                is_by_time = random() < 0.5
+                start = await _find(world, consumer, where, target) if is_by_time else target.offset
+                consumer.assign({where: start})
+            else:
+                consumer.assign([where])
+                start = await consumer.position(where)
+            positions = {log: start}
+            for _ in range(1 + int(random() * 3)):
+                for record in await consumer.next_batch(300) or ():
+                    _advance(world, name, positions, record)
+                await world.pause(random)
+
+
+async def _find(world: World, consumer: Consumer, where: TopicPartition, target: Entry) -> int:
+    """Look up the time of `target`, and check that no record since then precedes the result."""
+    time_ms = target.record.timestamp
+    found = (await consumer.offsets_for_times({where: time_ms})).get(where)
+    if found is None or found.offset < 0:
+        return target.offset  # The record was removed, or is not stable yet.
+    for entry in filter(world.ledger.must_be_read, target.log.entries.values()):
+        if entry.offset < found.offset and entry.record.timestamp >= time_ms:
+            world.findings.violate(NONE_SKIPPED, f"time {time_ms} gave {found}, after {entry}")
+    return found.offset
+
+
+async def member(world: World, name: str, random: Random) -> None:
+    """Read in a group with automatic commits."""
+    _expect_everything(world, group := "members")
+    options = consumer_options(world, random, group=group, auto_commit_ms=400)
+    async with Consumer(world.cluster.bootstrap, *world.topics, **options) as consumer:
+        async for record in consumer:
+            await _process(world, group, record)
+
+
+async def latecomer(world: World, name: str, random: Random) -> None:
+    """Read in a group that starts at `latest`, which must miss nothing after its first commit."""
+    group = "latecomers"
+    firsts = world.seen["first commits"]
+    world.goals[group] = lambda: (
+        each
+        for each in world.ledger.required([MAIN])
+        if each not in world.seen[group]
+        and any(first.log is each.log and first.offset < each.offset for first in firsts)
+    )
+    await asyncio.sleep(0.001 + random())
+    options = consumer_options(world, random, group=group, start="latest", auto_commit_ms=400)
+    async with Consumer(world.cluster.bootstrap, MAIN, **options) as consumer:
+        async for record in consumer:
+            entry = await _process(world, group, record)
+            if entry and not any(first.log is entry.log for first in firsts):
+                await consumer.commit({TopicPartition(MAIN, record.partition): record.offset + 1})
+                firsts.add(entry)
+
+
+async def service(world: World, name: str, random: Random) -> None:
+    """Run a `Service` whose handlers finish out of order."""
+
+    async def handle(record: AnyRecord) -> None:
+        if random() < 0.2:
+            await world.pause(random)
+        await _process(world, group, record)
+
+    _expect_everything(world, group := "services")
+    options = consumer_options(world, random, group=group, commit_interval_ms=400, stop_signals=())
+    await Service(handle, world.cluster.bootstrap, *world.topics, **options).run()
+
+
+async def configure_share_group(world: World) -> None:
+    configs = {"share.auto.offset.reset": "earliest", "share.isolation.level": "read_committed"}
+    async with world.admin() as admin:
+        await admin.alter_configs(ResourceType.GROUP, _SHARE_GROUP, configs)
+
+
+async def sharer(world: World, name: str, random: Random) -> None:
+    """Read in a share group, and accept every record."""
+    _expect_everything(world, _SHARE_GROUP)
+    options: dict[str, Any] = TIMEOUTS | {
+        "group": _SHARE_GROUP,
+        "api_timeout_ms": API_TIMEOUT_MS,
+        "max_records": pick(random, (3, 50)),
+        "acquire_mode": pick(random, ("record_limit", "batch_optimized")),
+    }
+    async with ShareConsumer(world.cluster.bootstrap, *world.topics, **options) as consumer:
+        while True:
+            for record in await consumer.next_batch(1_000):
+                await _process(world, _SHARE_GROUP, record)
+                consumer.accept(record)
+            await world.pause(random)

@@ -1,0 +1,208 @@
+"""Faults of the brokers' log directories: shortages, errors, damaged indexes and lost replicas.
+
+The metadata log has its own directory, which only the faults of `FaultInjector` affect.
+"""
+
+import asyncio
+import errno
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from typing import Final
+
+from minikafka.sim.cluster.parameters import Random, pick
+from minikafka.sim.cluster.topologies import format_data_directory
+from minikafka.sim.combined.world import World
+from minikafka.sim.device import Fault
+from minikafka.sim.inode import FileNode
+from minikafka.sim.node import BrokerNode
+
+DATA_DIRS: Final = ("/disk2", "/disk3")
+_ANY_DATA_DIR: Final = "/disk"
+_INDEXES: Final = (".index", ".timeindex", ".txnindex")
+_DERIVED_FILES: Final = (
+    *(3 * [_INDEXES]),
+    (".snapshot",),
+    (".timeindex",),
+    ("leader-epoch-checkpoint",),
+    ("recovery-point-offset-checkpoint",),
+    ("replication-offset-checkpoint",),
+    ("cleaner-offset-checkpoint",),
+)
+_SHUTDOWN_TIMEOUT_S: Final = 3.0
+
+Strike = Callable[[World, BrokerNode, str, Random], None]
+"""Starts a fault in one log directory of a node."""
+
+
+def _fail_for(world: World, node: BrokerNode, for_s: float, fault: Fault) -> None:
+    def end() -> None:
+        node.disk.faults[:] = [each for each in node.disk.faults if each is not fault]
+        if fault.error == errno.EIO and fault.times == 0:
+            node.stop()  # Only a restart brings a failed directory back.
+
+    what = f"{errno.errorcode[fault.error]} from {fault.operation} in {fault.path}*"
+    world.log_event(f"{node.machine.name} gets {what} for {for_s:.2f} s")
+    node.had_disk_fault = True
+    node.disk.faults.append(fault)
+    world.loop.at(world.loop.now + for_s, end)
+
+
+async def shortage(error: int, operations: Sequence[str], world: World, random: Random) -> None:
+    """Make `operations` fail for a while in one or all log directories of a broker."""
+    node = world.cluster.nodes[pick(random, world.brokers)]
+    path, after = pick(random, (_ANY_DATA_DIR, *DATA_DIRS)), int(random() * 6)
+    for_s = 0.05 + 2 * random()
+    for operation in operations:
+        _fail_for(world, node, for_s, Fault(operation, path, error, after, None))
+    await asyncio.sleep(for_s)
+
+
+async def failed_data_disk(world: World, random: Random) -> None:
+    node, for_s = world.cluster.nodes[pick(random, world.brokers)], 0.5 + 2 * random()
+    operation = pick(random, ("append", "create", "rename", "pread", "unlink"))
+    fault = Fault(operation, pick(random, DATA_DIRS), errno.EIO, int(random() * 10), 1)
+    _fail_for(world, node, for_s, fault)
+    await asyncio.sleep(for_s)
+
+
+# -- faults in the middle of rare changes ---------------------------------------------------------
+
+
+async def aim(strike: Strike, world: World, random: Random) -> None:
+    """Wait up to two seconds for a truncation, swap, deletion or move, and strike inside it.
+
+    A fault at a random time would almost never fall between the disk calls of such a change.
+    """
+
+    def watch(node: BrokerNode, operation: str, path: str) -> None:
+        if struck.is_set() or operation not in ("truncate", "rename"):
+            return
+        if path.startswith(_ANY_DATA_DIR) and random() < _rarity(node, operation, path):
+            struck.set()
+            world.log_event(f"{strike.__name__} of {node.machine.name} at {operation} {path}")
+            world.findings.reach("fault inside a rare change")
+            strike(world, node, path[: path.index("/", 1)], random)
+
+    struck = asyncio.Event()
+    watchers = {node: partial(watch, node) for node in world.cluster.nodes.values()}
+    for node, watcher in watchers.items():
+        node.disk.before_change.append(watcher)
+    with suppress(TimeoutError):
+        async with asyncio.timeout(2):
+            await struck.wait()
+    for node, watcher in watchers.items():
+        node.disk.before_change.remove(watcher)
+    if struck.is_set():
+        await asyncio.sleep(0.5)
+
+
+def _rarity(node: BrokerNode, operation: str, path: str) -> float:
+    """Return the probability of striking at a disk call, which is higher for rarer calls."""
+    if path.endswith("-future"):
+        return 0.7
+    if operation == "rename":
+        return 0.15 if path.endswith((".log", ".log.cleaned", ".log.swap")) else 0.0
+    file = node.disk.names.find(path)
+    return 0.7 if path.endswith(".log") and isinstance(file, FileNode) and file.data else 0.0
+
+
+def full_disk(world: World, node: BrokerNode, path: str, random: Random) -> None:
+    operation = pick(random, ("append", "append", "create", "rename"))
+    _fail_for(world, node, 0.4 * random(), Fault(operation, path, errno.ENOSPC, 0, None))
+
+
+def disk_error(world: World, node: BrokerNode, path: str, random: Random) -> None:
+    operation = pick(random, ("append", "rename", "rename", "unlink", "truncate"))
+    _fail_for(world, node, 0.4, Fault(operation, path, errno.EIO, int(random() * 4), 1))
+
+
+def crash(world: World, node: BrokerNode, path: str, random: Random) -> None:
+    node.disk.crash_at(1 + int(random() * 10), power="fsync" in world.parts)
+
+
+# -- faults while a broker is down ----------------------------------------------------------------
+
+
+@asynccontextmanager
+async def _stopped_broker(world: World, random: Random, for_s: float = 0.001) -> AsyncIterator[int]:
+    """Stop or kill a broker, and yield its id after `for_s`. It starts again after the block."""
+    node = world.cluster.nodes[node_id := pick(random, world.brokers)]
+    world.cluster.fault_injector.kept_down[node] += 1
+    is_graceful = random() < 0.5 and node.is_serving
+    world.log_event(f"{node.machine.name} is {'stopped' if is_graceful else 'killed'}")
+    if is_graceful:
+        node.stop()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_SHUTDOWN_TIMEOUT_S):
+                await node.down.wait()
+    node.crash(power=False)
+    await asyncio.sleep(for_s)
+    with node.disk.without_faults():
+        yield node_id
+    world.cluster.fault_injector.kept_down[node] -= 1
+
+
+async def long_outage(world: World, random: Random) -> None:
+    async with _stopped_broker(world, random, 0.5 + 2.5 * random()) as node_id:
+        world.log_event(f"the outage of broker {node_id} ends")
+
+
+def _files(node: BrokerNode, suffixes: str | tuple[str, ...]) -> list[str]:
+    return [path for each in DATA_DIRS for path in node.copy_files(each) if path.endswith(suffixes)]
+
+
+async def delete_derived_files(world: World, random: Random) -> None:
+    """Delete all files of one kind that a broker can rebuild from its segments."""
+    async with _stopped_broker(world, random) as node_id:
+        node, suffixes = world.cluster.nodes[node_id], pick(random, _DERIVED_FILES)
+        world.log_event(f"{node.machine.name} loses its files {suffixes}")
+        world.is_damaged, mount = True, node.disk.mount()
+        for path in _files(node, suffixes):
+            mount.unlink(path)
+            mount.fsync_dir_now(path.rpartition("/")[0])
+
+
+async def rot_derived_files(world: World, random: Random) -> None:
+    """Flip a bit in up to two indexes or producer snapshots."""
+    async with _stopped_broker(world, random) as node_id:
+        node = world.cluster.nodes[node_id]
+        paths = _files(node, pick(random, (".index", ".txnindex", ".snapshot")))
+        sizes = {path: size for path in paths if (size := len(node.disk.names.file(path).data))}
+        for path in sorted(sizes, key=lambda _: random())[:2]:
+            position, bit = int(random() * sizes[path]), int(random() * 8)
+            world.log_event(f"bit {bit} of byte {position} flips in {path}")
+            world.is_damaged = True
+            node.disk.flip(path, position, 1 << bit)
+
+
+async def lose_replicas(world: World, random: Random) -> None:
+    """Remove one partition's directory, or replace data disks with empty ones."""
+    async with _stopped_broker(world, random, pick(random, (0.001, 0.1, 1.0))) as node_id:
+        if not _is_dispensable(world, node_id):
+            return
+        cluster, node = world.cluster, world.cluster.nodes[node_id]
+        (topic, index), _ = world.any_partition(random)
+        one = (node.partition_dir(f"{topic}-{index}"),)
+        cluster.partitions.emptied[node_id] = cluster.metadata.broker_epoch(node_id)
+        mount = node.disk.mount()
+        for path in filter(mount.exists, pick(random, (one, one, DATA_DIRS[1:], DATA_DIRS))):
+            world.log_event(f"{node.machine.name} loses {path}")
+            mount.rename(path, world.unique("/lost"))
+            mount.fsync_dir_now(path.rpartition("/")[0] or "/")
+            if path in DATA_DIRS:
+                format_data_directory(node, node_id, path)
+
+
+def _is_dispensable(world: World, node_id: int) -> bool:
+    """Return whether two other brokers are certain to have all of a broker's records."""
+    cluster = world.cluster
+    return (
+        not cluster.partitions.emptied
+        and all(node.is_serving for other, node in cluster.nodes.items() if other != node_id)
+        and all(
+            len(set(partition.isr) - {node_id}) > 1
+            for _, _, partition in world.image.partitions()
+            if node_id in partition.replicas
+        )
+    )

@@ -1,0 +1,207 @@
+"""The state that all parts of a combined run share, and the part that keeps clients running."""
+
+import asyncio
+from collections import Counter, defaultdict
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
+
+from minikafka.server.metadata.image import PartitionImage
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
+from minikafka.sim.cluster.metadata_checker import TopicIdPartition
+from minikafka.sim.cluster.parameters import Random, pick
+from minikafka.sim.cluster.topologies import TOPOLOGIES, format_data_directory
+from minikafka.sim.cluster.watcher import partitions_of
+from minikafka.sim.combined.ledger import COPIES, MAIN, SECOND, Entry, Ledger, Log
+from minikafka.sim.runner import Part
+from minikafka_client import Admin, NewTopic
+from minikafka_client.errors import ClientError, CorruptData
+from minikafka_client.fetched import TopicPartition
+
+ENDED_EARLY: Final = "run ended by a loss that Kafka allows"
+INTACT: Final = "an intact log can be read"
+TIMEOUTS: Final[dict[str, Any]] = {
+    "request_timeout_ms": 1_000,
+    "close_timeout_ms": 1_000,
+    "metadata_max_age_ms": 3_000,
+}
+API_TIMEOUT_MS: Final = 3_000
+_RETRY_DELAY_S: Final = 0.2
+
+Settings = Mapping[str, object]
+"""Broker or topic settings. The seed chooses one of the values in a tuple."""
+ClientMain = Callable[["World", str, Random], Awaitable[None]]
+Action = Callable[["World", Random], Awaitable[None]]
+
+
+def choose_values(settings: Settings, random_for: Callable[[str], Random]) -> dict[str, str]:
+    return {
+        key: str(pick(random_for(key), value) if isinstance(value, tuple) else value)
+        for key, value in settings.items()
+    }
+
+
+class World(Part):
+    """The first part of every combined run, which owns the topics and the ledger.
+
+    Attributes:
+        parts: The names of the parts and faults that the seed has drawn.
+        topics: The topics that clients write and read.
+        goals: For each reader or group, a function that returns the entries that it still lacks.
+        seen: The entries that each group has processed.
+        restarts: For each client's machine, a function that kills the client and starts it again.
+        is_calm: Whether the faults are over.
+        is_damaged: Whether a fault has damaged or deleted a file.
+    """
+
+    def __init__(self, cluster: SimCluster, parts: Collection[str], configs: Settings) -> None:
+        self.cluster, self.loop, self.parts = cluster, cluster.loop, parts
+        self.image, self.findings = cluster.metadata.image, cluster.findings
+        self.log_event = cluster.findings.log_event
+        self.ledger = Ledger(cluster, tombstones_expire="tombstones expire" in parts)
+        plans = TOPOLOGIES[cluster.parameters.topology]
+        self.brokers = [plan.node_id for plan in plans if plan.is_broker]
+        self.topics = [MAIN, SECOND] if "second topic" in parts else [MAIN]
+        self.pause_s = 0.15 + 0.3 * self.loop.stream("pace").random()
+        self.goals: dict[str, Callable[[], Iterable[Entry]]] = {}
+        self.seen: defaultdict[str, set[Entry]] = defaultdict(set)
+        self.restarts: dict[str, Callable[[], None]] = {}
+        self.preparations: list[Callable[[World], Awaitable[None]]] = []
+        self.is_calm = self.is_damaged = False
+        self._configs = configs
+        self._counts: Counter[str] = Counter()
+        for node_id in self.brokers:
+            for path in cluster.nodes[node_id].log_dirs:
+                format_data_directory(cluster.nodes[node_id], node_id, path)
+        cluster.fault_injector.reboots_after_failure = False
+        cluster.unclean_shutdowns.at_risk = self._end_if_records_are_at_risk
+        # The ledger is meaningless after a violation, and waiting for the time limits is slow.
+        cluster.findings.on_violation = self.loop.interrupt
+
+    async def set_up(self) -> None:
+        await self.cluster.until(RECOVERY_TIMEOUT_S, self.cluster.describe_down_nodes)
+        for prepare in self.preparations:
+            await prepare(self)
+        for name in self.topics:
+            await self.create_topic(name)
+
+    async def finish(self) -> None:
+        self.is_calm = True
+        self.log_event("the faults are over")
+        for node in self.cluster.nodes.values():
+            node.disk.heal()
+            node.disk.cancel_crash()
+        await self.settle()
+
+    def count_records(self) -> tuple[int, int]:
+        return self.ledger.acknowledged_count, 0
+
+    def unique(self, prefix: str) -> str:
+        self._counts[prefix] += 1
+        return f"{prefix}.{self._counts[prefix]}"
+
+    async def pause(self, random: Random) -> None:
+        """Let a client work for a moment. After the faults, clients hurry."""
+        await asyncio.sleep(0.001 + (0 if self.is_calm else self.pause_s * random()))
+
+    def admin(self) -> Admin:
+        return Admin(self.cluster.bootstrap, api_timeout_ms=2_500, request_timeout_ms=1_200)
+
+    def add_action(self, name: str, action: Action) -> None:
+        """Make `action` a kind of fault. It is not retried if another fault makes it fail."""
+
+        async def act(random: Random) -> None:
+            try:
+                await action(self, random)
+            except ClientError as error:
+                self.log_event(f"{name} failed: {error!r}")
+
+        self.cluster.fault_injector.workload_faults[name] = act
+
+    async def create_topic(self, name: str) -> None:
+        purpose = self.unique(f"topic {name}")
+        wanted = {} if name == COPIES else self._configs
+        configs = choose_values(wanted, lambda key: self.loop.stream(f"{purpose} {key}").random)
+        self.log_event(f"topic {name} is created with {configs}")
+        while name not in self.image.topics:
+            with suppress(ClientError):
+                async with self.admin() as admin:
+                    await admin.create_topic(NewTopic(name, 1, len(self.brokers[:3]), configs))
+            await asyncio.sleep(0.05)
+
+    def any_partition(
+        self, random: Random, topics: Collection[str] = ()
+    ) -> tuple[TopicPartition, PartitionImage]:
+        """Choose a partition of `topics`. The default includes internal topics half of the time."""
+        topics = topics or (self.topics if random() < 0.5 else self.image.topics)
+        found = [each for each in self.image.partitions() if each[0].name in topics]
+        topic, index, partition = pick(random, found)
+        return TopicPartition(topic.name, index), partition
+
+    def log_of(self, where: TopicPartition) -> Log:
+        topic, index = where
+        return self.ledger.log((self.image.topics[topic].topic_id, index), f"{topic}-{index}")
+
+    async def settle(self) -> None:
+        """Wait until all nodes serve, all replicas are equal, and no transaction is open."""
+        await self.cluster.until(RECOVERY_TIMEOUT_S, self.cluster.describe_down_nodes)
+        await self.cluster.recover()
+        await self.cluster.until(RECOVERY_TIMEOUT_S, self._describe_open_transactions)
+
+    def _describe_open_transactions(self) -> str:
+        return "; ".join(
+            f"{replica.name} on node {node_id} has an open transaction at offset {min(starts)}"
+            for node_id, node in self.cluster.nodes.items()
+            for replica in (partitions_of(node.broker) if node.broker else ())
+            if (starts := replica.log.producers.transactions.open)
+        )
+
+    def _end_if_records_are_at_risk(self, key: TopicIdPartition, offset: int) -> None:
+        """End the run, because transactions and groups promise nothing once records are lost."""
+        if offset < self.cluster.partitions.log(key).end_offset and "fsync" not in self.parts:
+            self.findings.reach(ENDED_EARLY)
+            self.loop.interrupt()
+
+
+class Clients(Part):
+    """Runs instances of an application on their own machines, and restarts them after errors.
+
+    An application either returns when the faults are over (`exits`), or adds a goal to the world.
+    """
+
+    def __init__(
+        self, world: World, main: ClientMain, count: int = 1, *, exits: bool = False
+    ) -> None:
+        self.machines = [f"{main.__name__}{number}" for number in range(count)]
+        self._world = world
+        self._main = main
+        self._exits = exits
+        self._tasks: dict[str, asyncio.Task[None]] = {}
+
+    def start(self) -> None:
+        for name in self.machines:
+            self._world.restarts[name] = partial(self._restart, name)
+            self._restart(name)
+
+    async def finish(self) -> None:
+        if self._exits:
+            tasks, message = list(self._tasks.values()), f"{self.machines} have not finished"
+            await self._world.cluster.within(RECOVERY_TIMEOUT_S, tasks, message)
+
+    def _restart(self, name: str) -> None:
+        machine = self._world.loop.machine(name)
+        machine.crash(power=False)
+        self._tasks[name] = machine.start(partial(self._keep_running, name))
+
+    async def _keep_running(self, name: str) -> None:
+        world = self._world
+        random = world.loop.stream(world.unique(f"client {name}")).random
+        while True:
+            try:
+                return await self._main(world, name, random)
+            except ClientError as error:
+                world.log_event(f"{name} failed: {error!r}")
+                if isinstance(error, CorruptData):
+                    world.findings.violate(INTACT, f"{name} got {error!r}")
+                await asyncio.sleep(_RETRY_DELAY_S)

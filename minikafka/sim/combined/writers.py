@@ -1,0 +1,128 @@
+"""Applications that write with the SDK: idempotently, in transactions, and exactly once."""
+
+import asyncio
+from contextlib import suppress
+from typing import Any, Final
+
+from minikafka.sim.cluster.parameters import Random, pick
+from minikafka.sim.combined.ledger import COPIES, ID_HEADER, MAIN, Transaction, id_of
+from minikafka.sim.combined.readers import consumer_options
+from minikafka.sim.combined.world import API_TIMEOUT_MS, TIMEOUTS, World
+from minikafka_client import Consumer, Producer
+from minikafka_client.errors import ProducerFenced, TransactionAborted, TransactionOutcomeUnknown
+
+EXPIRY_MS: Final = 1_000
+_KEYS: Final = (b"k0", b"k1", b"k2", b"\0\0\0\0", b"\0\0\0\1")
+"""The keys that repeat. The last two equal the keys of transaction markers."""
+_LARGE_BYTES: Final = 80_000
+_COPY_PREFIX: Final = b"copy of "
+
+
+class _RollbackError(Exception):
+    """The application's own reason to abort a transaction."""
+
+
+def _producer(world: World, transactional_id: str | None = None) -> Producer:
+    options: dict[str, Any] = {"delivery_timeout_ms": 4_000, **TIMEOUTS}
+    if transactional_id is not None:
+        options |= {"transactional_id": transactional_id, "transaction_timeout_ms": 2_500}
+    if "compression" in world.parts:
+        options["compression"] = "gzip"
+    return Producer(world.cluster.bootstrap, **options)
+
+
+async def _write(
+    world: World, producer: Producer, name: str, random: Random, sent: dict[bytes, str]
+) -> None:
+    """Write a few values and tombstones to one topic, and add their ids to `sent`."""
+    topic, deliveries = pick(random, world.topics), {}
+    unique_share = 0.3 if "many keys" in world.parts else 0.03
+    max_bytes = _LARGE_BYTES if "large values" in world.parts else pick(random, (20, 180))
+    for _ in range(1 + int(random() * 4)):
+        record_id = world.unique(name).encode()
+        key = record_id if random() < unique_share else pick(random, _KEYS)
+        value = None if random() < 0.1 else b"." * int(random() * max_bytes)
+        sent[record_id] = topic
+        headers = [(ID_HEADER, record_id)]
+        deliveries[record_id] = producer.send(topic, value, key=key, headers=headers)
+    results = await asyncio.gather(*deliveries.values(), return_exceptions=True)
+    for record_id, result in zip(deliveries, results, strict=True):
+        if isinstance(result, BaseException):
+            raise result
+        world.ledger.acknowledge(record_id, result.offset)
+    await world.pause(random)
+
+
+async def _sometimes_expire(world: World, random: Random) -> None:
+    if "producers expire" in world.parts and random() < 0.1:
+        await asyncio.sleep((1 + random()) * EXPIRY_MS / 1000)
+
+
+async def writer(world: World, name: str, random: Random) -> None:
+    """Write with an idempotent producer, until a write has succeeded after the faults."""
+    async with _producer(world) as producer:
+        while not world.is_calm:
+            await _write(world, producer, name, random, {})
+            await _sometimes_expire(world, random)
+        await _write(world, producer, name, random, {})
+
+
+async def transactor(world: World, name: str, random: Random) -> None:
+    """Commit and abort transactions, until one has been committed after the faults."""
+    async with _producer(world, name) as producer:
+        while True:
+            world.ledger.transactions.append(transaction := Transaction())
+            try:
+                async with producer.transaction(timeout_ms=API_TIMEOUT_MS):
+                    for _ in range(1 + int(random() * 4)):
+                        await _write(world, producer, name, random, transaction.sent)
+                    _sometimes_roll_back(world, random, 0.4)
+            except (_RollbackError, TransactionAborted):
+                transaction.reported = "aborted"
+            except ProducerFenced:
+                transaction.reported = "aborted"
+                raise
+            except TransactionOutcomeUnknown as error:
+                world.log_event(f"{name}: {error!r}")
+            else:
+                transaction.reported = "committed"
+                if world.is_calm:
+                    return
+            await _sometimes_expire(world, random)
+
+
+def _sometimes_roll_back(world: World, random: Random, share: float) -> None:
+    if random() < share and not world.is_calm:
+        raise _RollbackError
+
+
+async def create_copies_topic(world: World) -> None:
+    await world.create_topic(COPIES)
+
+
+async def copier(world: World, name: str, random: Random) -> None:
+    """Copy a topic with the documented exactly-once loop. The ledger reports a second copy."""
+
+    def copy_id(record_id: bytes, offset: int) -> bytes:
+        return b"%s%s@%d" % (_COPY_PREFIX, record_id, offset)
+
+    ledger = world.ledger
+    world.goals["the copy"] = lambda: (
+        each
+        for each in ledger.required([MAIN])
+        if not ledger.committed(copy_id(each.id, each.offset))
+    )
+    options = consumer_options(world, random, group="copiers", auto_commit_ms=None)
+    async with (
+        _producer(world, name) as producer,
+        Consumer(world.cluster.bootstrap, MAIN, **options) as consumer,
+    ):
+        async for batch in consumer.batches():
+            with suppress(_RollbackError, TransactionAborted, TransactionOutcomeUnknown):
+                async with producer.transaction(consumer, timeout_ms=API_TIMEOUT_MS):
+                    for record in batch:
+                        ledger.read(name, record)
+                        copy = copy_id(id_of(record), record.offset)
+                        producer.post(COPIES, b"", key=copy, headers=[(ID_HEADER, copy)])
+                    await world.pause(random)
+                    _sometimes_roll_back(world, random, 0.15)
