@@ -124,7 +124,11 @@ PARTS: Final = {
     "retention": PartSpec(0.3, configs={"retention.bytes": (2_000, -1), "retention.ms": 2_000}),
     "large values": PartSpec(
         0.25,
-        configs={"internal.segment.bytes": 400_000, "retention.bytes": 600_000},
+        configs={
+            "internal.segment.bytes": 600_000,
+            "segment.ms": 1 << 30,
+            "retention.bytes": 300_000,
+        },
         needs=("retention",),
     ),
     "producers expire": PartSpec(

@@ -14,7 +14,7 @@ from minikafka_client.errors import ProducerFenced, TransactionAborted, Transact
 EXPIRY_MS: Final = 1_000
 _KEYS: Final = (b"k0", b"k1", b"k2", b"\0\0\0\0", b"\0\0\0\1")
 """The keys that repeat. The last two equal the keys of transaction markers."""
-_LARGE_BYTES: Final = 80_000
+_LARGE_BYTES: Final = 140_000
 _COPY_PREFIX: Final = b"copy of "
 
 
