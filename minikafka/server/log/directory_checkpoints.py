@@ -188,8 +188,6 @@ class DirectoryCheckpoints:
             self._cleaner.offsets[key] = first_dirty
             await self._cleaner.write()
 
-    advance = record_compaction
-
     async def write_recovery_points(self) -> None:
         """Write the recovery point of each log to disk. Kafka does this every 60 seconds."""
         self.recovery_points.offsets |= {key: log.recovery_point for key, log in self._logs.items()}

@@ -445,6 +445,17 @@ async def test_compaction_leaves_only_regular_segment_files(bench: Bench) -> Non
     assert texts(bench.log) == ["1 a=2", "2 b=1"]
 
 
+async def test_cleaner_offset_of_an_earlier_log_does_not_revive_a_deleted_key(bench: Bench) -> None:
+    for pair in (("a", "1"), ("a", None), ("b", "1")):
+        put(bench.log, pair)
+    first_dirty = 2
+    for week in range(3):
+        put(bench.log, ("b", "2"))
+        wall_ms = NOW_MS + week * 7 * 86_400_000
+        first_dirty = await clean(bench.disk, bench.log, first_dirty, wall_ms=wall_ms)
+    assert (texts(bench.log), first_dirty) == (["5 b=2"], 6)
+
+
 async def test_commit_marker_expires_only_after_its_records(bench: Bench) -> None:
     log = bench.log
     put(log, ("a", "1"), producer=(7, 0, 0), transactional=True)

@@ -28,7 +28,7 @@ from contextlib import suppress
 from itertools import pairwise
 from typing import Protocol
 
-from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
+from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader, read_header
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.varint import MalformedRecordError
 from minikafka.runtime.disk import Disk
@@ -70,6 +70,10 @@ _MALFORMED = (CorruptRecordError, MalformedRecordError, IndexError, struct.error
 _NOTHING_KNOWN = LiveOffsets(0, -1)
 
 
+class _NotCompactedError(Exception):
+    """The log's cleaner offset is too high. Version 0.4.0 could leave that of an earlier log."""
+
+
 class Pace(Protocol):
     """Limits the speed of a compaction pass."""
 
@@ -90,6 +94,7 @@ async def compact(
     """Run one compaction pass over `job.log`, and return the first offset that is still dirty.
 
     `offsets` is the map from keys to their newest offsets that the pass fills. It must be empty.
+    If the part before `span` turns out not to be compacted, the result is the log start offset.
 
     Raises `LogChangedError` if `job` abandons the pass, `CorruptLogError` for unreadable data,
     `MissingExtraError` if a codec is not installed, `OversizedRecordError` if a record in the
@@ -132,6 +137,8 @@ async def compact(
             await disk.fsync_dir(log.directory)
         except OvertakenError:
             work.retry_rest_of(group)
+        except _NotCompactedError:
+            return log.log_start_offset
         finally:
             await work.discard()
     job.oldest_in_use = None
@@ -317,10 +324,23 @@ class Compaction:
             return None
         if header.last_offset > self._offsets.latest_offset:
             return header.max_timestamp, batch
+        retained = yield from filter_batch(
+            header, batch, self._offsets, live, wall_ms=wall_ms, horizon_ms=horizon_ms
+        )
+        if retained is not None and self._has_missed_tombstone(header, retained[1]):
+            raise _NotCompactedError
+        return retained
+
+    def _has_missed_tombstone(self, header: BatchHeader, filtered: bytes) -> bool:
+        """Return whether a batch in the clean part is getting its delete horizon only now.
+
+        Then no pass has removed the values that its tombstones delete, so they must not expire.
+        """
         return (
-            yield from filter_batch(
-                header, batch, self._offsets, live, wall_ms=wall_ms, horizon_ms=horizon_ms
-            )
+            self._log.log_start_offset <= header.last_offset < self._span.first_dirty
+            and not header.has_delete_horizon
+            and read_header(filtered).has_delete_horizon
+            and self._job.may_expire(self._span.end)  # A move also postpones horizons.
         )
 
     def _keep_marker(

@@ -4,7 +4,7 @@
     log start               first dirty                   first uncleanable
 
 A segment is not cleanable while it is active, extends past the last stable offset, or is younger
-than `min.compaction.lag.ms`. `cleaner_offsets` stores the first dirty offset of each log.
+than `min.compaction.lag.ms`. `directory_checkpoints` stores each log's first dirty offset.
 """
 
 from collections.abc import Sequence

@@ -196,11 +196,12 @@ class Maintenance:
 
     async def _checkpoint_high_watermarks(self, directory: LogDirectory) -> None:
         keys, step = list(directory.logs), PARTITIONS_PER_STEP
-        offsets = self._replicas.high_watermarks(keys[:step])
+        checkpoints, current = directory.checkpoints, self._replicas.high_watermarks
         for at in range(step, len(keys), step):
+            # A value that was held across the pause could miss a truncation or a deletion.
+            checkpoints.note_high_watermarks(current(keys[at : at + step]))
             await yield_to_loop()
-            offsets |= self._replicas.high_watermarks(keys[at : at + step])
-        await directory.checkpoints.write_high_watermarks(offsets)
+        await checkpoints.write_high_watermarks(current(keys[:step]))
 
     async def _purge(self, directory: LogDirectory) -> None:
         await directory.purge(self._wall_clock.now_ms())
