@@ -77,7 +77,7 @@ class LogDirectory:
         self._deleted: dict[str, int] = {}
         # These operations free the names of the logs that are gone, and have failed so far.
         self._pending: dict[TopicPartition, Callable[[], None]] = {}
-        self.checkpoints = self.cleaner_offsets = DirectoryCheckpoints(disk, path, self.logs)
+        self.checkpoints = DirectoryCheckpoints(disk, path, self.logs)
         # These logs still need recovery, so the directory must not be marked as clean.
         self._unrecovered: set[TopicPartition] = set()
 

@@ -50,7 +50,7 @@ def create_future_log(
             partition=source.partition,
             settings=source.settings,
             wall_ms=wall_ms,
-            clean=True,
+            clean=False,  # This makes the first flush include the topic id.
             producer_expiration_ms=source.producers.expiration_ms,
             log_start_offset=source.log_start_offset,
         )

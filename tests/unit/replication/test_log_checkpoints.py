@@ -129,6 +129,7 @@ async def test_moved_log_keeps_its_records_and_offsets(failure):
         assert (node.saved(number), node.saved(1 - number)) == (SAVED, NOTHING)
         assert (stored(node.log), node.log.log_start_offset) == (records, 3)
         assert node.replicas.partition(*KEY).high_watermark == 50
+        assert node.device.surely(f"{node.log.directory}/partition.metadata")
     assert directories == {0, 1}
 
 

@@ -85,6 +85,9 @@ class LogManager:
             # If a crash left the entries of a stray log behind, its successor would look lost.
             directory.checkpoints.write_corrections()
         for directory, key in strays:
+            if kept := self._directories.get(key):
+                # A move may have been killed before the name of its new log was durable.
+                kept.disk.fsync_dir_now(kept.path)
             directory.set_aside(*key, random_uuid(self._random))
         unclean_count = sum(not directory.was_clean for directory in self._directories.values())
         progress = LoadingProgress(self._wall_clock, len(self._directories), unclean_count)
