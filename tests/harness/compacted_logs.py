@@ -14,8 +14,7 @@ from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.partition_log import PartitionLog
 
 TOPIC = "compacted"
-LARGE = "x" * 40_000
-VALUES = ["kept", "new", "between", LARGE, "last"]
+VALUES = ["kept", "new", "between", "markers", "last"]
 
 
 @contextmanager
@@ -63,9 +62,9 @@ async def _fill(path: Path) -> None:
 
 def _append_like_release_0_4(log: PartitionLog) -> None:
     log.segments.segment_bytes = 1 << 20
-    for value in ("between", LARGE):
+    for value in ("between", "markers"):
         append(log, empty_marker(9))
-        put(log, (value[0], value), roll=False)
+        put(log, (value, value), roll=False)
     append(log, empty_marker(9))
     log.roll(NOW_MS)
     put(log, ("last", "last"), roll=False)

@@ -8,6 +8,7 @@ from minikafka.protocol.types import Buffer
 from minikafka.records.batch import CONTROL_BIT, BatchHeader, assign_offsets, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.server.log.batches import with_max_timestamp
+from minikafka.server.log.empty_markers import note_if_empty_marker
 from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError, tolerating_shortage
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.log_state import LogState
@@ -157,6 +158,9 @@ class LogAppender:
             raise
         for header, batch in batches:
             self._batch_written(header, header.base_offset, batch)
+            if not header.record_count:
+                note_if_empty_marker(segments.active, segments.active.size - len(batch), header)
+                segments.recent_positions.clear()  # Only the general read handles empty batches.
 
     def _batch_written(self, header: BatchHeader, base_offset: int, batch: memoryview) -> None:
         segments = self._segments

@@ -16,10 +16,7 @@ from minikafka.records.batch import (
     read_header,
 )
 from minikafka.runtime.disk import FileRegion
-from minikafka.server.log.blocks import Block
 from minikafka.server.log.segment import Segment
-
-_IN_MEMORY_BYTES = 32 << 10
 
 
 def as_data_batch(header: BatchHeader) -> bytes:
@@ -30,25 +27,22 @@ def as_data_batch(header: BatchHeader) -> bytes:
     )
 
 
-def note_empty_markers(segment: Segment, block: Block) -> None:
-    """Add the positions of the block's empty markers to `segment.empty_markers`."""
-    found = [at for at, header in block.headers if not header.record_count and header.is_control]
-    if found:
+def note_if_empty_marker(segment: Segment, position: int, header: BatchHeader) -> None:
+    """Add the `position` of a batch to `segment.empty_markers` if it is an empty marker."""
+    if header.is_control and not header.record_count:
         known = segment.empty_markers
-        low, high = bisect_left(known, block.start), bisect_left(known, block.end)
-        segment.empty_markers = (*known[:low], *found, *known[high:])
+        low, high = bisect_left(known, position), bisect_left(known, position + 1)
+        segment.empty_markers = (*known[:low], position, *known[high:])
 
 
 def without_empty_markers(segment: Segment, position: int, size: int) -> bytes | FileRegion:
-    """Return the verified batches in a byte range of a segment, or at least the first of them."""
+    """Return the verified batches in a byte range of a segment, up to the first empty marker. If
+    the range begins with one, return only its replacement.
+    """
     known = segment.empty_markers
-    first = bisect_left(known, position)
-    if first == len(known) or known[first] + HEADER_BYTES > position + size:
-        return segment.file.region(position, size)
-    if known[first] + HEADER_BYTES > position + _IN_MEMORY_BYTES:
-        return segment.file.region(position, known[first] - position)
-    data = bytearray(segment.file.pread(min(size, _IN_MEMORY_BYTES), position))
-    for marker in known[first : bisect_left(known, position + len(data) - HEADER_BYTES + 1)]:
-        at = marker - position
-        data[at : at + HEADER_BYTES] = as_data_batch(read_header(data, at))
-    return bytes(data)
+    at = bisect_left(known, position)
+    if at < len(known):
+        if known[at] == position:
+            return as_data_batch(read_header(segment.file.pread(HEADER_BYTES, position)))
+        size = min(size, known[at] - position)
+    return segment.file.region(position, size)

@@ -13,7 +13,7 @@ from minikafka.records.batch import has_valid_crc
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.batches import NoBatchError
 from minikafka.server.log.blocks import Block
-from minikafka.server.log.empty_markers import note_empty_markers
+from minikafka.server.log.empty_markers import note_if_empty_marker
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.segment import Segment, header_at
 
@@ -39,7 +39,9 @@ def verify_preexisting(
         position = next(corrupt, block.end)
         if position == start:
             raise segment.corrupt(NoBatchError(start, _WRONG_CRC))
-        note_empty_markers(segment, block)
+        for at, header in block.headers:
+            if not header.record_count:
+                note_if_empty_marker(segment, at, header)
         _add_verified(segment, block.start, position)
         if position < block.end:
             return position

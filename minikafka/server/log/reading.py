@@ -8,6 +8,7 @@ generator to completion, so they may block.
 from bisect import bisect_left
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import takewhile
 from typing import NamedTuple, TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -39,7 +40,8 @@ class ReadRequest(NamedTuple):
     """The arguments of a read, which `LogReader.read` describes.
 
     `with_aborted` also asks for the aborted transactions. If `offset_count` is positive, the caller
-    needs only the batches with that many offsets.
+    needs only the batches with that many offsets. `skips_empty` starts the read at a batch that has
+    records, if there is one.
     """
 
     offset: int
@@ -49,6 +51,7 @@ class ReadRequest(NamedTuple):
     min_bytes: int = 0
     with_aborted: bool = False
     offset_count: int = 0
+    skips_empty: bool = False
 
 
 class BatchRange(NamedTuple):
@@ -194,6 +197,9 @@ class LogReader:
         if offset >= max_offset or (request.max_bytes <= 0 and not request.min_one_batch):
             return None
         segment, position, first_size, first_offset = yield from self._first_batch(offset)
+        if first_size == HEADER_BYTES and request.skips_empty:
+            offset = yield from self._skip_empty_batches(offset, max_offset)
+            segment, position, first_size, first_offset = yield from self._first_batch(offset)
         end = segment.size
         if max_offset < log.log_end_offset:
             end = yield from segments.bytes_below(segment, max_offset)
@@ -213,10 +219,7 @@ class LogReader:
             end_offset = yield from self._end_of_read(segment, position + size, max_offset)
         yield from segment.warm(position, size)
         if position < segment.preexisting_bytes:
-            limit = self._segments.end_offset(segment, self._log.log_end_offset)
-            epochs = self._leader_epochs
-            end = yield from verify_preexisting(segment, position, position + size, limit, epochs)
-            size = end - position
+            size = yield from self._verified_size(segment, position, size)
         if is_sealed or position < segment.preexisting_bytes:
             yield from verify_if_read_again(segment, position, first_size)
         aborted = None
@@ -244,6 +247,29 @@ class LogReader:
             segment = following
             self._segments.keep_indexes(segment)
 
+    def _skip_empty_batches(self, offset: int, max_offset: int) -> Steps[int]:
+        """Return the offset that follows the empty batches at `offset`, because some consumers
+        cannot get past a response without records (ADR 40).
+
+        If no other batch precedes `max_offset`, return the last offset of the last empty batch, so
+        that a consumer's position still reaches the end.
+        """
+        last_offset = offset
+        while offset < max_offset:
+            segment, position, size, base_offset = yield from self._first_batch(offset)
+            if not size or base_offset >= max_offset:
+                break
+            if size > HEADER_BYTES:
+                return offset
+            block = yield from segment.read_block(position)
+            readable = (header for _, header in block.headers if header.base_offset < max_offset)
+            empty = list(takewhile(lambda header: header.size_bytes == HEADER_BYTES, readable))
+            size = yield from self._verified_size(segment, position, len(empty) * HEADER_BYTES)
+            last_offset = max(offset, empty[size // HEADER_BYTES - 1].last_offset)
+            offset = last_offset + 1
+            yield
+        return last_offset
+
     def read_recent(
         self, offset: int, max_offset: int, max_bytes: int, in_memory_max_bytes: int
     ) -> bytes | FileRegion | None:
@@ -265,6 +291,14 @@ class LogReader:
             return data if len(data) == size and begins_with_batch(data, offset, size) else None
         header = file.pread(HEADER_BYTES, start) if file.is_cached(start, size) else b""
         return file.region(start, size) if begins_with_batch(header, offset, size) else None
+
+    def _verified_size(self, segment: Segment, start: int, size: int) -> Steps[int]:
+        """Return how many of the `size` bytes at `start` precede the first corrupt batch."""
+        limit = self._segments.end_offset(segment, self._log.log_end_offset)
+        end = yield from verify_preexisting(
+            segment, start, start + size, limit, self._leader_epochs
+        )
+        return end - start
 
     def _verify_headers(self, segment: Segment, start: int, end: int) -> Steps[None]:
         limit = self._segments.end_offset(segment, self._log.log_end_offset)

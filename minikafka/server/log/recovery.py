@@ -16,6 +16,7 @@ from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.batches import NoBatchError, scan_batches
 from minikafka.server.log.damage.cut_files import CutBytes, CutFiles, examine_cut
+from minikafka.server.log.empty_markers import note_if_empty_marker
 from minikafka.server.log.errors import CorruptLogError, is_shortage
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.markers import read_marker
@@ -352,6 +353,8 @@ class SegmentRecovery:
         epochs, producers = self._loaded.leader_epochs, self._loaded.producers
         if self._epoch > epochs.latest:
             epochs.assign(self._epoch, header.base_offset)
+        if not header.record_count:
+            note_if_empty_marker(segment, segment.size, header)
         segment.batch_appended(
             self._end_offset - 1, header.max_timestamp, len(batch), self._index_interval_bytes
         )

@@ -111,10 +111,10 @@ class Segment:
         self.first_timestamp = self.written_ms = NO_TIMESTAMP
         self.has_timestamps = size == 0
         # `preexisting_bytes` is the segment's size when the log was opened. `integrity` has
-        # verified the byte ranges whose starts and ends alternate in `verified`, and has found the
-        # positions in `empty_markers`.
+        # verified the byte ranges whose starts and ends alternate in `verified`.
         self.preexisting_bytes = size
         self.verified: tuple[int, ...] = ()
+        # These are the positions of the empty markers among the verified and appended batches.
         self.empty_markers: tuple[int, ...] = ()
         self.last_read_position = self.crc_verified_position = -1
         self.is_corruption_logged = False
@@ -295,7 +295,8 @@ class Segment:
         self.time_index.truncate(offset - self.base_offset)
         self.size = position
         self.preexisting_bytes = min(self.preexisting_bytes, position)
-        self.verified, self.empty_markers, self._rebuild = (), (), None
+        self.verified, self._rebuild = (), None
+        self.empty_markers = tuple(at for at in self.empty_markers if at < position)
         self.bytes_since_index_entry = 0
         self.roll_at = ROLL_TIME_UNKNOWN
         self.last_offset_limit = self.base_offset + MAX_RELATIVE_OFFSET

@@ -246,7 +246,13 @@ class PartitionReader:
                 )
             if records is None:
                 request = ReadRequest(
-                    offset, limit, bound, not answer_bytes, params.min_bytes, with_aborted
+                    offset,
+                    limit,
+                    bound,
+                    not answer_bytes,
+                    params.min_bytes,
+                    with_aborted,
+                    skips_empty=params.replica_id == CONSUMER,
                 )
                 found, fetch.pending = read_or_pause(log, request, fetch.pending)
                 if found is not None:

@@ -20,7 +20,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.slices import Steps, run_in_slices, run_to_completion
 from minikafka.server.log.directory import LogDirectory
-from minikafka.server.log.errors import UnusableNameError, is_shortage
+from minikafka.server.log.errors import CorruptLogError, UnusableNameError, is_shortage
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import MetadataImage, PartitionImage, TopicImage
@@ -406,5 +406,5 @@ class ReplicaManager:
                     broker_epoch=broker_epoch,
                     high_watermarks=self.high_watermarks(directory.logs),
                 )
-            except OSError as error:
+            except (OSError, CorruptLogError) as error:
                 logger.error("log directory %s was not closed cleanly: %s", directory.path, error)

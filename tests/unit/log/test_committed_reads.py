@@ -28,6 +28,34 @@ async def test_compaction_leaves_no_empty_marker():
     assert kinds == [(False, 0), (True, 1), (False, 1)]
 
 
+@pytest.mark.parametrize(
+    ("offset", "max_offset", "is_consumer", "expected"),
+    [
+        (0, 602, True, (0, 1)),
+        (1, 602, True, (601, 1)),
+        (1, 601, True, (600, 0)),
+        (1, 9, True, (8, 0)),
+        (1, 602, False, (1, 0)),
+    ],
+)
+@pytest.mark.parametrize("origin", ["replicated", "recovered"])
+def test_fetch_avoids_empty_batches(origin, offset, max_offset, is_consumer, expected):
+    """Only the offsets 0 and 601 have records. `expected` is a batch's offset and record count."""
+    world = World(Random(0))
+    world.log.segments.segment_bytes = 20_000
+    for made in (batch(), *(empty_marker(7) for _ in range(600)), batch()):
+        append(world.log, made)
+    if origin == "recovered":
+        world.restart()
+    else:
+        batches, world = stored(world.log), World(Random(0))
+        world.log.append_replicated(batches, NOW_MS)
+    request = ReadRequest(offset, 1 << 20, max_offset, min_one_batch=True, skips_empty=is_consumer)
+    sent = run_to_completion(world.log.reader.locate(request)).for_fetch()
+    (header,) = headers(sent if isinstance(sent, bytes) else sent.read(0, sent.size))
+    assert (header.base_offset, header.record_count, header.is_control) == (*expected, False)
+
+
 @pytest.mark.parametrize("seed", range(8))
 async def test_an_undamaged_compacted_log_reports_no_damage(seed, caplog):
     random = Random(seed)
