@@ -1,403 +1,197 @@
-"""Type annotations for the SDK's clients in synchronous tests, where calls need no `await`.
+"""The clients of a test: the SDK's blocking clients, whose methods are awaited in an event loop.
 
 A synchronous test writes `kafka_producer: BlockingProducer`. An async test annotates the same
-fixture as `Producer`. At run time the object is a `ClientProxy` in both cases.
+object as the asyncio `Producer`. Each call checks for an event loop, because an async test may
+share the object with synchronous fixtures and with threads.
 """
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast
+import asyncio
+import inspect
+from collections.abc import AsyncIterator, Callable, Generator
+from concurrent.futures import Future
+from functools import partial, wraps
+from typing import TYPE_CHECKING, Any, Final, Self
 
+from minikafka.runtime.threads import result_of
+from minikafka.testing.awaitable import in_thread, running_library
+from minikafka.testing.client_drivers import KitDriver, KitOutbox
+from minikafka.testing.read_timeouts import read_in_time
 from minikafka.testing.timing import Duration
-from minikafka_client import (
-    Admin,
-    Consumer,
-    ConsumerRecord,
-    FetchedBatch,
-    HeadersLike,
-    Producer,
-    RecordMetadata,
-    SentBatch,
-    ShareConsumer,
-    ShareRecord,
-    TopicPartition,
-)
+from minikafka_client import Admin, Consumer, Producer, ShareConsumer, blocking
 from minikafka_client.serialization.records import K, V
 
-P = ParamSpec("P")
-T = TypeVar("T")
+_READS: Final = ("records", "batches", "next_batch", "poll")
+"""The consumer methods that wait indefinitely unless they are called with `timeout_ms`."""
+_NOT_INHERITED: Final = (*_READS, "start", "stop", "close", "unsubscribe")
+"""The methods in which the SDK would tie a consumer to one thread, or replace a closed client."""
+__tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
 
-def _blocking(
-    method: Callable[Concatenate[Any, P], Awaitable[T]],
-) -> Callable[Concatenate[Any, P], T]:
-    return cast("Callable[Concatenate[Any, P], T]", method)
+class KitClient:
+    """Gives a test access to `target`: an asyncio client, or one of its iterators or transactions.
 
-
-def _plain(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], T]:
-    return method
-
-
-class BlockingProducer(ABC, Generic[K, V]):
-    """The type of the SDK's `Producer` in a synchronous test.
-
-    The methods have the same parameters, results and exceptions as those of `Producer`, but they
-    block instead of being awaited. `send` returns when the broker has acknowledged the record.
+    If `target` is an endless iterator, the `read_timeout` of `reader` limits each of its steps.
     """
 
-    start = _blocking(Producer.start)
-    close = _blocking(Producer.close)
-    ready = _blocking(Producer.ready)
-    flush = _blocking(Producer.flush)
-    partitions = _blocking(Producer.partitions)
-    metrics = _plain(Producer.metrics)
-    begin_transaction = _blocking(Producer.begin_transaction)
-    commit_transaction = _blocking(Producer.commit_transaction)
-    abort_transaction = _blocking(Producer.abort_transaction)
+    read_timeout: Duration | None = None
 
-    @abstractmethod
-    def send(
-        self,
-        topic: str,
-        value: V | None,
-        *,
-        key: K | None = None,
-        headers: HeadersLike = (),
-        partition: int | None = None,
-        timestamp_ms: int | None = None,
-    ) -> RecordMetadata:
-        """Send one record and wait until the broker has acknowledged it.
+    def __init__(self, driver: KitDriver, target: Any, reader: KitClient | None = None) -> None:
+        self._latest: Any = driver
+        self._target = target
+        self._reader = reader
 
-        Args:
-            topic: The topic to write to.
-            value: The record's value, or None for a tombstone.
-            key: The record's key, which selects the partition unless `partition` is given.
-            headers: The record's headers.
-            partition: The partition to write to.
-            timestamp_ms: The record's timestamp in milliseconds since the epoch, by default now.
+    def __init_subclass__(cls, awaited_as: type[Any] | None = None) -> None:
+        super().__init_subclass__()
+        for name, member in inspect.getmembers(awaited_as):
+            if not name.startswith("_"):
+                own = getattr(cls, name)
+                setattr(cls, name, _in_either_mode(name, own, member) if callable(own) else own)
 
-        Returns:
-            The record's metadata, including its partition and offset.
+    @property
+    def _driver(self) -> Any:
+        if self._latest.is_closed:
+            raise RuntimeError("this client is closed because its test or `with` block has ended")
+        if self._latest.process.is_inherited:
+            raise RuntimeError(
+                "this client was opened before a fork; open a new one in this process"
+            )
+        return self._latest
 
-        Raises:
-            Exception: Any error of `Producer.send`, or the error with which delivery failed.
-        """
+    def __enter__(self) -> Self:
+        entered: Self = self._wrap(self._driver.call(self._target.__aenter__))
+        return entered
 
-    @abstractmethod
-    def post(
-        self,
-        topic: str,
-        value: V | None,
-        *,
-        key: K | None = None,
-        headers: HeadersLike = (),
-        partition: int | None = None,
-        timestamp_ms: int | None = None,
-    ) -> None:
-        """Queue one record without waiting for it. Call `flush` to wait for delivery.
+    def __exit__(self, *error: object) -> None:
+        self._driver.call(partial(self._target.__aexit__, *error))
 
-        Args:
-            topic: The topic to write to.
-            value: The record's value, or None for a tombstone.
-            key: The record's key, which selects the partition unless `partition` is given.
-            headers: The record's headers.
-            partition: The partition to write to.
-            timestamp_ms: The record's timestamp in milliseconds since the epoch, by default now.
+    def __aenter__(self) -> Any:
+        return self._call(self._target.__aenter__)
 
-        Raises:
-            Exception: Any error of `Producer.post`.
-        """
+    def __aexit__(self, *error: object) -> Any:
+        return self._call(partial(self._target.__aexit__, *error))
 
-    @abstractmethod
-    def send_many(
-        self,
-        topic: str,
-        values: Sequence[V | None],
-        *,
-        keys: Sequence[K | None] | None = None,
-        headers: HeadersLike = (),
-        partition: int | None = None,
-        timeout_ms: float | None = None,
-    ) -> list[SentBatch]:
-        """Send several records and wait until the brokers have acknowledged all of them.
+    def __aiter__(self) -> Any:
+        return self._call(partial(aiter, self._target), self)
 
-        Args:
-            topic: The topic to write to.
-            values: The value of each record.
-            keys: One key for each value, or None for records without keys.
-            headers: Headers to add to every record.
-            partition: The partition to write all records to.
-            timeout_ms: The time limit of the call in milliseconds, as in `Producer.send_many`.
+    if not TYPE_CHECKING:  # Type checkers should see the SDK's signatures, and no other names.
+        __iter__ = __aiter__
 
-        Returns:
-            The batches that were written, with their partitions and offsets.
+        def __getattr__(self, name: str) -> Any:
+            found = self._driver.evaluate(partial(getattr, self._target, name))
+            return partial(self._call_method, name) if callable(found) else found
 
-        Raises:
-            Exception: The first error, as for `send`. Other records may have been written.
-        """
+    def _call_method(self, name: str, /, *arguments: Any, **options: Any) -> Any:
+        method, reader = getattr(self._target, name), None
+        if name in _READS:
+            given = inspect.signature(method).bind(*arguments, **options).arguments
+            reader = self if given.get("timeout_ms") is None else None
+        return self._call(partial(method, *arguments, **options), reader)
 
-    @abstractmethod
-    def transaction(
-        self, consumer: BlockingConsumer[Any, Any] | None = None, *, timeout_ms: float | None = None
-    ) -> AbstractContextManager[None]:
-        """Run a `with` block as a transaction, which is aborted if the block raises.
+    def _call(self, function: Callable[[], Any], reader: KitClient | None = None) -> Any:
+        driver = self._driver
+        result, thread = driver.evaluate(function), driver.process.thread
+        if thread.is_current:  # The caller is a client's callback.
+            return result
+        if not inspect.isawaitable(result):
+            return self._wrap(result, reader)
+        finish = partial(driver.perform, partial(self._finish, result, reader))
+        return _Pending(thread.submit(finish)) if running_library() else driver.wait(finish)
 
-        Args:
-            consumer: A consumer whose offsets are committed with the transaction. It is rewound
-                unless the commit succeeds.
-            timeout_ms: The time limit in milliseconds for beginning and for ending the transaction.
+    async def _finish(self, call: Any, reader: KitClient | None) -> Any:
+        if reader is not None:
+            call = read_in_time(reader._target, reader.read_timeout, call)
+        return self._wrap(await call)
 
-        Returns:
-            A context manager. Entering and exiting it raise the errors of `begin_transaction` and
-            `commit_transaction`.
-        """
-
-    @abstractmethod
-    def send_offsets(
-        self,
-        consumer: BlockingConsumer[Any, Any],
-        offsets: Mapping[TopicPartition, int] | None = None,
-        *,
-        timeout_ms: float | None = None,
-    ) -> None:
-        """Commit a consumer group's offsets as part of the open transaction (KIP-447).
-
-        Args:
-            consumer: The consumer whose group the offsets belong to.
-            offsets: The offsets to commit. By default they cover all records that the consumer has
-                returned.
-            timeout_ms: The time limit of the call in milliseconds.
-
-        Raises:
-            Exception: Any error of `Producer.send_offsets`. The transaction must then be aborted.
-        """
+    def _wrap(self, value: Any, reader: KitClient | None = None) -> Any:
+        if value is self._target:
+            return self
+        if isinstance(value, AsyncIterator):
+            return _Reads(self._latest, value, reader)
+        return KitClient(self._latest, value) if hasattr(value, "__aenter__") else value
 
 
-class BlockingConsumer(ABC, Generic[K, V]):
-    """The type of the SDK's `Consumer` in a synchronous test.
+def _in_either_mode(name: str, inherited: Any, awaited: Any) -> Callable[..., Any]:
+    """Combine a blocking client's method with the asyncio client's method of the same name."""
 
-    The methods have the same parameters, results and exceptions as those of `Consumer`, but they
-    block instead of being awaited. Iterate with `for` instead of `async for`.
+    @wraps(inherited)
+    def call(self: KitClient, /, *arguments: Any, **options: Any) -> Any:
+        is_overridden = getattr(type(self._target), name) is not awaited
+        if running_library() or is_overridden or name in _NOT_INHERITED:
+            return self._call_method(name, *arguments, **options)
+        return inherited(self, *arguments, **options)
+
+    return call
+
+
+class _Reads(KitClient):
+    def __anext__(self) -> Any:
+        return self._call(partial(anext, self._target), self._reader)
+
+    def __next__(self) -> Any:
+        try:
+            return self._driver.call(lambda: self._finish(anext(self._target), self._reader))
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+
+class _Pending:
+    """An awaitable for the result of a client method that is running in a background thread. The
+    method runs even if this object is never awaited.
+    """
+
+    def __init__(self, future: Future[Any]) -> None:
+        self._future = future
+
+    def __await__(self) -> Generator[Any, None, Any]:
+        if running_library() == "asyncio":
+            return (yield from asyncio.wrap_future(self._future))
+        try:
+            return (yield from in_thread(partial(result_of, self._future)).__await__())
+        finally:
+            self._future.cancel()
+
+
+class BlockingProducer(KitClient, blocking.Producer[K, V], awaited_as=Producer):
+    """The `minikafka_client.blocking.Producer` of a test."""
+
+
+class BlockingConsumer(KitClient, blocking.Consumer[K, V], awaited_as=Consumer):
+    """The `minikafka_client.blocking.Consumer` of a test.
+
+    It takes part in rebalances and runs its hooks even while the test is not reading.
 
     Attributes:
         read_timeout: How long a read without `timeout_ms` waits for each record before it raises
             WaitTimeout. None selects the test kit's timeout.
-        assignment: The partitions that are currently assigned to the consumer.
-        subscription: The topics to which the consumer subscribes.
-        failure: The error that permanently stopped the consumer, or None.
     """
 
-    read_timeout: Duration | None
-    assignment: list[TopicPartition]
-    subscription: list[str]
-    failure: BaseException | None
 
-    start = _blocking(Consumer.start)
-    stop = _plain(Consumer.stop)
-    close = _blocking(Consumer.close)
-    subscribe = _blocking(Consumer.subscribe)
-    unsubscribe = _blocking(Consumer.unsubscribe)
-    assign = _plain(Consumer.assign)
-    position = _blocking(Consumer.position)
-    seek = _plain(Consumer.seek)
-    seek_to_start = _plain(Consumer.seek_to_start)
-    seek_to_end = _plain(Consumer.seek_to_end)
-    seek_to_committed = _plain(Consumer.seek_to_committed)
-    pause = _plain(Consumer.pause)
-    resume = _plain(Consumer.resume)
-    commit = _blocking(Consumer.commit)
-    committed = _blocking(Consumer.committed)
-    group_metadata = _plain(Consumer.group_metadata)
-    consumed_offsets = _plain(Consumer.consumed_offsets)
-    offsets_for_times = _blocking(Consumer.offsets_for_times)
-    beginning_offsets = _blocking(Consumer.beginning_offsets)
-    end_offsets = _blocking(Consumer.end_offsets)
-    partitions = _blocking(Consumer.partitions)
-    lag = _plain(Consumer.lag)
-    stalls = _plain(Consumer.stalls)
-    topic_id = _plain(Consumer.topic_id)
-    missing_topics = _plain(Consumer.missing_topics)
-    metrics = _plain(Consumer.metrics)
-
-    @abstractmethod
-    def __iter__(self) -> Iterator[ConsumerRecord[K, V]]: ...
-
-    @abstractmethod
-    def records(self, timeout_ms: float | None = None) -> Iterator[ConsumerRecord[K, V]]:
-        """Iterate over the records until the consumer is stopped or closed.
-
-        Args:
-            timeout_ms: End the iteration when no record arrives for this many milliseconds.
-
-        Returns:
-            An iterator of records.
-
-        Raises:
-            WaitTimeout: `timeout_ms` is None and no record arrived within `read_timeout`.
-        """
-
-    @abstractmethod
-    def batches(self, timeout_ms: float | None = None) -> Iterator[FetchedBatch[K, V]]:
-        """Iterate over batches of records until the consumer is stopped or closed.
-
-        Args:
-            timeout_ms: End the iteration when no batch arrives for this many milliseconds.
-
-        Returns:
-            An iterator of batches.
-
-        Raises:
-            WaitTimeout: `timeout_ms` is None and no batch arrived within `read_timeout`.
-        """
-
-    @abstractmethod
-    def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None:
-        """Wait for the next batch of records.
-
-        Args:
-            timeout_ms: How long to wait, in milliseconds.
-
-        Returns:
-            The batch, or None if `timeout_ms` expired or the consumer was stopped.
-
-        Raises:
-            WaitTimeout: `timeout_ms` is None and no batch arrived within `read_timeout`.
-        """
-
-
-class BlockingShareConsumer(ABC, Generic[K, V]):
-    """The type of the SDK's `ShareConsumer` in a synchronous test.
-
-    The methods have the same parameters, results and exceptions as those of `ShareConsumer`, but
-    they block instead of being awaited. Iterate with `for` instead of `async for`.
+class BlockingShareConsumer(KitClient, blocking.ShareConsumer[K, V], awaited_as=ShareConsumer):
+    """The `minikafka_client.blocking.ShareConsumer` of a test.
 
     Attributes:
         read_timeout: How long a read without `timeout_ms` waits for each record before it raises
             WaitTimeout. None selects the test kit's timeout.
-        assignment: The partitions that are currently assigned to the consumer.
-        subscription: The topics to which the consumer subscribes.
-        failure: The error that permanently stopped the consumer, or None.
-        problem: A description of why the consumer cannot get records at the moment, or None.
     """
 
-    read_timeout: Duration | None
-    assignment: list[TopicPartition]
-    subscription: list[str]
-    failure: BaseException | None
-    problem: str | None
 
-    start = _blocking(ShareConsumer.start)
-    stop = _plain(ShareConsumer.stop)
-    close = _blocking(ShareConsumer.close)
-    subscribe = _blocking(ShareConsumer.subscribe)
-    unsubscribe = _blocking(ShareConsumer.unsubscribe)
-    accept = _plain(ShareConsumer.accept)
-    release = _plain(ShareConsumer.release)
-    reject = _plain(ShareConsumer.reject)
-    commit = _blocking(ShareConsumer.commit)
-    backlog = _blocking(ShareConsumer.backlog)
-    delivery_limit = _blocking(ShareConsumer.delivery_limit)
-    metrics = _plain(ShareConsumer.metrics)
-
-    @abstractmethod
-    def __iter__(self) -> Iterator[ShareRecord[K, V]]: ...
-
-    @abstractmethod
-    def records(self, timeout_ms: float | None = None) -> Iterator[ShareRecord[K, V]]:
-        """Iterate over the records until the consumer is stopped or closed.
-
-        If you leave the loop early, the current record is not accepted.
-
-        Args:
-            timeout_ms: End the iteration when no record arrives for this many milliseconds.
-
-        Returns:
-            An iterator of records.
-
-        Raises:
-            WaitTimeout: `timeout_ms` is None and no record arrived within `read_timeout`.
-        """
-
-    @abstractmethod
-    def next_batch(
-        self, timeout_ms: float | None = None, *, max_records: int | None = None
-    ) -> list[ShareRecord[K, V]]:
-        """Wait for records, which the caller must then accept, release or reject.
-
-        Args:
-            timeout_ms: How long to wait, in milliseconds.
-            max_records: The maximum number of records to return.
-
-        Returns:
-            The records, or an empty list if `timeout_ms` expired or the consumer was stopped.
-
-        Raises:
-            WaitTimeout: `timeout_ms` is None and no record arrived within `read_timeout`.
-        """
+class BlockingAdmin(KitClient, blocking.Admin, awaited_as=Admin):
+    """The `minikafka_client.blocking.Admin` of a test."""
 
 
-class BlockingAdmin:
-    """The type of the SDK's `Admin` in a synchronous test.
+_TYPES: Final[tuple[tuple[type[Any], type[KitClient]], ...]] = (
+    (Producer, BlockingProducer),
+    (Consumer, BlockingConsumer),
+    (ShareConsumer, BlockingShareConsumer),
+    (Admin, BlockingAdmin),
+    (object, KitClient),
+)
 
-    The methods have the same parameters, results and exceptions as those of `Admin`, but they block
-    instead of being awaited.
-    """
 
-    start = _blocking(Admin.start)
-    close = _blocking(Admin.close)
-    metrics = _plain(Admin.metrics)
-    create_topic = _blocking(Admin.create_topic)
-    delete_topic = _blocking(Admin.delete_topic)
-    list_topics = _blocking(Admin.list_topics)
-    describe_topic = _blocking(Admin.describe_topic)
-    describe_topics = _blocking(Admin.describe_topics)
-    create_partitions = _blocking(Admin.create_partitions)
-    delete_records = _blocking(Admin.delete_records)
-    list_offsets = _blocking(Admin.list_offsets)
-    try_list_offsets = _blocking(Admin.try_list_offsets)
-    describe_topics_at = _blocking(Admin.describe_topics_at)
-    list_replica_offsets = _blocking(Admin.list_replica_offsets)
-    read_batches = _blocking(Admin.read_batches)
-    list_offsets_of_groups = _blocking(Admin.list_offsets_of_groups)
-    elect_leaders = _blocking(Admin.elect_leaders)
-    alter_partition_reassignments = _blocking(Admin.alter_partition_reassignments)
-    list_partition_reassignments = _blocking(Admin.list_partition_reassignments)
-    describe_producers = _blocking(Admin.describe_producers)
-    describe_configs = _blocking(Admin.describe_configs)
-    alter_configs = _blocking(Admin.alter_configs)
-    list_config_resources = _blocking(Admin.list_config_resources)
-    describe_client_quotas = _blocking(Admin.describe_client_quotas)
-    alter_client_quotas = _blocking(Admin.alter_client_quotas)
-    list_groups = _blocking(Admin.list_groups)
-    describe_group = _blocking(Admin.describe_group)
-    delete_group = _blocking(Admin.delete_group)
-    list_group_offsets = _blocking(Admin.list_group_offsets)
-    group_lag = _blocking(Admin.group_lag)
-    alter_group_offsets = _blocking(Admin.alter_group_offsets)
-    delete_group_offsets = _blocking(Admin.delete_group_offsets)
-    describe_share_group = _blocking(Admin.describe_share_group)
-    list_share_group_offsets = _blocking(Admin.list_share_group_offsets)
-    alter_share_group_offsets = _blocking(Admin.alter_share_group_offsets)
-    delete_share_group_offsets = _blocking(Admin.delete_share_group_offsets)
-    describe_streams_group = _blocking(Admin.describe_streams_group)
-    list_transactions = _blocking(Admin.list_transactions)
-    describe_transaction = _blocking(Admin.describe_transaction)
-    abort_transaction = _blocking(Admin.abort_transaction)
-    describe_cluster = _blocking(Admin.describe_cluster)
-    unregister_broker = _blocking(Admin.unregister_broker)
-    unregister_controller = _blocking(Admin.unregister_controller)
-    describe_log_dirs = _blocking(Admin.describe_log_dirs)
-    describe_quorum = _blocking(Admin.describe_quorum)
-    add_raft_voter = _blocking(Admin.add_raft_voter)
-    remove_raft_voter = _blocking(Admin.remove_raft_voter)
-    describe_features = _blocking(Admin.describe_features)
-    create_acls = _blocking(Admin.create_acls)
-    describe_acls = _blocking(Admin.describe_acls)
-    delete_acls = _blocking(Admin.delete_acls)
-    upsert_scram_credential = _blocking(Admin.upsert_scram_credential)
-    delete_scram_credential = _blocking(Admin.delete_scram_credential)
-    describe_scram_credentials = _blocking(Admin.describe_scram_credentials)
-    update_features = _blocking(Admin.update_features)
+def create_client(create: Callable[[], Any]) -> Any:
+    """Create an asyncio client in the background thread, and return its counterpart for tests."""
+    client = KitDriver(None).evaluate(create)
+    driver = KitOutbox(client) if isinstance(client, Producer) else KitDriver(client)
+    return next(ours for kind, ours in _TYPES if isinstance(client, kind))(driver, client)

@@ -1,0 +1,94 @@
+"""Adapts the drivers of the SDK's blocking clients to the clients of a test.
+
+Synchronous fixtures and async code may use one client side by side. The drivers therefore keep no
+records in the calling thread, and run each call in a task of its own. Hooks run in the background
+thread, so a rebalance does not wait for a test that is doing something other than reading.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from minikafka.runtime.clock import WALL_TIME_NS
+from minikafka.runtime.unpatched import real_time_ns
+from minikafka_client import Delivery, HeadersLike, Producer
+from minikafka_client.blocking.client import Driver
+from minikafka_client.blocking.outbox import Outbox
+
+_AHEAD_MAX_NS: Final = 3500 * 10**9
+"""How far a record's timestamp may be ahead of real time. This is just below the default of
+`log.message.timestamp.after.max.ms`.
+"""
+__tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
+
+
+class KitDriver(Driver[Any]):
+    """Operates a client that a fixture or a `with` block starts and closes."""
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self.is_started = True  # A call must never start the client implicitly.
+
+    def register(self) -> None:
+        """Do not close the client at exit, when its brokers are gone."""
+
+    def synchronize_fully(self) -> None:
+        """Do nothing before a transaction, because the consumer's positions are up to date."""
+
+    async def perform(self, function: Callable[[], Any]) -> Any:
+        if WALL_TIME_NS.get(None) is None:
+            WALL_TIME_NS.set(_limit_clock_skew(WALL_TIME_NS.get()))
+        return await super().perform(function)
+
+    def evaluate(self, function: Callable[[], Any]) -> Any:
+        """Call `function` in the background thread, and return its result without awaiting it."""
+        if self.process.thread.is_current:
+            return function()
+        return self.call(lambda: [function()])[0]
+
+
+class KitOutbox(KitDriver, Outbox):
+    """Passes each record to the asyncio producer at once, and lets that producer serialize it."""
+
+    def __init__(self, client: Producer[Any, Any]) -> None:
+        super().__init__(client, max_block_ms=0)
+        client._serializer, self.serializer = self.serializer, None
+
+    def put(
+        self,
+        topic: str,
+        key: Any,
+        value: Any,
+        headers: HeadersLike,
+        partition: int | None,
+        timestamp_ms: int | None,
+        observer: Callable[[Delivery], None] | None = None,
+    ) -> None:
+        method = self.client.post if observer is None else self.client.send
+        send = partial(
+            method,
+            topic,
+            value,
+            key=key,
+            headers=headers,
+            partition=partition,
+            timestamp_ms=timestamp_ms,
+        )
+        self.evaluate(send if observer is None else lambda: observer(send()))
+
+
+def _limit_clock_skew(time_ns: Callable[[], int]) -> Callable[[], int]:
+    """Wrap the clock that a producer uses to timestamp records, so that brokers accept the
+    timestamps.
+
+    The wrapper returns real time if the test has set its clock 3,500 seconds or more into the
+    future.
+    """
+
+    def now_ns() -> int:
+        seen_ns, real_ns = time_ns(), real_time_ns()
+        return seen_ns if seen_ns - real_ns < _AHEAD_MAX_NS else real_ns
+
+    return now_ns

@@ -1,0 +1,93 @@
+"""A test's clients are the SDK's blocking clients, and the same objects work in async code."""
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import pytest
+from testing.foreign_clients import PATIENCE_S
+
+from minikafka.testing import WaitTimeout, connect
+from minikafka_client import Admin, Consumer, Producer, ShareConsumer, blocking
+
+GROUP = {"group": "g", "start": "earliest"}
+
+
+@pytest.fixture
+def producer(one):
+    one.create_topic("t")
+    with connect(Producer, one.bootstrap, value_serializer=str.encode) as opened:
+        opened.send("t", "first")
+        yield opened
+
+
+def test_code_for_the_blocking_clients_accepts_them(one, producer):
+    assert isinstance(producer, blocking.Producer)
+    assert producer.submit("t", "second").result(PATIENCE_S).offset == 1
+    with (
+        connect(Admin, one.bootstrap) as admin,
+        connect(ShareConsumer, one.bootstrap, "t", group="queue") as worker,
+    ):
+        assert isinstance(admin, blocking.Admin)
+        assert isinstance(worker, blocking.ShareConsumer)
+
+
+@pytest.mark.parametrize("from_the_kit", [[Producer], [Consumer], [Producer, Consumer]])
+def test_a_transaction_may_mix_both_kinds_of_client(one, producer, from_the_kit):
+    def client(kind, *topics, **options):
+        if kind in from_the_kit:
+            return connect(kind, one.bootstrap, *topics, **options)
+        return getattr(blocking, kind.__name__)(one.bootstrap, *topics, **options)
+
+    with (
+        client(Producer, transactional_id="x") as copier,
+        client(Consumer, "t", auto_commit_ms=None, **GROUP) as consumer,
+    ):
+        with copier.transaction(consumer):
+            copier.post("copies", next(iter(consumer)).value)
+        assert consumer.committed([("t", 0)]) == {("t", 0): 1}
+    one.assert_values("copies", [b"first"])
+
+
+async def test_one_client_serves_a_fixture_a_coroutine_and_a_thread(one, producer):
+    assert (await producer.send("t", "awaited")).offset == 1
+    assert (await asyncio.to_thread(producer.send, "t", "in a thread")).offset == 2
+    async with (
+        connect(Consumer, one.bootstrap, "t", auto_commit_ms=None, **GROUP) as consumer,
+        connect(Producer, one.bootstrap, transactional_id="x") as copier,
+    ):
+        async with copier.transaction(consumer):
+            assert next(iter(consumer)).value == b"first"
+            assert (await anext(consumer.records())).value == b"awaited"
+        assert await consumer.committed([("t", 0)]) == {("t", 0): 2}
+
+
+def test_a_rebalance_does_not_wait_until_the_test_reads_again(one, producer):
+    revoked = []
+    options = {"assignors": ["range"], "heartbeat_interval_ms": 20, **GROUP}
+    with connect(Consumer, one.bootstrap, "t", on_revoked=revoked.extend, **options) as idle:
+        records = iter(idle)
+        next(records)
+        producer.send("other", "second")
+        with connect(Consumer, one.bootstrap, "other", **options) as newcomer:
+            assert next(iter(newcomer)).value == b"second"
+            assert revoked[0] == ("t", 0)
+
+
+def test_connect_accepts_subclasses_and_factories(one):
+    class Topics(Admin):
+        async def list_topics(self):
+            return ["overridden"]
+
+        async def first(self):
+            return (await self.list_topics())[0]
+
+    @asynccontextmanager
+    async def reader():
+        async with Consumer(one.bootstrap, "t") as consumer:
+            yield consumer
+
+    with connect(Topics, one.bootstrap) as admin, connect(reader) as consumer:
+        assert admin.list_topics() == [admin.first()]
+        consumer.read_timeout = 0
+        with pytest.raises(WaitTimeout):
+            next(iter(consumer))
