@@ -16,6 +16,7 @@ from minikafka.sim.cluster.cluster import SimCluster, report_logged_exceptions
 from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.errors import NotSimulated
 from minikafka.sim.loop import SimLoop, simulation
+from minikafka.sim.services.commits import logging_commits
 from minikafka.sim.services.rounds import FaultRounds
 from minikafka.sim.services.sandbox import Sandbox
 from minikafka.sim.services.supervisor import ErrorTypes, Supervisor
@@ -72,7 +73,9 @@ class Simulation:
         self.bootstrap = self._cluster.bootstrap
         self.seed = seed
         self._services: list[Supervisor] = []
-        self._rounds = FaultRounds(self._cluster, self._services, self._settle)
+        self._rounds = FaultRounds(
+            self._cluster, self._services, self._settle, self._until_expelled
+        )
         self._topic_count = 0
         self._failure: BaseException | None = None
 
@@ -122,7 +125,7 @@ class Simulation:
         self._services.append(service)
 
     def with_faults(self, items: Iterable[T], *, crashes: bool = True) -> AsyncIterator[T]:
-        """Inject three rounds of faults, and yield each item when the test should send it.
+        """Inject several rounds of faults, and yield each item when the test should send it.
 
         Args:
             items: The test's input. Thirty items are enough to keep every round busy.
@@ -228,6 +231,17 @@ class Simulation:
             if not await self._admin.list_groups(states=_REBALANCING):
                 return
 
+    async def _until_expelled(self, address: str) -> None:
+        admin = self._admin
+        for group in await admin.list_groups():
+            is_share = group.group_type == "share"
+            describe = admin.describe_share_group if is_share else admin.describe_group
+            while True:
+                members = (await describe(group.group_id)).members
+                if all(member.client_host.lstrip("/") != address for member in members):
+                    break
+                await asyncio.sleep(_POLL_S)
+
     def _fail(self, error: BaseException) -> None:
         if self._failure is None:
             self._failure = error
@@ -293,6 +307,7 @@ def simulate(
         run = Simulation(loop, seed, settings)
         # The patches outlast the loop, because closing it runs the services' `finally` blocks.
         patches.enter_context(Sandbox(loop, run._fail).applied())
+        patches.enter_context(logging_commits(run.note))
         try:
             if (failure := run._run(scenario, seconds(timeout))) is not None:
                 raise failure

@@ -7,6 +7,7 @@ with `acks=all`, so the brokers are never to blame for a missing record.
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from itertools import count
 from typing import Final, TypeVar
 
@@ -15,6 +16,7 @@ from minikafka.sim.cluster.fault_injector import FaultInjector
 from minikafka.sim.cluster.parameters import between
 from minikafka.sim.cluster.schedule import draw_schedule
 from minikafka.sim.process import Process
+from minikafka.sim.services.handlers import HandlerWatch
 from minikafka.sim.services.supervisor import Supervisor
 
 T = TypeVar("T")
@@ -37,22 +39,30 @@ _INPUT_S: Final = 1.0
 """The time over which a round spreads its input and the starts of its faults."""
 _FAULT_MAX_S: Final = 8.0
 """The longest fault. It outlasts a broker's session and a consumer's default commit interval."""
+_FREEZE_MAX_S: Final = 90.0
+"""The longest freeze of a handler, which is twice a consumer's default session timeout."""
 
 
 class FaultRounds:
-    """The faults of one run. `settle` waits until the services are ready for the next round."""
+    """The faults of one run.
+
+    `settle` waits until the services are ready for the next round. `until_expelled` waits until no
+    group has a member at the given IP address.
+    """
 
     def __init__(
         self,
         cluster: SimCluster,
         services: Sequence[Supervisor],
         settle: Callable[[], Awaitable[None]],
+        until_expelled: Callable[[str], Awaitable[None]],
     ) -> None:
         self._cluster = cluster
         self._loop = cluster.loop
         self._log = cluster.findings.log_event
         self._services = services
         self._settle = settle
+        self._until_expelled = until_expelled
         self._random = cluster.loop.stream("rounds").random
         self._numbers = count()
 
@@ -62,6 +72,8 @@ class FaultRounds:
         rounds = [(self._disturb_cluster, _INPUT_S)] * 3
         if crashes:
             rounds = [(self._interrupt, _INPUT_S), (self._cut_off, _INPUT_S), (self._kill, 0.0)]
+            if len(self._services) > 1:
+                rounds.append((self._freeze_handler, _INPUT_S))
             rounds.sort(key=lambda _: self._random())
         for number, (inject, input_s) in enumerate(rounds):
             start, end = (len(items) * each // len(rounds) for each in (number, number + 1))
@@ -138,21 +150,60 @@ class FaultRounds:
 
         The moment is counted in the service's callbacks, so it suits fast and slow handlers alike.
         """
-        service, is_due = self._choose_service(), asyncio.Event()
+        service = self._choose_service()
+        handlers = HandlerWatch(service.process)
         callbacks_left = int(between(self._random, 10, 60))
 
-        def count_callback(process: Process) -> None:
+        def is_due(process: Process) -> bool:
             nonlocal callbacks_left
             callbacks_left -= process is service.process
-            if not callbacks_left:
-                service.process.stop()
-                is_due.set()
+            return not callbacks_left
 
-        self._loop.watch = count_callback
-        self._loop.call_later(_FAULT_MAX_S, is_due.set)
-        await is_due.wait()
+        await self._stop_process(is_due)
+        service.crash(f"is killed{handlers.describe()}")
+
+    async def _freeze_handler(self) -> None:
+        """Freeze a service inside a handler, until other instances have taken over its records.
+
+        The handler then continues with whatever it had found out before the freeze.
+        """
+        watches = {service.process: HandlerWatch(service.process) for service in self._services}
+        steps_left = self._choose(range(1, 7))
+
+        def is_due(process: Process) -> bool:
+            nonlocal steps_left
+            steps_left -= process in watches and watches[process].has_advanced()
+            return not steps_left
+
+        if (frozen := await self._stop_process(is_due)) is None:
+            return
+        name, place = frozen.machine.name, watches.pop(frozen).describe()
+        self._log(f"{name} freezes{place} until its partitions have moved")
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_FREEZE_MAX_S):
+                await self._until_expelled(frozen.machine.address)
+                await self._settle()
+                # The new owner needs a heartbeat to learn of the partitions, and time for the work.
+                await asyncio.sleep(_FAULT_MAX_S)
+        self._log(f"{name} resumes")
+        frozen.resume()
+
+    async def _stop_process(self, is_due: Callable[[Process], bool]) -> Process | None:
+        """Suspend and return the first process that `is_due` after a callback, unless none is."""
+        stopped: list[Process] = []
+        is_over = asyncio.Event()
+
+        def check(process: Process) -> None:
+            if not stopped and is_due(process):
+                process.stop()
+                stopped.append(process)
+                is_over.set()
+
+        self._loop.watch = check
+        self._loop.call_later(_FAULT_MAX_S, is_over.set)
+        await is_over.wait()
         self._loop.watch = None
-        service.crash("is killed")
+        return stopped[0] if stopped else None
 
     def _duration_s(self) -> float:
         return between(self._random, 0.5, _FAULT_MAX_S)

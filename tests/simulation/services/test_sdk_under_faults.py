@@ -122,7 +122,9 @@ def test_the_manuals_exactly_once_loop_copies_each_record_once(kafka_simulation)
         await feed(sim, "debits", "workers")
         assert by_key(await numbers_in(sim, "audited")) == by_key(NUMBERS)
 
-    kafka_simulation(scenario, config=SHORT_SESSIONS)
+    timeline = kafka_simulation(scenario, config=SHORT_SESSIONS)
+    assert "adds debits-" in timeline
+    assert "commits its transaction" in timeline
 
 
 def test_producers_and_consumers_live_through_all_faults(kafka_simulation):

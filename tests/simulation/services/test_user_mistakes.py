@@ -1,6 +1,7 @@
 """The simulation finds common mistakes in a service, and passes the corrected services."""
 
 import asyncio
+import re
 from functools import partial
 
 import pytest
@@ -13,9 +14,10 @@ GROUP = {"group": "billing", "start": "earliest", "session_timeout_ms": 6000}
 DEFAULT_SEEDS = range(20)
 
 
-async def place_orders(sim, service):
+async def place_orders(sim, *services):
     await sim.create_topic("orders")
-    sim.start_service(service)
+    for service in services:
+        sim.start_service(service)
     async with Producer(sim.bootstrap) as producer:
         async for order in sim.with_faults(ORDERS):
             producer.post("orders", order, key=order)
@@ -65,7 +67,22 @@ async def not_idempotent(sim, corrected):
     assert sorted(charges) == sorted(ORDERS), "wrong bills"
 
 
-MISTAKES = (unawaited_send, early_commit, not_idempotent)
+async def check_then_write(sim, corrected):
+    charges = []
+
+    async def charge(order):
+        await asyncio.sleep(0.01)
+        if order.value not in charges:
+            await asyncio.sleep(0.01)
+            if not (corrected and order.value in charges):  # This stands for a unique constraint.
+                charges.append(order.value)
+
+    billing = partial(run, charge, sim.bootstrap, "orders", **GROUP)
+    await place_orders(sim, billing, billing)
+    assert sorted(charges) == sorted(ORDERS), "wrong bills"
+
+
+MISTAKES = (unawaited_send, early_commit, not_idempotent, check_then_write)
 
 
 @pytest.mark.parametrize("scenario", MISTAKES)
@@ -80,4 +97,7 @@ def test_the_default_seeds_find_the_mistake(scenario):
 
 @pytest.mark.parametrize("scenario", MISTAKES)
 def test_the_corrected_service_passes(kafka_simulation, scenario):
-    kafka_simulation(partial(scenario, corrected=True))
+    timeline = kafka_simulation(partial(scenario, corrected=True))
+    assert re.search(r"-\d commits orders-\d at \d", timeline)
+    if scenario is check_then_write:
+        assert re.search(r"freezes at test_user_mistakes.py:\d+.* until its partitions", timeline)
