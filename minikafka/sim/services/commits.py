@@ -31,14 +31,14 @@ def logging_commits(log: Callable[[str], None]) -> Iterator[None]:
             return await ask(cluster, node, request, kind, *rest, **options)
         previous_action, failure = latest.get(cluster, ("", ""))
         if action != previous_action or not failure:
-            log(f"{process.machine.name} {action}")
+            log(f"{process.machine.name}: {action}")
             failure = ""
 
         def finish(error: str) -> None:
             latest[cluster] = action, error
             if error != failure:
                 outcome = f"fails with {error}" if error else "succeeds on a retry"
-                log(f"that request of {process.machine.name} {outcome}")
+                log(f"{process.machine.name}: that request {outcome}")
 
         try:
             response = await ask(cluster, node, request, kind, *rest, **options)

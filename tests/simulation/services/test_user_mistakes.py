@@ -98,6 +98,6 @@ def test_the_default_seeds_find_the_mistake(scenario):
 @pytest.mark.parametrize("scenario", MISTAKES)
 def test_the_corrected_service_passes(kafka_simulation, scenario):
     timeline = kafka_simulation(partial(scenario, corrected=True))
-    assert re.search(r"-\d commits orders-\d at \d", timeline)
+    assert re.search(r"-\d: commits orders-\d at \d", timeline)
     if scenario is check_then_write:
         assert re.search(r"freezes at test_user_mistakes.py:\d+.* until its partitions", timeline)
