@@ -71,6 +71,10 @@ def _options(arguments: argparse.Namespace) -> Options:
     faults = WORKLOADS[arguments.workload].faults
     if arguments.nodes == ONE_NODE and arguments.workload == RECORDS:
         faults = (*single_broker.FAULTS, *single_broker.STORAGE_FAULTS)
+    if arguments.nodes == ONE_NODE and arguments.workload == "disks":
+        raise SystemExit("the disks workload needs a node that survives. Add --nodes any.")
+    if arguments.jobs < 0:
+        raise SystemExit("--jobs must be 0 or more.")
     has_parts = arguments.workload in ("combined", "files")
     parts = (*catalog.PARTS, *catalog.FAULTS) if has_parts else ()
     return Options(

@@ -5,6 +5,7 @@ through the phases of the run.
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, ExitStack
+from functools import partial
 from typing import Any, NamedTuple
 
 from minikafka.sim.cluster import findings
@@ -63,7 +64,7 @@ class Part:
         """Create what the clients need. The nodes may still be starting."""
 
     def start(self) -> None:
-        """Start the clients. The faults follow."""
+        """Start the clients."""
 
     async def finish(self) -> None:
         """Wait until the clients have completed their work after the last fault."""
@@ -119,15 +120,15 @@ async def _run_phases(cluster: SimCluster, plan: Plan, parts: Sequence[Part]) ->
     await cluster.start(stagger_s=0.3 if plan.has_rough_start else 0.01)
     for part in parts:
         await part.set_up()
+    loop, inject = cluster.loop, partial(cluster.fault_injector.run, plan.schedule)
+    # After a rough start, some faults are already overdue, so they come before the clients.
+    injecting = loop.create_task(inject()) if plan.has_rough_start else None
     for part in parts:
         part.start()
-    if plan.has_rough_start:
-        await cluster.fault_injector.run(plan.schedule)
+    if injecting is not None:
+        await injecting
     else:
-        await asyncio.gather(
-            cluster.fault_injector.run(plan.schedule, start_s=cluster.loop.now),
-            asyncio.sleep(plan.parameters.faults_for_s),
-        )
+        await asyncio.gather(inject(start_s=loop.now), asyncio.sleep(plan.parameters.faults_for_s))
     for part in parts:
         await part.finish()
     for part in parts:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
 
+from minikafka.records.batch import BatchHeader
 from minikafka.records.record import Record, decode_records
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.log_files import Batch
@@ -24,6 +25,7 @@ ACKNOWLEDGED: Final = "an acknowledged record is committed"
 ONLY_COMMITTED: Final = "only committed records are read"
 NONE_SKIPPED: Final = "no record is skipped"
 ONCE: Final = "no record is written twice"
+SEND_ORDER: Final = "records are stored in their producer's order"
 ATOMIC: Final = "a transaction is atomic, as reported"
 
 State = Literal["open", "committed", "aborted"]
@@ -56,6 +58,7 @@ class Log:
         entries: The entries by offset.
         open: The entries of each producer's open transaction.
         newest: The last committed entry of each key.
+        last_numbers: For each idempotent producer, the number at the end of its last record's id.
         deletion_asked, deletion_confirmed: The highest offsets of DeleteRecords.
     """
 
@@ -64,6 +67,7 @@ class Log:
     entries: dict[int, Entry] = field(default_factory=dict)
     open: dict[int, list[Entry]] = field(default_factory=dict)
     newest: dict[bytes | None, Entry] = field(default_factory=dict)
+    last_numbers: dict[int, int] = field(default_factory=dict)
     deletion_asked: int = 0
     deletion_confirmed: int = 0
 
@@ -114,6 +118,16 @@ class Ledger:
                 log.open.setdefault(header.producer_id, []).append(entry)
             else:
                 self._commit(entry, may_repeat=self._cluster.has_producer_expired(header))
+                self._check_order(entry, header)
+
+    def _check_order(self, entry: Entry, header: BatchHeader) -> None:
+        log, number = entry.log, int(entry.id.rpartition(b".")[2])
+        last = log.last_numbers.get(header.producer_id, 0)
+        log.last_numbers[header.producer_id] = number
+        # A log that has forgotten a producer accepts any sequence number from it.
+        has_deleted = self._cluster.partitions.log(log.key).deleted_end > 0
+        if number < last and not (has_deleted or self._cluster.has_producer_expired(header)):
+            self._violate(SEND_ORDER, f"{entry} follows record {last} of its producer")
 
     def _commit(self, entry: Entry, *, may_repeat: bool) -> None:
         for other in () if may_repeat else self.committed(entry.id):

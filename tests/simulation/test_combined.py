@@ -1,0 +1,114 @@
+"""Tests of the `combined` workload and of the search. `make simulate` runs more seeds."""
+
+import shlex
+import sys
+from functools import partial
+
+import pytest
+from simulation.other_processes import output_of_subprocess
+
+from minikafka.runtime.slices import in_slices
+from minikafka.sim import __main__ as program
+from minikafka.sim.combined import workload
+from minikafka.sim.combined.audit import Audit
+from minikafka.sim.combined.catalog import FAULTS, PARTS
+from minikafka.sim.combined.workload import possible_pairs, run_combined
+from minikafka.sim.combined.world import World
+from minikafka.sim.loop import simulation
+from minikafka.sim.runner import Options, Plan
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+
+def plan(seed: int, **options) -> Plan:
+    with simulation(seed) as loop:
+        return workload._plan(loop, Options(**options))
+
+
+@pytest.fixture
+def command(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]):
+    def run(arguments: str) -> tuple[int, str]:
+        monkeypatch.setattr(sys, "argv", ["sim", "--workload", "combined", *shlex.split(arguments)])
+        return program.main(), capsys.readouterr().out
+
+    return run
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(8))
+def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
+    outcome = run_combined(seed)
+    assert outcome.violations == [], f"--workload combined --nodes any --seed {seed}"
+    assert outcome.acknowledged > 0
+
+
+@pytest.mark.slow
+def test_seed_with_all_parts_is_reproducible_in_another_process() -> None:
+    forced = [name for name in PARTS if name != "large values"]
+    arguments = ["--workload", "combined", "--seed", "1", "--jobs", "2", "--with", ",".join(forced)]
+    digest = run_combined(1, topology="1", forced=forced).digest
+    assert f"ok, digest {digest:08x}" in output_of_subprocess(arguments)
+
+
+def test_one_more_part_or_fault_changes_no_other_choice() -> None:
+    for seed in range(10):
+        less, more = (plan(seed, **{how: ("reader", "kill")}) for how in ("omitted", "forced"))
+        assert set(more.drawn) ^ set(less.drawn) == {"reader"}
+        assert [each for each in more.schedule if each.kind != "kill"] == less.schedule
+        assert more.parameters.settings == less.parameters.settings
+
+
+def test_all_faults_can_be_forced_and_have_different_numbers() -> None:
+    schedule = plan(0, topology="3", forced=list(FAULTS)).schedule
+    assert {fault.kind for fault in schedule} == FAULTS.keys()
+    assert len({fault.number for fault in schedule}) == len(schedule)
+
+
+def test_only_pairs_that_the_options_allow_must_meet() -> None:
+    pairs = set(possible_pairs(Options(topology="1", omitted=["second topic"])))
+    assert {("compaction", "power"), ("move log", "transactor")} <= pairs
+    assert not {("compaction", "reassign"), ("compaction", "recreate topic")} & pairs
+
+
+def test_pairs_that_never_met_fail_a_search_for_all_branches(command, monkeypatch) -> None:
+    without_branches = program.WORKLOADS["combined"]._replace(branches=())
+    monkeypatch.setitem(program.WORKLOADS, "combined", without_branches)
+    others = ",".join(PARTS.keys() - {"writer", "reader"})
+    search = f"--all-branches --faults none --with writer,reader --without {others!r}"
+    status, output = command(f"{search} --seeds 0")
+    assert (status, output.splitlines()[-1]) == (1, "pairs that never met: reader + writer")
+    status, output = command(f"{search} --seeds 1")
+    assert (status, output.splitlines()[-1]) == (0, "pairs that never met: none")
+
+
+def test_search_continues_after_an_exception(command, monkeypatch) -> None:
+    monkeypatch.setattr(Audit, "patches", lambda _: 1 / 0)
+    status, output = command("--first 5 --seeds 2")
+    assert (status, output.splitlines()[-1]) == (1, "failed seeds: 5, 6")
+    assert "again: python -m minikafka.sim --seed 6 --workload combined --nodes 1" in output
+
+
+@pytest.mark.slow
+def test_shrinking_keeps_only_the_parts_and_actions_that_matter(command, monkeypatch) -> None:
+    async def finish(world: World) -> None:
+        has_both = "compaction" in world.parts and len(world.image.topics["a"].partitions) > 1
+        world.findings.violate("on purpose" if has_both else "another guarantee", "planted")
+
+    monkeypatch.setattr(World, "finish", finish)
+    _, output = command("--seed 1 --faults pause --with 'compaction,add partition' --shrink")
+    *_, again, fault, parts, smaller = output.splitlines()
+    assert again.startswith("  again:")
+    assert "add partition" in fault
+    assert parts == "  parts: compaction"
+    assert "on purpose" in command(smaller.partition("minikafka.sim")[2])[1]
+
+
+@pytest.mark.parametrize(("share", "slices"), [(0.0, [1]), (0.3, range(15, 45)), (1.0, [100])])
+def test_sliced_work_pauses_from_never_to_always(share: float, slices) -> None:
+    callbacks = set()
+    with simulation() as loop:
+        machine = loop.machine("node")
+        machine.slice_end_share = share
+        steps = (callbacks.add(loop.steps) for _ in range(100))
+        loop.run_until_complete(machine.start(partial(in_slices, steps)))
+    assert len(callbacks) in slices
