@@ -70,6 +70,13 @@ class Snapshotter:
         self._unflushed.add(self._snapshots.begin(offset, self._producers))
         self._position = 0
 
+    def delete_through(self, marker_offset: int) -> None:
+        """Delete the snapshots that precede a marker, before compaction removes that marker.
+
+        A replay from one of them would leave the marker's transaction open forever.
+        """
+        self._snapshots.delete_below(marker_offset + 1)
+
     def withdraw(self) -> None:
         """Queue the deletion of a snapshot beyond the log end, which a failed roll has begun."""
         self._segments.pending.add(partial(self._snapshots.delete_above, self._log.log_end_offset))

@@ -56,6 +56,20 @@ def test_fetch_avoids_empty_batches(origin, offset, max_offset, is_consumer, exp
     assert (header.base_offset, header.record_count, header.is_control) == (*expected, False)
 
 
+async def test_recovery_does_not_reopen_a_transaction_whose_marker_has_expired():
+    world = World(Random(0))
+    log = world.log
+    put(log, ("a", "1"), producer=(7, 0, 0), transactional=True)
+    end_transaction(log, 7, 0, committed=True)
+    put(log, ("a", "2"))
+    log.advance_log_start(1)
+    log.delete_old_segments(NOW_MS, 3)
+    for number in range(2):
+        await clean(world.mount, log, wall_ms=NOW_MS + number * RETENTION_MS)
+    world.restart()
+    assert world.log.last_stable_offset(3) == 3
+
+
 @pytest.mark.parametrize("seed", range(8))
 async def test_an_undamaged_compacted_log_reports_no_damage(seed, caplog):
     random = Random(seed)

@@ -165,6 +165,7 @@ class Compaction:
         self._live = _NOTHING_KNOWN
         self._wall_ms = wall_ms
         self._transactions = CleanedTransactionMetadata()
+        self._last_expired_marker = -1
         self.groups: deque[Group] = deque()
         self.cleaned: Segment | None = None
 
@@ -279,6 +280,7 @@ class Compaction:
         """
         assert self.cleaned is not None, "`rewrite` must be called before `swap`"
         old = [segment for segment, _ in group]
+        self._log.snapshotter.delete_through(self._last_expired_marker)
         self._log.replace_segments(old, self.cleaned)
         self.cleaned = None
 
@@ -353,6 +355,7 @@ class Compaction:
             if not header.has_delete_horizon:
                 return expiring_marker(header, batch, horizon_ms)
             if header.base_timestamp <= self._wall_ms:
+                self._last_expired_marker = header.base_offset
                 return None
         return header.max_timestamp, batch
 
