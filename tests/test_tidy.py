@@ -43,6 +43,7 @@ _COMPILED = "what is compiled of a class, once: never changes and belongs to no 
 _BY_NAME = "message modules load when first used: the start-up budget"
 _OPTIONAL = "an optional or costly package, loaded when first needed: the start-up budget"
 _NOT_AT_START = "a plain node starts without it: the start-up budget"
+_SHARED = "supervision: the failure of one partition is logged and must not stop the others"
 _PERIODIC = "supervision: one failure must not end the periodic work for ever"
 _ASYNCIO = "what asyncio asks of a loop and of a transport"
 _CIRCLE = "a circle that is still to be opened"
@@ -85,6 +86,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/network/exchange.py", rules.exceptions, "Exception", _SUPERVISION),
     ("minikafka/server/replication/purgatory.py", rules.exceptions, "Exception", _PARKED),
     ("minikafka/server/replication/pending_read.py", rules.exceptions, "Exception", _PARKED),
+    ("minikafka/server/replication/follower/fetcher.py", rules.exceptions, "Exception", _SHARED),
+    ("minikafka/server/replication/storage/log_flusher.py", rules.exceptions, "Exception", _SHARED),
     (
         "minikafka/server/replication/storage/log_cleaner.py",
         rules.exceptions,
