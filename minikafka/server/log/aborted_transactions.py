@@ -87,17 +87,19 @@ class _Scan:
         self.position, self.next_offset = block.end, block.headers[-1][1].next_offset
         return aborts
 
-    def confirms(self, abort: _Abort, stored: AbortedTransaction | None) -> bool:
+    def confirms(self, abort: _Abort, stored: AbortedTransaction | None, *, has_gaps: bool) -> bool:
         """Return whether `stored` can be the index entry for an abort marker."""
         seen = abort.entry
+        has_records = seen.first_offset < seen.last_offset
         if stored is None:
-            return seen.first_offset == seen.last_offset  # The transaction has no records.
-        # The first records may precede the scan, or compaction may have removed them. A start that
-        # is too early hides nothing, provided that it follows the producer's previous marker.
+            return not has_records
+        # The first records may precede the scan, or compaction may have removed them.
+        may_start_earlier = stored.first_offset < self.start or has_gaps or not has_records
         return (
             stored.producer_id == seen.producer_id
             and stored.last_stable_offset <= seen.last_stable_offset
             and abort.previous_marker < stored.first_offset <= seen.first_offset
+            and (may_start_earlier or stored.first_offset == seen.first_offset)
         )
 
 
@@ -228,7 +230,11 @@ class AbortedTransactionFinder:
         aborts = scan.read(block)
         if _is_unverified(segment):
             stored = {each.last_offset: each for each in entries.between(offset, scan.next_offset)}
-            agree = all(scan.confirms(a, stored.pop(a.entry.last_offset, None)) for a in aborts)
+            has_gaps = self._log.may_have_gaps or "compact" in self._log.settings.cleanup_policy
+            agree = all(
+                scan.confirms(a, stored.pop(a.entry.last_offset, None), has_gaps=has_gaps)
+                for a in aborts
+            )
             if stored or not agree:
                 self._suspect(segment)
 

@@ -17,5 +17,6 @@ class LogState(Protocol):
     settings: TopicSettings
     log_start_offset: int
     log_end_offset: int
+    may_have_gaps: bool
     recovery_point: int
     on_flush_due: Callable[[Any], None] | None
