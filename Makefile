@@ -25,7 +25,7 @@ MYPY_FOR = $(BIN)/mypy --platform $(1) --cache-dir .mypy_cache/$(1) --follow-imp
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills exactly-once mixed operating security setting-effects tools upstream metrics test-kit windows image coverage bench answers clean
+.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts windows image coverage bench answers clean
 
 ##@ Every day
 
@@ -148,6 +148,11 @@ console: browser foreign  ## run all scenes, test the console on Apache Kafka an
 test-kit: $(VENV)/.test  ## try the wheel's pytest plugin in empty projects and with eight workers
 	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.installations $(KIT_PYTHONS)
 	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.parallel_runs
+
+hosts: $(VENV)/.test  ## run the blocking producer in real web servers, task queues and Jupyter; needs redis-server
+	$(INSTALL) 'pip>=25.1'
+	$(INSTALL) --group hosts
+	$(PYTEST) tests/long_runs/hosts/table.py $(PYTEST_ARGS)
 
 windows: $(VENV)/.test  ## test a Windows Python under Wine; needs micromamba, and root to install Wine
 	PYTHONPATH=tests $(BIN)/python -m long_runs.windows $(WINDOWS_ARGS)
