@@ -114,6 +114,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/commands.py", rules.imports, "main import main", "Ctrl-C may come during imports"),
     ("minikafka/sim/*", rules.supervised, "", "it is the loop itself"),
     ("minikafka/sim/__main__.py", rules.repeatable, "perf_counter", "how fast seeds really run"),
+    ("minikafka/sim/__main__.py", rules.repeatable, "secrets.", "a search starts at a new seed"),
+    ("minikafka/sim/search.py", rules.repeatable, "process_time", "what a seed really costs"),
     ("minikafka/sim/services/sandbox.py", rules.repeatable, "random.", "it seeds the module"),
     ("minikafka/experiments/lab/meters.py", rules.repeatable, "time.", "it measures real time"),
     ("minikafka/scripts/*_perf_test.py", rules.repeatable, "time.", "they measure real time"),
