@@ -16,7 +16,7 @@ from minikafka.protocol.metadata_records import encode_record
 from minikafka.protocol.records.metadata.no_op_record import NoOpRecord
 from minikafka.records import batch as batches
 from minikafka.records.builder import build_batch
-from minikafka.server.log import checkpoints
+from minikafka.server.log.formats import checkpoints
 
 METADATA_LOG = "__cluster_metadata-0"
 _INDEX_INTERVAL_BYTES = 4096

@@ -17,7 +17,7 @@ from bench.scenario import Figure
 from bench.storage.traffic import connect
 from minikafka.experiments.lab.meters import resident_mb
 from minikafka.records.batch import read_header
-from minikafka.server.log.checkpoints import CLEANER_OFFSETS
+from minikafka.server.log.formats.checkpoints import CLEANER_OFFSETS
 
 _RSS = Figure("rss_mb", "RSS afterwards", "MB")
 

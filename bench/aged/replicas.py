@@ -16,7 +16,7 @@ from bench.storage.traffic import connect
 from minikafka.experiments.lab.meters import now_s, resident_mb
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC as OFFSETS
-from minikafka.server.log.checkpoints import CLEANER_OFFSETS
+from minikafka.server.log.formats.checkpoints import CLEANER_OFFSETS
 
 _CLEANER_BACKOFF_S = 1
 

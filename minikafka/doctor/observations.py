@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
     from minikafka.operations import GroupLag, Health
-    from minikafka.server.log.checkpoints import MetaProperties
+    from minikafka.server.log.formats.checkpoints import MetaProperties
     from minikafka_client import FeatureLevels, LogDirDescription, Node, TopicPartition
 
 ANOTHER_NODE: Final = -1

@@ -23,9 +23,9 @@ from minikafka.scripts.admin import Listeners, ScriptAdmin, connected_admin
 from minikafka.scripts.connecting import file_properties
 from minikafka.scripts.java import exception_text
 from minikafka.scripts.options import Options
-from minikafka.server.log.checkpoints import parse_uuid, uuid_text
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.log.formats.checkpoints import parse_uuid, uuid_text
 from minikafka_client import ClientError, QuorumDescription, QuorumReplica
 
 _COLUMNS: Final = (

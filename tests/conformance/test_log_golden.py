@@ -13,9 +13,13 @@ from conformance.recordings import golden_logs
 
 from minikafka.records.batch import has_valid_crc, read_header
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.checkpoints import LEADER_EPOCHS, decode_leader_epochs, decode_offsets
-from minikafka.server.log.directory import LogDirectory
-from minikafka.server.log.partition_directories import METADATA_TOPIC
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.directories.partition_directories import METADATA_TOPIC
+from minikafka.server.log.formats.checkpoints import (
+    LEADER_EPOCHS,
+    decode_leader_epochs,
+    decode_offsets,
+)
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.snapshots import decode_snapshot, encode_snapshot
 from minikafka.server.settings.broker import BrokerSettings

@@ -49,8 +49,8 @@ from minikafka.runtime.tasks import Scope
 from minikafka.server.api.served_apis import SERVED
 from minikafka.server.broker_services.node_services import BrokerServices
 from minikafka.server.dispatch.dispatcher import Dispatcher
-from minikafka.server.log.checkpoints import MetaProperties
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.replay import replay_record

@@ -9,21 +9,21 @@ from contextlib import contextmanager, nullcontext
 from typing import Any
 from unittest.mock import patch
 
-import minikafka.server.log.aborted_transactions
-import minikafka.server.log.batches
+import minikafka.server.log.formats.batches
 import minikafka.server.log.producers.snapshots
-import minikafka.server.log.reading
-import minikafka.server.log.recovery
-import minikafka.server.log.segment
-from minikafka.server.log.appending import LogAppender
-from minikafka.server.log.batches import find_batch
-from minikafka.server.log.directory_checkpoints import DirectoryCheckpoints
+import minikafka.server.log.reading.aborted_transactions
+import minikafka.server.log.reading.log_reader
+import minikafka.server.log.recovery.crash_recovery
+import minikafka.server.log.segments.segment
+from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
+from minikafka.server.log.formats.batches import find_batch
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.recovery import SegmentRecovery
-from minikafka.server.log.segment import Segment
-from minikafka.server.log.unflushed_files import UnflushedFiles
+from minikafka.server.log.recovery.crash_recovery import SegmentRecovery
+from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.writing.appending import LogAppender
+from minikafka.server.log.writing.unflushed_files import UnflushedFiles
 
 Mutant = Callable[[], Any]
 
@@ -97,7 +97,7 @@ CRASHES: dict[str, Mutant] = {
     "fsync left out": _replace_with(UnflushedFiles, "_flush_once", _flush_nothing),
     "names never made durable": _replace_with(UnflushedFiles, "_take_paths", _take_no_paths),
     "no CRC check in recovery": _replace_with(
-        minikafka.server.log.batches, "has_valid_crc", lambda batch: True
+        minikafka.server.log.formats.batches, "has_valid_crc", lambda batch: True
     ),
     "index entry before append": _index_before_append,
     "epoch cache not truncated": _replace_with(LeaderEpochs, "truncate_from_end", _nothing),
@@ -109,7 +109,7 @@ CRASHES: dict[str, Mutant] = {
     ),
     "torn tail not cut": _replace_with(Segment, "truncate_file", _nothing),
     "segments kept behind a cut": _replace_with(
-        minikafka.server.log.recovery, "_drop_from", lambda *_: iter(())
+        minikafka.server.log.recovery.crash_recovery, "_drop_from", lambda *_: iter(())
     ),
     "deletion answered before its checkpoint": _replace_with(
         DirectoryCheckpoints, "keep_log_starts", _lower_nothing
@@ -134,7 +134,9 @@ SNAPSHOTS: dict[str, Mutant] = {
         SegmentRecovery, "resume", _resume_without_producers
     ),
     "resumed with the later aborts": _replace_with(
-        minikafka.server.log.recovery, "restore_transaction_index", lambda *_: iter(())
+        minikafka.server.log.recovery.crash_recovery,
+        "restore_transaction_index",
+        lambda *_: iter(()),
     ),
     "snapshot includes later appends": _replace_with(
         ProducerStates, "_copy_before_update", _nothing
@@ -151,13 +153,13 @@ FLIPS: dict[str, Mutant] = {
         minikafka.server.log.producers.snapshots, "crc32c", lambda data: _AlwaysEqual(0)
     ),
     "index believed": _replace_with(
-        minikafka.server.log.segment, "find_batch", _find_without_index_check
+        minikafka.server.log.segments.segment, "find_batch", _find_without_index_check
     ),
     "preexisting batches believed": _replace_with(
-        minikafka.server.log.reading, "verify_preexisting", _verify_nothing
+        minikafka.server.log.reading.log_reader, "verify_preexisting", _verify_nothing
     ),
     "transaction index believed": _replace_with(
-        minikafka.server.log.aborted_transactions, "_is_unverified", lambda segment: False
+        minikafka.server.log.reading.aborted_transactions, "_is_unverified", lambda segment: False
     ),
 }
 """The mutants that the bit flip tests must detect."""

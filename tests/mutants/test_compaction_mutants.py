@@ -21,8 +21,8 @@ from minikafka.server.log.compaction.cleaned_transactions import CleanedTransact
 from minikafka.server.log.compaction.compaction_pass import Compaction
 from minikafka.server.log.compaction.offset_map import OffsetMap
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.segment import Segment
-from minikafka.server.log.segments import LogSegments
+from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.segments.segment import Segment
 
 Patch = pytest.MonkeyPatch
 RUNS_MAX = 400

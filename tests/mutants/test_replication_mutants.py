@@ -14,7 +14,7 @@ from scenarios.replication import isr_scenarios
 from scenarios.replication import replication_scenarios as scenarios
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.replication import reading
 from minikafka.server.replication.fetch_session import FetchSession

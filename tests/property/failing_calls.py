@@ -12,7 +12,7 @@ from unit.log.making import NOW_MS, append, batch, marker, stored
 
 from minikafka.records.batch import walk
 from minikafka.runtime.slices import run_to_completion
-from minikafka.server.log.markers import read_marker
+from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.sim.device import Fault
 from minikafka.sim.disk import SimDisk

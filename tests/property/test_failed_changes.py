@@ -19,9 +19,9 @@ from unit.log.compacting import Row, clean, rows
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, settings
 
 from minikafka.records.batch import assign_offsets, read_header
-from minikafka.server.log.checkpoints import MetaProperties
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import is_shortage
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.sim.disk import SimDisk
 
 OPTIONS = {

@@ -11,10 +11,11 @@ import pytest
 from simulation.mutant import Mutant, Plant
 
 from minikafka.protocol.types import Buffer
-from minikafka.server.log import batches, log_loader, recovery
+from minikafka.server.log.formats import batches
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.snapshotter import Snapshotter
-from minikafka.server.log.unflushed_files import UnflushedFiles
+from minikafka.server.log.recovery import crash_recovery, log_loader
+from minikafka.server.log.writing.snapshotter import Snapshotter
+from minikafka.server.log.writing.unflushed_files import UnflushedFiles
 from minikafka.server.node import log_directories
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.storage.absent_logs import AbsentLogs
@@ -118,7 +119,7 @@ def forget_producers_at_recovery(patch: pytest.MonkeyPatch) -> None:
         yield
         return 0
 
-    patch.setattr(recovery, "rebuild_producers", no_steps)
+    patch.setattr(crash_recovery, "rebuild_producers", no_steps)
     patch.setattr(log_loader, "rebuild_producers", no_steps)
     patch.setattr(ProducerStates, "update", nothing)
 
@@ -166,14 +167,14 @@ def snapshot_without_fsync(patch: pytest.MonkeyPatch) -> None:
 
 def forget_producers_when_resuming(patch: pytest.MonkeyPatch) -> None:
     """Resume recovery at a snapshot, but drop the snapshot's producers."""
-    resume = recovery.SegmentRecovery.resume
+    resume = crash_recovery.SegmentRecovery.resume
 
     def resume_and_forget(self: Any, *arguments: Any) -> Any:
         offset = yield from resume(self, *arguments)
         self._loaded.producers.clear()
         return offset
 
-    patch.setattr(recovery.SegmentRecovery, "resume", resume_and_forget)
+    patch.setattr(crash_recovery.SegmentRecovery, "resume", resume_and_forget)
 
 
 MUTANTS: dict[str, Mutant] = {

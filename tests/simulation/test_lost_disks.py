@@ -10,7 +10,7 @@ from uuid import UUID
 
 import pytest
 
-from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.raft_runtime.committed import COMMITTED_FILE
 from minikafka.sim.cluster.lost_disks import DISK_FAULTS, GROWN, LostDisksScenario, run_lost_disks
 from minikafka.sim.cluster.metadata_checker import DIRECTORY

@@ -20,7 +20,7 @@ from minikafka.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.metadata.features import BOOTSTRAP_LEVELS, METADATA_VERSION, SUPPORTED
 from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.raft_runtime.storage import FirstMetadata, format_directory

@@ -5,8 +5,8 @@ from harness.quorum_faults import simulate, storm
 from harness.simulated_quorum import METADATA_LOG, Violation, values
 
 from minikafka.records.batch import HEADER_BYTES
-from minikafka.server.log import resumption
-from minikafka.server.log.recovery import SegmentRecovery
+from minikafka.server.log.recovery import resumption
+from minikafka.server.log.recovery.crash_recovery import SegmentRecovery
 from minikafka.server.raft_core import leader as raft_leader
 from minikafka.server.raft_runtime import batches, snapshots
 from minikafka.server.raft_runtime.log import RaftLog

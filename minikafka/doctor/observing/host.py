@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from minikafka.doctor.observations import Directory, Host, Process
 from minikafka.runtime.system import descriptor_limits, disk_space, is_mounted_read_only
 from minikafka.runtime.users import current_user_id, describe_user, user_id_of
-from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
-from minikafka.server.log.partition_directories import STRAY_SUFFIX
-from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.log.directories.partition_directories import STRAY_SUFFIX
+from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.raft_core.election_state import FILE_NAME as QUORUM_STATE
 from minikafka.server.raft_runtime.committed import CONFLICT_FILE
 from minikafka.server.raft_runtime.storage import METADATA_LOG

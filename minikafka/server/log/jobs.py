@@ -16,7 +16,7 @@ from collections.abc import Callable
 
 from minikafka.server.log.errors import LogChangedError
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.segment import Segment
+from minikafka.server.log.segments.segment import Segment
 
 
 class OvertakenError(Exception):

@@ -22,21 +22,21 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps, run_to_completion
-from minikafka.server.log.appending import LogAppender
-from minikafka.server.log.checkpoints import LEADER_EPOCHS
 from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
-from minikafka.server.log.log_loader import load
-from minikafka.server.log.pending_operations import PendingOperations
-from minikafka.server.log.producers.recovery import has_producer_batches, rebuild_producers
+from minikafka.server.log.formats.checkpoints import LEADER_EPOCHS
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.producers.replay import has_producer_batches, rebuild_producers
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.reading import LogReader
-from minikafka.server.log.recovery import LoadedLog
-from minikafka.server.log.retention import deletable_counts
-from minikafka.server.log.segment import Segment
-from minikafka.server.log.segment_files import LOG_SUFFIX
-from minikafka.server.log.segments import LogSegments
-from minikafka.server.log.snapshotter import Snapshotter, delete_superseded
-from minikafka.server.log.unflushed_files import UnflushedFiles
+from minikafka.server.log.reading.log_reader import LogReader
+from minikafka.server.log.recovery.crash_recovery import LoadedLog
+from minikafka.server.log.recovery.log_loader import load
+from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.segments.pending_operations import PendingOperations
+from minikafka.server.log.segments.retention import deletable_counts
+from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.writing.appending import LogAppender
+from minikafka.server.log.writing.snapshotter import Snapshotter, delete_superseded
+from minikafka.server.log.writing.unflushed_files import UnflushedFiles
 from minikafka.server.settings.topic import TopicSettings
 
 

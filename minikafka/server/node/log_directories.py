@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.runtime.slices import Wait, in_slices
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.metadata.directory_ids import is_real_directory
 from minikafka.server.metadata.record_versions import has_directories
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from minikafka.runtime.clock import AgeClock, WallClock
     from minikafka.runtime.disk import Disk, Lock
     from minikafka.runtime.tasks import Scope
-    from minikafka.server.log.checkpoints import MetaProperties
+    from minikafka.server.log.formats.checkpoints import MetaProperties
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.node.dynamic_config import DynamicBrokerConfig
     from minikafka.server.replication.purgatory import Purgatory

@@ -5,8 +5,8 @@ the data of a ZooKeeper-based broker.
 import os
 from collections.abc import Iterator
 
-from minikafka.server.log.checkpoints import META_PROPERTIES
-from minikafka.server.log.directory import LOCK_FILE
+from minikafka.server.log.directories.directory import LOCK_FILE
+from minikafka.server.log.formats.checkpoints import META_PROPERTIES
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.raft_runtime.storage import METADATA_LOG, StorageError
 from minikafka.server.settings.broker import BrokerSettings

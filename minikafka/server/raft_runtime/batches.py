@@ -10,11 +10,11 @@ from minikafka.protocol.records.raft.voters_record import VotersRecord
 from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.records.batch import read_header, walk
 from minikafka.records.record import decode_records
-from minikafka.server.log.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.leader_epoch_recovery import read_leader_epochs
+from minikafka.server.log.formats.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.snapshots import ProducerSnapshots, encode_snapshot
+from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
 from minikafka.server.raft_core.control_records import decode_control_record, voter_set_of
 from minikafka.server.raft_core.leader_and_epoch import METADATA_TOPIC_ID
 from minikafka.server.raft_core.snapshots import Snapshot, parse_snapshot_name, snapshot_name

@@ -24,7 +24,7 @@ from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterResponse,
 )
 from minikafka.runtime.tasks import Scope
-from minikafka.server.log.checkpoints import uuid_text
+from minikafka.server.log.formats.checkpoints import uuid_text
 from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.raft_runtime.storage import StorageError

@@ -16,11 +16,11 @@ from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRec
 from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.record import decode_records
-from minikafka.server.log.batches import batch_holding
-from minikafka.server.log.indexes import OffsetIndex
-from minikafka.server.log.log_loader import attach_segments
-from minikafka.server.log.segment_files import INDEX_SUFFIX
-from minikafka.server.log.segments import index_of_segment
+from minikafka.server.log.formats.batches import batch_holding
+from minikafka.server.log.formats.indexes import OffsetIndex
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX
+from minikafka.server.log.recovery.log_loader import attach_segments
+from minikafka.server.log.segments.log_segments import index_of_segment
 from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.metadata.features import KRAFT_VERSION
 from minikafka.server.metadata.image import BROKER_RESOURCE
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from minikafka.protocol.types import Buffer
     from minikafka.runtime.disk import Disk
-    from minikafka.server.log.segment import Segment
+    from minikafka.server.log.segments.segment import Segment
     from minikafka.server.raft_core.snapshots import Snapshot
 
 _PIECE_BYTES = 2 * METADATA_BATCH_BYTES

@@ -31,9 +31,9 @@ from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.host_name import own_host_name
 from minikafka.server.controller_core.activation import bootstrap_feature_records
-from minikafka.server.log.checkpoints import MetaProperties, uuid_text
-from minikafka.server.log.directory import LOCK_FILE, LogDirectory
+from minikafka.server.log.directories.directory import LOCK_FILE, LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.log.formats.checkpoints import MetaProperties, uuid_text
 from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.network.listeners import reachable_host
 from minikafka.server.raft_core.snapshots import BOOTSTRAP_FILE, Snapshot, snapshot_name

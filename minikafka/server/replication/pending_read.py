@@ -10,7 +10,7 @@ from functools import partial
 
 from minikafka.runtime.slices import Steps, Turns, Wait, is_slice_over, slice_clock_ns
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.reading import BatchRange, ReadRequest
+from minikafka.server.log.reading.log_reader import BatchRange, ReadRequest
 
 
 class PendingRead:

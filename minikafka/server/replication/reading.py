@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.disk import FileRegion
-from minikafka.server.log.reading import ReadRequest
+from minikafka.server.log.reading.log_reader import ReadRequest
 from minikafka.server.replication.fetched_partitions import CONSUMER
 from minikafka.server.replication.leader.follower_state import UNKNOWN
 from minikafka.server.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
@@ -24,7 +24,7 @@ from minikafka.server.replication.pending_read import read_or_pause
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
-    from minikafka.server.log.transaction_index import AbortedTransaction
+    from minikafka.server.log.formats.transaction_index import AbortedTransaction
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.replication.fetched_partitions import PartitionFetch
     from minikafka.server.replication.replica_manager import ReplicaManager

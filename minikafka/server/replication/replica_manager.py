@@ -19,7 +19,7 @@ from uuid import UUID
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.slices import Steps, run_in_slices, run_to_completion
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError, UnusableNameError, is_shortage
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.metadata.delta import MetadataDelta

@@ -15,11 +15,13 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.controller_runtime.liveness import BrokerLiveness
 from minikafka.server.coordinators.runtime import coordinator_loader
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
-from minikafka.server.log import partition_log, recovery, resumption, snapshotter
+from minikafka.server.log import partition_log
 from minikafka.server.log.producers import snapshots
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.reading import LogReader
-from minikafka.server.log.segment import Segment
+from minikafka.server.log.reading.log_reader import LogReader
+from minikafka.server.log.recovery import crash_recovery, resumption
+from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.writing import snapshotter
 from minikafka.server.raft_core.vote_handler import VoteHandler
 from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.manager import RaftManager
@@ -95,7 +97,7 @@ _PROBES: Final = (
         "finish",
         begins=lambda owner: owner.has_unfinished,
     ),
-    _Probe("recovery resumed at a snapshot", recovery, "restore_transaction_index"),
+    _Probe("recovery resumed at a snapshot", crash_recovery, "restore_transaction_index"),
     _Probe("producer state rebuilt for a truncation", partition_log, "rebuild_producers"),
     _Probe("fetch waited for cold or unverified data", PendingRead, "result"),
     _Probe("disk full", FullDirectories, "add"),

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from minikafka.records.batch import BatchHeader, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
-from minikafka.server.log.checkpoints import PARTITION_METADATA
+from minikafka.server.log.formats.checkpoints import PARTITION_METADATA
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import DirectoryNode, FileNode
 

@@ -18,7 +18,7 @@ from collections.abc import Collection, Sequence
 from typing import Any, Final
 
 from minikafka.runtime.entropy import random_uuid
-from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.raft_runtime.committed import COMMITTED_FILE, CONFLICT_FILE
 from minikafka.sim.cluster import findings
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from minikafka.records.batch import BatchHeader
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import LogReader

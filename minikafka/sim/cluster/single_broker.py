@@ -6,7 +6,7 @@ A single broker has no replica to fall back on, so its guarantees depend on its 
 import asyncio
 from typing import Final, Literal
 
-from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.raft_runtime.storage import METADATA_LOG
 from minikafka.sim.cluster.client_history import ClientHistory, RecordPosition, name_of
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS

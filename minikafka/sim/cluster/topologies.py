@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from minikafka.runtime.entropy import random_uuid
 from minikafka.server.controller_core.activation import bootstrap_feature_records
-from minikafka.server.log.checkpoints import MetaProperties, uuid_text
+from minikafka.server.log.formats.checkpoints import MetaProperties, uuid_text
 from minikafka.server.raft_core.voters import Voter, VoterSet
 from minikafka.server.raft_runtime.storage import (
     DYNAMIC_KRAFT_VERSION,

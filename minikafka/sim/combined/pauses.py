@@ -5,7 +5,7 @@ from typing import Any
 from unittest.mock import patch
 
 from minikafka.runtime.slices import Steps
-from minikafka.server.log import future_log
+from minikafka.server.log.directories import future_log
 from minikafka.server.replication.storage import alter_log_dirs, cleaner_pace
 from minikafka.sim.cluster.parameters import pick
 from minikafka.sim.combined.world import World

@@ -17,9 +17,9 @@ from uuid import UUID
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.slices import slices_of
 from minikafka.runtime.system import native_path
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.segment import Segment
-from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.log.segments.segment import Segment
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.replica_manager import ReplicaManager
 

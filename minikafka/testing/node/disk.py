@@ -14,7 +14,7 @@ from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.local_file import LocalFile
 from minikafka.runtime.open_files import OpenFiles
 from minikafka.runtime.unpatched import block
-from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.testing.ipc.specs import DiskFault
 
 

@@ -8,7 +8,7 @@ from minikafka.protocol.apis import valid_versions
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_uuid
-from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.metadata.features import BOOTSTRAP_LEVELS, SUPPORTED
 from minikafka.server.raft_runtime.storage import FirstMetadata, format_directory
 from minikafka.server.settings.broker import BrokerSettings, unknown_keys

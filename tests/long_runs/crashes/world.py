@@ -8,8 +8,8 @@ from unit.log.making import NOW_MS, batch, marker, settings
 
 from long_runs.crashes.scenarios import Step
 from minikafka.records.batch import BatchHeader, has_valid_crc, read_header, walk
-from minikafka.server.log.checkpoints import MetaProperties
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.sim.disk import CrashTiming, SimDisk
 from minikafka.sim.errors import ProcessGone

@@ -6,7 +6,7 @@ from typing import Any
 from unit.log.making import settings
 
 from long_runs.crashes.world import NOW_MS, ROOT, World
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.sim.disk import SimDisk
 

@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.server.dispatch.throttling import Throttler
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.metrics.series.cluster import ClusterSeries
 from minikafka.server.network.connection import Connection
 from minikafka.server.node.broker import Broker

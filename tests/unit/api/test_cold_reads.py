@@ -19,7 +19,7 @@ from minikafka.protocol.records.metadata.partition_change_record import Partitio
 from minikafka.records.batch import walk
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.slices import slices_of
-from minikafka.server.log.reading import ReadRequest
+from minikafka.server.log.reading.log_reader import ReadRequest
 from minikafka.server.network import response_sender
 from minikafka.server.network.region_sender import WriteSender
 from minikafka.server.replication.pending_read import read_or_pause

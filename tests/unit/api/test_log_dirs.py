@@ -20,8 +20,8 @@ from minikafka.protocol.messages.describe_log_dirs import (
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
-from minikafka.server.log.checkpoints import MetaProperties
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
 from minikafka.server.settings.dynamic import settings_in_effect
 

@@ -9,7 +9,7 @@ import pytest
 
 from minikafka.cli.main import main
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.checkpoints import MetaProperties, parse_uuid
+from minikafka.server.log.formats.checkpoints import MetaProperties, parse_uuid
 from minikafka.server.raft_core.snapshots import Snapshot
 from minikafka.server.raft_runtime.storage import prepare_storage, read_bootstrap
 from minikafka.server.settings.broker import BrokerSettings

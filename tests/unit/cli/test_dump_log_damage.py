@@ -8,7 +8,7 @@ import pytest
 from minikafka.cli.main import main
 from minikafka.protocol.coordinator_records import GROUP, encode_key, encode_value
 from minikafka.records.builder import build_batch
-from minikafka.server.log.indexes import OffsetIndex, TimeIndex
+from minikafka.server.log.formats.indexes import OffsetIndex, TimeIndex
 
 NAME = "00000000000000000000"
 

@@ -31,7 +31,7 @@ from minikafka.doctor.observations import (
 from minikafka.operations import Broker, ClusterOverview, Health
 from minikafka.operations.health import lagging_voters
 from minikafka.protocol.types import ZERO_UUID
-from minikafka.server.log.checkpoints import MetaProperties
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.node.configuration import load
 from minikafka.server.settings.presets import ALONE, replicated
 from minikafka_client import (

@@ -4,7 +4,7 @@ from uuid import UUID
 
 import pytest
 
-from minikafka.server.log import checkpoints
+from minikafka.server.log.formats import checkpoints
 
 TOPIC_ID = UUID(bytes=bytes(range(16)))
 

@@ -2,7 +2,7 @@
 
 from struct import pack
 
-from minikafka.server.log.indexes import OffsetIndex, TimeIndex
+from minikafka.server.log.formats.indexes import OffsetIndex, TimeIndex
 
 
 def offset_index(*entries: tuple[int, int]) -> OffsetIndex:

@@ -8,11 +8,11 @@ import pytest
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, settings
 
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.checkpoints import MetaProperties, decode_offsets
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
+from minikafka.server.log.directories.partition_directories import create_partition_directory
 from minikafka.server.log.errors import LogDirectoryError, UnusableNameError
-from minikafka.server.log.offset_checkpoint import OffsetCheckpoint
-from minikafka.server.log.partition_directories import create_partition_directory
+from minikafka.server.log.formats.checkpoints import MetaProperties, decode_offsets
 from minikafka.server.log.partition_log import PartitionLog
 
 CLUSTER = "Nj5GKOPgT4q9kBth5aocGg"

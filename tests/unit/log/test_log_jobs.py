@@ -8,8 +8,8 @@ from unit.log.compacting import NeverPausing, clean, end_transaction, put, shape
 from unit.log.compaction_world import PATH, RETENTION_MS, World
 from unit.log.making import NOW_MS, settings
 
+from minikafka.server.log.directories.future_log import copy_next_batches
 from minikafka.server.log.errors import LogChangedError
-from minikafka.server.log.future_log import copy_next_batches
 
 
 class Interrupting(NeverPausing):

@@ -15,8 +15,12 @@ from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, st
 
 from minikafka.cli.main import main
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES, RECOVERY_POINTS
 from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.formats.checkpoints import (
+    CLEAN_SHUTDOWN,
+    META_PROPERTIES,
+    RECOVERY_POINTS,
+)
 
 SIZE = len(batch(3))
 FIRST, SECOND = f"{0:020d}.log", f"{12:020d}.log"

@@ -7,10 +7,10 @@ import pytest
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, settings, stored
 
 from minikafka.runtime.slices import run_to_completion, slices_of
-from minikafka.server.log import batches, blocks
-from minikafka.server.log.checkpoints import MetaProperties
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.formats import batches, blocks
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.log.producers.snapshots import decode_snapshot
 from minikafka.sim.disk import SimDisk
 

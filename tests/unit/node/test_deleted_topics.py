@@ -10,7 +10,7 @@ import pytest
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.segment import Segment
+from minikafka.server.log.segments.segment import Segment
 from minikafka.server.node.broker import Broker
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka_client import Admin, NewTopic, Producer

@@ -7,8 +7,8 @@ import pytest
 
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.checkpoints import CLEAN_SHUTDOWN, RECOVERY_POINTS, decode_offsets
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, RECOVERY_POINTS, decode_offsets
 from minikafka.server.node.broker import Broker
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka_client import Producer

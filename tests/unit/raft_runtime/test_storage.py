@@ -12,7 +12,7 @@ import pytest
 from minikafka.protocol.metadata_records import encode_record
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.checkpoints import MetaProperties
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.raft_core.snapshots import Snapshot, snapshot_name
 from minikafka.server.raft_core.voters import VoterSet
 from minikafka.server.raft_runtime.storage import (

@@ -18,8 +18,8 @@ from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.checkpoints import MetaProperties
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.replay import replay_record

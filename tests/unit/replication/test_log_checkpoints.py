@@ -12,7 +12,7 @@ from unit.replication.conftest import BrokerReplicas
 from unit.replication.test_alter_log_dirs import directory_of, move, until_moved
 
 from minikafka.runtime.tasks import Scope
-from minikafka.server.log.checkpoints import (
+from minikafka.server.log.formats.checkpoints import (
     CLEANER_OFFSETS,
     HIGH_WATERMARKS,
     LOG_START_OFFSETS,

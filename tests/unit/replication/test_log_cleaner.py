@@ -17,7 +17,7 @@ from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import AgeClock
 from minikafka.runtime.tasks import Scope
-from minikafka.server.log.checkpoints import decode_offsets
+from minikafka.server.log.formats.checkpoints import decode_offsets
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.server.settings.broker import BrokerSettings

@@ -20,8 +20,8 @@ from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.records.batch import read_header, walk
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.tasks import Scope
-from minikafka.server.log.checkpoints import MetaProperties
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metadata.replay import replay_record

@@ -14,7 +14,7 @@ from unit.log.making import batch
 from minikafka.records.batch import read_header
 from minikafka.runtime.clock import AgeClock
 from minikafka.runtime.tasks import Scope
-from minikafka.server.log.checkpoints import decode_offsets
+from minikafka.server.log.formats.checkpoints import decode_offsets
 from minikafka.server.replication.storage import maintenance
 from minikafka.server.replication.storage.maintenance import Maintenance
 

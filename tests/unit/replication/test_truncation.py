@@ -8,7 +8,7 @@ import pytest
 from unit.log.making import NOW_MS, append, batch
 
 from minikafka.records.batch import read_header
-from minikafka.server.log.checkpoints import RECOVERY_POINTS, decode_offsets
+from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS, decode_offsets
 from minikafka.server.log.producers.state import PRODUCERS_PER_STEP
 from minikafka.server.replication.follower.partition_fetch_state import PartitionFetchState
 from minikafka.server.replication.follower.truncation import (

@@ -16,8 +16,8 @@ from minikafka.cli.commands.dump_log.files import LogFile
 from minikafka.cli.commands.dump_log.indexes import IndexDump
 from minikafka.cli.commands.dump_log.segments import SegmentDump
 from minikafka.cli.exits import FAILED, OK, UsageError
-from minikafka.server.log.checkpoints import LEADER_EPOCHS
-from minikafka.server.log.damage.cut_files import CUT_SUFFIX
+from minikafka.server.log.formats.checkpoints import LEADER_EPOCHS
+from minikafka.server.log.recovery.cut_files import CUT_SUFFIX
 
 _Dump = Callable[[LogFile], Iterator[Entry]]
 

@@ -13,11 +13,11 @@ from minikafka.cli.commands.dump_log.files import LogFile
 from minikafka.records.batch import NO_TIMESTAMP, BatchHeader, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.record import decode_records
-from minikafka.server.log.checkpoints import decode_leader_epochs
-from minikafka.server.log.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
+from minikafka.server.log.formats.checkpoints import decode_leader_epochs
+from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
+from minikafka.server.log.formats.transaction_index import decode_aborted
 from minikafka.server.log.producers.entry import ProducerState
 from minikafka.server.log.producers.snapshots import decode_snapshot
-from minikafka.server.log.transaction_index import decode_aborted
 
 _OFFSET_ENTRY = Struct(">ii")
 _TIME_ENTRY = Struct(">qi")

@@ -29,7 +29,7 @@ from minikafka.records.batch import BatchHeader, walk
 from minikafka.records.control import ControlType, decode_control_key, decode_end_transaction
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
 from minikafka.records.record import Record, decode_records
-from minikafka.server.log.damage.scan import Damage, WholeBatch, scan_for_damage
+from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
 from minikafka.server.raft_core.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.server.raft_core.snapshots import parse_snapshot_name
 

@@ -29,9 +29,9 @@ from minikafka.protocol.scram import SCRAM_BY_NUMBER
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.checkpoints import MetaProperties, parse_uuid, uuid_text
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.log.formats.checkpoints import MetaProperties, parse_uuid, uuid_text
 from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.metadata.record_types import MetadataRecord
 from minikafka.server.raft_core.voters import Voter, VoterSet

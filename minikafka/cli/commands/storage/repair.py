@@ -19,19 +19,19 @@ from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.server.log.checkpoints import (
+from minikafka.server.log.directories.directory import LOCK_FILE
+from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
+from minikafka.server.log.directories.partition_directories import (
+    FoundPartition,
+    scan_partitions,
+)
+from minikafka.server.log.formats.checkpoints import (
     CLEAN_SHUTDOWN,
     META_PROPERTIES,
     RECOVERY_POINTS,
 )
-from minikafka.server.log.damage.repair import LogRepair, Loss
-from minikafka.server.log.directory import LOCK_FILE
-from minikafka.server.log.offset_checkpoint import OffsetCheckpoint
-from minikafka.server.log.partition_directories import (
-    FoundPartition,
-    scan_partitions,
-)
-from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.repair import LogRepair, Loss
 
 _Found = tuple[FoundPartition, LogRepair, list[Loss]]
 

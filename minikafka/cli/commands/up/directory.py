@@ -17,9 +17,9 @@ from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.controller_core.activation import bootstrap_feature_records
-from minikafka.server.log.checkpoints import MetaProperties, uuid_text
-from minikafka.server.log.directory import LOCK_FILE, LogDirectory
+from minikafka.server.log.directories.directory import LOCK_FILE, LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.log.formats.checkpoints import MetaProperties, uuid_text
 from minikafka.server.raft_runtime.storage import FirstMetadata, StorageError, format_directory
 from minikafka.server.settings.presets import voter_count
 

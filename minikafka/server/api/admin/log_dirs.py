@@ -28,7 +28,7 @@ from minikafka.protocol.messages.describe_log_dirs import (
 from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
 from minikafka.server.security.authorizer.permissions import Permission
 

@@ -33,7 +33,7 @@ from minikafka.protocol.messages.offset_for_leader_epoch import (
 from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, per_item
-from minikafka.server.log.lookups import RecordPosition
+from minikafka.server.log.reading.lookups import RecordPosition
 from minikafka.server.replication.partition import Partition
 from minikafka.server.security.authorizer.permissions import Permission
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.server.log.reading import BatchRange, ReadRequest
+from minikafka.server.log.reading.log_reader import BatchRange, ReadRequest
 from minikafka.server.replication.delayed_fetch import UNRESOLVED
 from minikafka.server.replication.pending_read import read_or_pause
 from minikafka.server.replication.share.log_batches import LogBatches

@@ -7,8 +7,8 @@ from minikafka.records.compression import decompress
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
 from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
 from minikafka.runtime.slices import Steps
-from minikafka.server.log.batches import NoBatchError
-from minikafka.server.log.segment import Segment
+from minikafka.server.log.formats.batches import NoBatchError
+from minikafka.server.log.segments.segment import Segment
 
 _READ_AHEAD_BYTES = 512 << 10
 _HEADER_SEARCH_BYTES = 4096

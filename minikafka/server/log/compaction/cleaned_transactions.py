@@ -12,8 +12,8 @@ from heapq import heappop, heappush
 
 from minikafka.protocol.types import Buffer
 from minikafka.records.batch import BatchHeader
-from minikafka.server.log.markers import read_marker
-from minikafka.server.log.transaction_index import AbortedEntries, AbortedTransaction
+from minikafka.server.log.formats.markers import read_marker
+from minikafka.server.log.formats.transaction_index import AbortedEntries, AbortedTransaction
 
 
 class CleanedTransactionMetadata:

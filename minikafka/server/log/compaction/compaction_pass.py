@@ -33,7 +33,6 @@ from minikafka.records.errors import CorruptRecordError
 from minikafka.records.varint import MalformedRecordError
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps, Wait
-from minikafka.server.log.batches import NoBatchError
 from minikafka.server.log.compaction.batch_filter import (
     Retained,
     empty_batch,
@@ -45,12 +44,13 @@ from minikafka.server.log.compaction.cleaned_transactions import CleanedTransact
 from minikafka.server.log.compaction.dirty_range import DirtySpan
 from minikafka.server.log.compaction.offset_map import LiveOffsets, OffsetMap
 from minikafka.server.log.compaction.record_positions import record_offsets
-from minikafka.server.log.empty_markers import as_data_batch
-from minikafka.server.log.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
+from minikafka.server.log.formats.batches import NoBatchError
+from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
+from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX
+from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.jobs import CompactionJob, OvertakenError
-from minikafka.server.log.segment import MAX_RELATIVE_OFFSET, Segment
-from minikafka.server.log.segment_files import CLEANED_SUFFIX
-from minikafka.server.log.transaction_index import AbortedEntries
+from minikafka.server.log.segments.empty_markers import as_data_batch
+from minikafka.server.log.segments.segment import MAX_RELATIVE_OFFSET, Segment
 from minikafka.server.settings.topic import TopicSettings
 
 GROUP_SEGMENTS_MAX = 16

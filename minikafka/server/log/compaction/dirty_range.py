@@ -12,7 +12,7 @@ from itertools import pairwise
 
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.segment import Segment
+from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.kinds import LONG_MAX
 
 

@@ -7,7 +7,7 @@ first offset of the oldest unstable transaction is the last stable offset (KIP-9
 from bisect import bisect_left
 from typing import NamedTuple
 
-from minikafka.server.log.transaction_index import AbortedTransaction
+from minikafka.server.log.formats.transaction_index import AbortedTransaction
 
 _RECENT_COUNT = 100
 

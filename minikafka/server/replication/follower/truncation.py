@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from minikafka.protocol.messages.fetch import EpochEndOffset
-    from minikafka.server.log.directory import LogDirectory
+    from minikafka.server.log.directories.directory import LogDirectory
     from minikafka.server.log.partition_log import PartitionLog
     from minikafka.server.replication.follower.fetcher_context import FetcherContext
     from minikafka.server.replication.follower.leader_endpoint import LeaderEndpoint

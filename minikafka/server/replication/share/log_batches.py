@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from minikafka.records.batch import BatchHeader
     from minikafka.runtime.disk import FileRegion
-    from minikafka.server.log.transaction_index import AbortedTransaction
+    from minikafka.server.log.formats.transaction_index import AbortedTransaction
 
 _READ_BYTES: Final = 4096
 """The number of bytes to read at a time when scanning batch headers.

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
     from uuid import UUID
 
-    from minikafka.server.log.directory import LogDirectory
+    from minikafka.server.log.directories.directory import LogDirectory
     from minikafka.server.metadata.image import MetadataImage, PartitionImage
 
 _LOG = logging.getLogger("minikafka.log")

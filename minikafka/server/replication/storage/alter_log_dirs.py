@@ -21,14 +21,14 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.slices import in_slices
-from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.future_log import (
+from minikafka.server.log.directories.future_log import (
     COPY_STEP_BYTES,
     copy_next_batches,
     create_future_log,
     load_next_batches,
     replace_log,
 )
+from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.jobs import LogJob
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.loop_time import loop_time_ms
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
     from minikafka.runtime.clock import WallClock
     from minikafka.runtime.tasks import Scope
-    from minikafka.server.log.directory import LogDirectory
+    from minikafka.server.log.directories.directory import LogDirectory
     from minikafka.server.metadata.delta import MetadataDelta
     from minikafka.server.replication.partition import Partition
     from minikafka.server.replication.storage.log_manager import LogManager

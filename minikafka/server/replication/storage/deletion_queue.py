@@ -9,7 +9,7 @@ from itertools import islice
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.slices import Steps, run_in_slices
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.replication.storage.log_manager import LogManager
 from minikafka.server.settings.topic import TopicSettings
 

@@ -12,7 +12,7 @@ import logging
 from collections.abc import Callable
 
 from minikafka.runtime.descriptors import has_free_descriptor, lacks_descriptors
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 
 logger = logging.getLogger("minikafka.replicas")
 

@@ -29,7 +29,7 @@ from minikafka.server.log.compaction.dirty_range import (
     is_due_once_rolled,
     load_timestamps,
 )
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
 from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from minikafka.runtime.clock import WallClock
     from minikafka.runtime.slices import Steps
-    from minikafka.server.log.directory import LogDirectory
+    from minikafka.server.log.directories.directory import LogDirectory
     from minikafka.server.log.partition_log import PartitionLog
     from minikafka.server.metadata.image import MetadataImage, PartitionImage, TopicImage
     from minikafka.server.replication.partition import Partition

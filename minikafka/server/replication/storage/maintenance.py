@@ -15,10 +15,10 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.runtime.tasks import Scope, yield_to_loop
-from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.retention import load_ages
+from minikafka.server.log.segments.retention import load_ages
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
 from minikafka.server.replication.replica_manager import ReplicaManager

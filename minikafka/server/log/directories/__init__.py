@@ -1,0 +1,1 @@
+"""The log directories of a broker, their checkpoints, and moves of logs between them."""

@@ -1,0 +1,462 @@
+"""A log directory (an entry of `log.dirs`), with its identity, lock, checkpoints and logs.
+
+meta.properties         the node id, the cluster id and the permanent directory id
+.lock                   locked while a broker is running
+.kafka_cleanshutdown    written last in a clean shutdown, and removed before a log is opened
+*-offset-checkpoint     see `directory_checkpoints`
+<topic>-<partition>/    the log of one partition, see `partition_directories`
+"""
+
+import logging
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import partial
+from random import Random
+from typing import Any
+from uuid import UUID
+
+from minikafka.protocol.types import TopicPartition
+from minikafka.runtime.disk import Disk, Lock
+from minikafka.runtime.slices import Steps, result_in_slices, run_to_completion
+from minikafka.runtime.tasks import yield_to_loop
+from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints, LogOffsets
+from minikafka.server.log.directories.partition_directories import (
+    DELETE_SUFFIX,
+    FUTURE_SUFFIX,
+    STRAY_SUFFIX,
+    FoundPartition,
+    create_partition_directory,
+    remove_partition_directory,
+    renamed_directory_name,
+    renamed_partition,
+    scan_partitions,
+)
+from minikafka.server.log.errors import LogDirectoryError, tolerating_shortage
+from minikafka.server.log.formats.checkpoints import (
+    CLEAN_SHUTDOWN,
+    META_PROPERTIES,
+    MetaProperties,
+    decode_clean_shutdown,
+    encode_clean_shutdown,
+)
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.settings.topic import TopicSettings
+
+_LOG = logging.getLogger("minikafka.log")
+
+NO_BROKER_EPOCH = -1
+
+LOCK_FILE = ".lock"
+
+
+class LogDirectory:
+    """A locked log directory and the partition logs that are open in it.
+
+    `was_clean` is true if the previous run shut down cleanly, and `previous_broker_epoch` is the
+    broker epoch of that run (-1 if unknown). `checkpoints` holds the offsets that survive a
+    restart. `future_paths` lists the unfinished copies of logs that the previous run was moving
+    into this directory.
+
+    Treat `logs` as read-only. It is modified by `open_log`, `create_log`, `schedule_delete` and
+    `set_aside`.
+    """
+
+    def __init__(self, disk: Disk, path: str, lock: Lock, meta: MetaProperties) -> None:
+        self.disk = disk
+        self._lock = lock
+        self.path = path
+        self.meta = meta
+        self.logs: dict[TopicPartition, PartitionLog] = {}
+        self.future_paths: dict[TopicPartition, str] = {}
+        self._may_have_deleted_files = False
+        self.was_clean = False
+        self._has_marker = False
+        self.previous_broker_epoch = NO_BROKER_EPOCH
+        # Maps the path of each deleted partition directory to the time of its removal.
+        self._deleted: dict[str, int] = {}
+        # These operations free the names of the logs that are gone, and have failed so far.
+        self._pending: dict[TopicPartition, Callable[[], None]] = {}
+        self.checkpoints = DirectoryCheckpoints(disk, path, self.logs)
+        # These logs still need recovery, so the directory must not be marked as clean.
+        self._unrecovered: set[TopicPartition] = set()
+
+    # -- start ------------------------------------------------------------------------------------
+
+    @staticmethod
+    def read_meta(disk: Disk, path: str) -> MetaProperties | None:
+        """Read the directory's `meta.properties`. Return None if the directory is not formatted.
+
+        Raises `LogDirectoryError` if the file is invalid.
+        """
+        file = f"{path}/{META_PROPERTIES}"
+        if not disk.exists(file):
+            return None
+        try:
+            return MetaProperties.decode(disk.read_bytes(file))
+        except ValueError as fault:
+            raise LogDirectoryError(file, str(fault)) from fault
+
+    @staticmethod
+    def write_meta(disk: Disk, path: str, meta: MetaProperties) -> None:
+        """Write `meta.properties`, creating the directory if necessary.
+
+        This formats a new directory, or updates a file that an old Kafka version wrote.
+        """
+        disk.mkdir(path, parents=True)
+        disk.replace_atomically_now(f"{path}/{META_PROPERTIES}", meta.encode())
+
+    @classmethod
+    def open(
+        cls, disk: Disk, path: str, *, node_id: int, cluster_id: str | None = None
+    ) -> "LogDirectory":
+        """Lock a formatted log directory, and read its checkpoints and its clean shutdown marker.
+
+        The marker is not removed until the logs are used. If startup fails before then, the next
+        startup does not need to recover the logs.
+
+        Raises `LogDirectoryError` if the directory is in use, is unreadable, or belongs to another
+        node or cluster.
+        """
+        meta = cls.read_meta(disk, path)
+        if meta is None:
+            raise LogDirectoryError(
+                path, f"the directory is not formatted: it has no {META_PROPERTIES}"
+            )
+        if meta.node_id != node_id:
+            raise LogDirectoryError(
+                path, f"the directory belongs to node {meta.node_id}, but this is node {node_id}"
+            )
+        if cluster_id is not None and meta.cluster_id != cluster_id:
+            raise LogDirectoryError(
+                path,
+                f"the directory belongs to cluster {meta.cluster_id}, but this is cluster "
+                f"{cluster_id}",
+            )
+        try:
+            lock = disk.lock(f"{path}/{LOCK_FILE}")
+        except BlockingIOError:
+            raise LogDirectoryError(
+                path, "another process holds the lock on this directory"
+            ) from None
+        try:
+            directory = cls(disk, path, lock, meta)
+        except LogDirectoryError:
+            lock.release()
+            raise
+        marker = f"{path}/{CLEAN_SHUTDOWN}"
+        if disk.exists(marker):
+            directory.was_clean = True
+            directory.previous_broker_epoch = decode_clean_shutdown(disk.read_bytes(marker))
+            directory._has_marker = True
+        return directory
+
+    def _remove_marker(self) -> None:
+        # The removal must be durable before the first append. Otherwise a crash could leave a torn
+        # log that is marked as clean.
+        if self._has_marker:
+            self.disk.unlink(f"{self.path}/{CLEAN_SHUTDOWN}")
+            self.disk.fsync_dir_now(self.path)
+            self._has_marker = False
+
+    def scan(self, wall_ms: int) -> list[FoundPartition]:
+        """Return the partition directories, sorted by name and excluding the metadata log.
+
+        Directories that were renamed for deletion become due for removal at `wall_ms`. Stray
+        directories are kept. Like Kafka, this method rejects any other subdirectory, by raising
+        `LogDirectoryError`.
+        """
+        self._remove_marker()
+        disk, path = self.disk, self.path
+        found, deleted, future = scan_partitions(disk, path, was_clean=self.was_clean)
+        self._deleted |= dict.fromkeys(deleted, wall_ms)
+        self.future_paths = {renamed_partition(path): path for path in future}
+        present = {(each.topic, each.partition) for each in found}
+        for key in set(map(renamed_partition, deleted)) - present:
+            self.checkpoints.forget(key)
+        if not self.was_clean:
+            self._unrecovered = present - self.logs.keys()
+        return found
+
+    # -- logs -------------------------------------------------------------------------------------
+
+    def space(self) -> tuple[int, int]:
+        """Return the total and usable bytes of the volume that contains this directory.
+
+        Raises `OSError` if the sizes cannot be read.
+        """
+        return self.disk.total_space(self.path), self.disk.free_space(self.path)
+
+    def log_path(self, topic: str, partition: int) -> str:
+        return f"{self.path}/{topic}-{partition}"
+
+    def open_log(self, topic: str, partition: int, **options: Any) -> PartitionLog:
+        """Run `open_log_in_steps` without yielding to the event loop."""
+        return run_to_completion(self.open_log_in_steps(topic, partition, **options))
+
+    def open_log_in_steps(
+        self,
+        topic: str,
+        partition: int,
+        *,
+        settings: TopicSettings,
+        wall_ms: int,
+        producer_expiration_ms: int,
+        random: Random | None = None,
+    ) -> Steps[PartitionLog]:
+        """Open the log of a partition in this log directory, and recover the log if the last
+        shutdown was not clean.
+
+        Raises `CorruptLogError` or `OSError` if the log cannot be opened.
+        """
+        key = (topic, partition)
+        assert key not in self.logs, f"the log of {topic}-{partition} is already open"
+        self._remove_marker()
+        saved = self.checkpoints.offsets_of(key)
+        log = yield from PartitionLog.open_in_steps(
+            self.disk,
+            self.log_path(topic, partition),
+            topic=topic,
+            partition=partition,
+            settings=settings,
+            wall_ms=wall_ms,
+            clean=self.was_clean,
+            producer_expiration_ms=producer_expiration_ms,
+            recovery_point=saved.recovery_point,
+            log_start_offset=saved.log_start_offset,
+            was_compacted=key in self.checkpoints.with_gaps,
+            random=random,
+        )
+        try:
+            self.checkpoints.reconcile(log)
+        except OSError:
+            log.close(clean=False)
+            raise
+        self._unrecovered.discard(key)
+        self.add(log)
+        return log
+
+    def add(self, log: PartitionLog) -> None:
+        self.logs[log.topic, log.partition] = log
+        log.segments.on_files_deleted = self._note_deleted_files
+        self._may_have_deleted_files |= bool(log.segments.deleted_files)
+
+    def _note_deleted_files(self) -> None:
+        self._may_have_deleted_files = True
+
+    def create_log(
+        self,
+        topic: str,
+        partition: int,
+        topic_id: UUID,
+        *,
+        settings: TopicSettings,
+        wall_ms: int,
+        producer_expiration_ms: int,
+        random: Random | None = None,
+    ) -> PartitionLog:
+        """Create a new, empty log.
+
+        Raises `UnusableNameError` if the file system cannot hold the log's name. After an
+        `OSError`, the partially created log is removed.
+        """
+        path = self.log_path(topic, partition)
+        self.finish_deletion((topic, partition))
+        self.checkpoints.replace((topic, partition), LogOffsets(), may_have_gaps=False)
+        is_name_taken = self.disk.exists(path)  # The file system may ignore case.
+        try:
+            create_partition_directory(self.disk, path, topic_id)
+            return self.open_log(
+                topic,
+                partition,
+                settings=settings,
+                wall_ms=wall_ms,
+                producer_expiration_ms=producer_expiration_ms,
+                random=random,
+            )
+        except OSError:
+            if self.disk.exists(path) and not is_name_taken:
+                self._pending[topic, partition] = partial(
+                    remove_partition_directory, self.disk, path
+                )
+                self.finish_deletion((topic, partition))
+            raise
+
+    async def truncate_log(
+        self,
+        topic: str,
+        partition: int,
+        offset: int,
+        is_wanted: Callable[[], bool] = lambda: True,
+    ) -> None:
+        """Truncate a log so that it ends at `offset`. See `PartitionLog.truncate_to`.
+
+        The new producer state is computed in time slices while the log is still unchanged. Then the
+        checkpoints beyond the new end are lowered. Otherwise, recovery after a crash could skip
+        data that was written after the truncation, or fail to notice that the truncation was lost.
+        If `is_wanted` returns false in the meantime, the log is not truncated. It must do so once
+        the log has been appended to or closed.
+        """
+        log = self.logs[topic, partition]
+        producers = await result_in_slices(_prepare_truncation(log, offset, is_wanted))
+        if not is_wanted():
+            return
+        async with self.checkpoints.lowered((topic, partition), _truncation_limits(log, offset)):
+            if is_wanted():
+                log.truncate_to(offset, producers)
+
+    async def truncate_log_fully(
+        self,
+        topic: str,
+        partition: int,
+        offset: int,
+        is_wanted: Callable[[], bool] = lambda: True,
+    ) -> None:
+        """Delete all data of a log and restart the log at `offset`.
+
+        The log's checkpointed offsets are first lowered to at most `offset`. If `is_wanted` returns
+        false after that, the log is left unchanged.
+        """
+        limits = LogOffsets(offset, offset, offset, offset)
+        async with self.checkpoints.lowered((topic, partition), limits):
+            if is_wanted():
+                self.logs[topic, partition].truncate_fully_and_start_at(offset)
+
+    def schedule_delete(
+        self, topic: str, partition: int, unique: UUID, *, wall_ms: int, delay_ms: int
+    ) -> None:
+        """Close a log and rename its directory. `purge` removes the directory after `delay_ms`.
+
+        The log is gone even if a shortage prevents the rename, which `purge` then retries.
+        """
+        key = topic, partition
+
+        def rename() -> None:
+            self._deleted[self._rename(*key, unique, DELETE_SUFFIX)] = wall_ms + delay_ms
+            self.checkpoints.forget(key)
+
+        self._pending[key] = rename
+        with tolerating_shortage():
+            self.finish_deletion(key)
+
+    def finish_deletion(self, key: TopicPartition) -> None:
+        """Free a partition's name if a deleted log still has it. Raises `OSError` on failure."""
+        if key in self._pending:
+            self._pending[key]()
+            del self._pending[key]
+
+    def discard_future(self, path: str, wall_ms: int) -> None:
+        """Schedule the deletion of the unfinished copy of a log that was being moved to this
+        directory.
+
+        Raises `OSError` if the disk fails.
+        """
+        deleted = path.removesuffix(FUTURE_SUFFIX) + DELETE_SUFFIX
+        # `replace_log` deletes a copy that it has already renamed.
+        with suppress(FileNotFoundError), tolerating_shortage():
+            self.disk.rename(path, deleted)
+            path = deleted
+        self._deleted[path] = wall_ms
+
+    def set_aside(self, topic: str, partition: int, unique: UUID) -> str:
+        """Rename the directory of a partition that is not assigned to this broker, to mark it as
+        stray.
+
+        Return the directory's new path.
+        """
+        path = self._rename(topic, partition, unique, STRAY_SUFFIX)
+        _LOG.warning(
+            "%s: marked this directory as stray, because the cluster metadata does not assign "
+            "its partition to this broker",
+            path,
+        )
+        return path
+
+    def _rename(self, topic: str, partition: int, unique: UUID, suffix: str) -> str:
+        log = self.logs.pop((topic, partition), None)
+        if log is not None:
+            log.close(clean=False)
+        path = f"{self.path}/{renamed_directory_name(topic, partition, unique, suffix)}"
+        self.disk.rename(self.log_path(topic, partition), path)
+        self._unrecovered.discard((topic, partition))
+        return path
+
+    async def purge(self, wall_ms: int) -> None:
+        """Remove the deleted partition directories and segments whose deletion delay has passed."""
+        due = [path for path, due_ms in self._deleted.items() if due_ms <= wall_ms]
+        # Without its `-delete` directory, a log that still has a recovery point would look lost.
+        await self.checkpoints.write_removals()
+        if due:
+            await self.disk.remove(due)
+        for path in due:
+            self._deleted.pop(path, None)
+        if self._may_have_deleted_files:  # The flag saves an idle broker from checking every log.
+            logs = [log for log in self.logs.values() if log.segments.deleted_files]
+            self._may_have_deleted_files = bool(logs)
+            for log in logs:
+                await log.segments.purge(wall_ms)
+        for key in list(self._pending):
+            self.finish_deletion(key)
+            await yield_to_loop()
+
+    # -- stop -------------------------------------------------------------------------------------
+
+    async def close(
+        self,
+        *,
+        clean: bool,
+        broker_epoch: int = NO_BROKER_EPOCH,
+        high_watermarks: Mapping[TopicPartition, int] | None = None,
+    ) -> None:
+        """Close all partition logs in this log directory and release the directory's lock.
+
+        If `clean` is true, also flush the logs, write the checkpoints and then write the clean
+        shutdown marker. If an `OSError` occurs or a log has not been recovered since the last
+        crash, no marker is written, so the next startup runs recovery.
+        """
+        try:
+            unsynced: list[str] = []
+            for log in self.logs.values():
+                unsynced += log.close(clean)
+            if clean:
+                await self.disk.sync_paths(unsynced)
+                for key in list(self._pending):
+                    self.finish_deletion(key)
+                await self.checkpoints.write_recovery_points()
+                await self.checkpoints.write_log_start_offsets()
+                if high_watermarks is not None:
+                    await self.checkpoints.write_high_watermarks(high_watermarks)
+                await self.checkpoints.write_removals()
+            if clean and not self._unrecovered:
+                marker = f"{self.path}/{CLEAN_SHUTDOWN}"
+                await self.disk.replace_atomically(marker, encode_clean_shutdown(broker_epoch))
+        finally:
+            self._lock.release()
+
+
+def _truncation_limits(log: PartitionLog, offset: int) -> LogOffsets:
+    """Return the highest offsets that may be checkpointed when `log` is truncated to `offset`."""
+    segment = log.segments.from_offset(offset)[0]
+    batch_start = offset
+    if segment.base_offset <= offset < log.log_end_offset:
+        _, _, batch_start, _ = segment.find(offset)
+    return LogOffsets(
+        recovery_point=log.recovery_point_after_truncation(offset),
+        log_start_offset=offset,
+        high_watermark=min(offset, batch_start),
+        first_dirty=min(offset, segment.base_offset),
+    )
+
+
+def _prepare_truncation(
+    log: PartitionLog, offset: int, is_wanted: Callable[[], bool]
+) -> Steps[ProducerStates | None]:
+    """Return the log's producer state after a truncation, or None if that is no longer wanted."""
+    steps = log.reader.consistently(lambda: log.producers_after_truncation(offset))
+    while is_wanted():
+        try:
+            yield next(steps)
+        except StopIteration as end:
+            producers: ProducerStates = end.value
+            return producers
+    return None

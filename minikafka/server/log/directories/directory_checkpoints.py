@@ -1,0 +1,228 @@
+"""Keeps the offsets that a log directory stores for each of its logs correct (ADR 73).
+
+recovery-point-offset-checkpoint    the offset up to which each log has been flushed
+log-start-offset-checkpoint         the start offset of each log that does not start at 0
+replication-offset-checkpoint       the high watermarks
+cleaner-offset-checkpoint           the first dirty offset of each log that may have offset gaps
+
+The files identify a log only by its name. Three rules tie each entry to the right log:
+
+1. The entries are replaced durably before a new or moved log takes the name.
+2. The entries are lowered durably before the log is truncated.
+3. The entries stay until the log is deleted, even while the log is not open.
+"""
+
+import logging
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping
+from contextlib import ExitStack, asynccontextmanager
+from typing import NamedTuple
+
+from minikafka.protocol.types import TopicPartition
+from minikafka.runtime.disk import Disk
+from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
+from minikafka.server.log.errors import is_shortage
+from minikafka.server.log.formats.checkpoints import (
+    CLEANER_OFFSETS,
+    HIGH_WATERMARKS,
+    LOG_START_OFFSETS,
+    RECOVERY_POINTS,
+)
+from minikafka.server.log.partition_log import PartitionLog
+
+_LOG = logging.getLogger("minikafka.log")
+
+
+class LogOffsets(NamedTuple):
+    """The checkpointed offsets of one log. The defaults describe a new log."""
+
+    recovery_point: int = 0
+    log_start_offset: int = 0
+    high_watermark: int = 0
+    first_dirty: int = 0
+
+
+class DirectoryCheckpoints:
+    """The four offset checkpoint files of one log directory. `logs` holds its open logs.
+
+    The methods that write a file raise `OSError` if the disk fails.
+    """
+
+    def __init__(self, disk: Disk, path: str, logs: Mapping[TopicPartition, PartitionLog]) -> None:
+        self._logs = logs
+        self.recovery_points = OffsetCheckpoint(disk, path, RECOVERY_POINTS)
+        self._log_starts = OffsetCheckpoint(disk, path, LOG_START_OFFSETS)
+        self._high_watermarks = OffsetCheckpoint(disk, path, HIGH_WATERMARKS)
+        self._cleaner = OffsetCheckpoint(disk, path, CLEANER_OFFSETS)
+        # These are in the order of the fields of `LogOffsets`.
+        self._files = (self.recovery_points, self._log_starts, self._high_watermarks, self._cleaner)
+
+    # -- queries ----------------------------------------------------------------------------------
+
+    def offsets_of(self, key: TopicPartition) -> LogOffsets:
+        return LogOffsets(*[file.offsets.get(key, 0) for file in self._files])
+
+    @property
+    def high_watermarks(self) -> Mapping[TopicPartition, int]:
+        return self._high_watermarks.offsets
+
+    def first_dirty(self, log: PartitionLog) -> int:
+        """Return the first offset of an open log that has not been compacted."""
+        return self._cleaner.offsets.get((log.topic, log.partition), 0)
+
+    @property
+    def with_gaps(self) -> Collection[TopicPartition]:
+        """The logs in which recovery must accept missing offsets, whatever their cleanup policy."""
+        return self._cleaner.offsets.keys()
+
+    def had_records(self, topic: str, partition: int) -> bool:
+        """Return whether the checkpoint shows that records of the partition were flushed in this
+        directory.
+
+        The result can be true even if the partition's log no longer exists.
+        """
+        return self.recovery_points.offsets.get((topic, partition), 0) > 0
+
+    # -- creating, opening, truncating and deleting logs ------------------------------------------
+
+    def replace(self, key: TopicPartition, offsets: LogOffsets, *, may_have_gaps: bool) -> None:
+        """Store the offsets of a log that is about to be created in or moved to this directory.
+
+        This blocks until they are durable. A new log with an unused name needs no write.
+        """
+        self.forget(key)
+        for file, offset in zip(self._files, offsets, strict=True):
+            # In the cleaner's file, even an offset of 0 differs from having no entry.
+            is_cleaner = file is self._cleaner
+            if offset or (is_cleaner and may_have_gaps):
+                file.offsets[key] = offset
+            if file.exceeds(key, -1 if is_cleaner else 0):
+                file.write_now()
+
+    def reconcile(self, log: PartitionLog) -> None:
+        """Correct the entries of a log that was just opened, before anything is appended to it.
+
+        If data was lost, the records that take its offsets must not count as flushed, committed or
+        compacted.
+        """
+        key = log.topic, log.partition
+        # A power failure can shorten every log, so these are saved together after loading.
+        self._high_watermarks.lower(key, log.log_end_offset)
+        if self.recovery_points.exceeds(key, log.recovery_point):
+            self.recovery_points.lower(key, log.recovery_point)
+            self.recovery_points.write_now()
+        # The active segment is never compacted, so such an entry may be that of an earlier log.
+        if self._cleaner.exceeds(key, log.segments.active.base_offset):
+            self._cleaner.lower(key, 0)
+            self._cleaner.write_now()
+        log.may_have_gaps = key in self._cleaner.durable
+
+    def assume_gaps(self, key: TopicPartition) -> None:
+        """Accept gaps in a log that is about to be loaded, even if it has no cleaner offset."""
+        self._cleaner.offsets.setdefault(key, 0)
+
+    @asynccontextmanager
+    async def lowered(self, key: TopicPartition, limits: LogOffsets) -> AsyncIterator[None]:
+        """Lower a log's offsets durably to at most `limits`. Truncate the log inside the block.
+
+        Periodic checkpoints cannot raise the offsets again until the block ends.
+        """
+        file_limits = list(zip(self._files, limits, strict=True))
+        with ExitStack() as stack:
+            for file, limit in file_limits:
+                stack.enter_context(file.limited(key, limit))
+            for file, limit in file_limits:
+                if file.exceeds(key, limit):
+                    await file.write()
+            yield
+
+    def forget(self, key: TopicPartition) -> None:
+        """Drop the entries of a log that has left this directory. This does not write the files."""
+        for file in self._files:
+            file.forget(key)
+
+    def retain(self, keys: Collection[TopicPartition]) -> None:
+        """Drop the entries of all logs except the given ones. This does not write the files."""
+        for file in self._files:
+            for key in file.offsets.keys() - keys:
+                file.forget(key)
+
+    def write_corrections(self) -> None:
+        """Write the files that loading has changed. This blocks, so use it only at startup."""
+        for file in self._files:
+            if file.offsets != file.durable:
+                try:
+                    file.write_now()
+                except OSError as error:
+                    # The node must start. If the fault lasts, a periodic write will report it.
+                    _LOG.warning("postponed the correction of a checkpoint file: %s", error)
+
+    async def write_removals(self) -> None:
+        """Rewrite the files that still have entries of logs that have left this directory.
+
+        On a full disk, the entries stay until the next call.
+        """
+        for file in self._files:
+            if file.has_removals:
+                try:
+                    await file.write()
+                except OSError as error:
+                    if not is_shortage(error):
+                        raise
+
+    # -- progress of the open logs ----------------------------------------------------------------
+
+    async def record_gaps(self, log: PartitionLog) -> None:
+        """Record durably that `log` may have offset gaps, so that recovery accepts them.
+
+        Call this before compacting the log, or before replicating from a leader that has compacted
+        it.
+        """
+        if (log.topic, log.partition) not in self._cleaner.durable:
+            await self.record_compaction(log, self.first_dirty(log))
+        log.may_have_gaps = True
+
+    async def record_compaction(self, log: PartitionLog, first_dirty: int) -> None:
+        """Record durably that `log` has been compacted up to `first_dirty`, if it is still open."""
+        key = log.topic, log.partition
+        if self._logs.get(key) is log:
+            self._cleaner.offsets[key] = first_dirty
+            await self._cleaner.write()
+
+    async def write_recovery_points(self) -> None:
+        """Write the recovery point of each log to disk. Kafka does this every 60 seconds."""
+        self.recovery_points.offsets |= {key: log.recovery_point for key, log in self._logs.items()}
+        await self.recovery_points.write()
+
+    async def write_log_start_offsets(self) -> None:
+        """Write the start offset of each log to disk. Kafka does this every 60 seconds.
+
+        Kafka omits logs that start at the base of their first segment. minikafka includes them,
+        because a power failure may restore recently deleted segments.
+        """
+        file = self._log_starts
+        starts = file.offsets | {key: log.log_start_offset for key, log in self._logs.items()}
+        file.offsets = {key: offset for key, offset in starts.items() if offset}
+        await file.write()
+
+    async def keep_log_starts(self, partitions: Iterable[TopicPartition]) -> None:
+        """Write the start offsets of the given logs to disk, so that deleted records do not
+        reappear after a crash.
+        """
+        wanted = list(partitions)
+        while any(
+            self._logs[key].log_start_offset > self._log_starts.durable.get(key, 0)
+            for key in wanted
+            if key in self._logs
+        ):
+            await self.write_log_start_offsets()
+
+    def note_high_watermarks(self, offsets: Mapping[TopicPartition, int]) -> None:
+        """Take the current high watermarks of some logs for the next write."""
+        self._high_watermarks.offsets.update(
+            {key: offset for key, offset in offsets.items() if key in self._logs}
+        )
+
+    async def write_high_watermarks(self, offsets: Mapping[TopicPartition, int]) -> None:
+        """Write the given and the noted high watermarks. Kafka does this every 5 seconds."""
+        self.note_high_watermarks(offsets)
+        await self._high_watermarks.write()

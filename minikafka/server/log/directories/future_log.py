@@ -1,0 +1,147 @@
+"""Copies a live log to another log directory, for AlterReplicaLogDirs.
+
+As in Kafka, the copy is called a future log. It is stored in `<topic>-<partition>.<32 hex>-future`
+until it replaces the original.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+from uuid import UUID
+
+from minikafka.protocol.errors import KafkaError
+from minikafka.server.log.directories.directory_checkpoints import LogOffsets
+from minikafka.server.log.directories.partition_directories import (
+    FUTURE_SUFFIX,
+    renamed_directory_name,
+)
+from minikafka.server.log.errors import BatchAroundStartError
+from minikafka.server.log.formats.checkpoints import PARTITION_METADATA, encode_partition_metadata
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.reading.log_reader import ReadRequest
+from minikafka.server.log.recovery.log_loader import load_moved
+from minikafka.server.log.segments.log_segments import LogSegments
+
+if TYPE_CHECKING:
+    from minikafka.runtime.slices import Steps
+    from minikafka.server.log.directories.directory import LogDirectory
+
+COPY_STEP_BYTES = 256 << 10
+
+
+def create_future_log(
+    directory: LogDirectory, source: PartitionLog, topic_id: UUID, unique: UUID, wall_ms: int
+) -> PartitionLog:
+    """Create an empty log in `directory`, into which the log `source` will be copied.
+
+    Raises `OSError` if the log cannot be created.
+    """
+    disk = directory.disk
+    name = renamed_directory_name(source.topic, source.partition, unique, FUTURE_SUFFIX)
+    path = f"{directory.path}/{name}"
+    # After a crash, an undeleted earlier log would be mistaken for the finished copy.
+    directory.finish_deletion((source.topic, source.partition))
+    disk.mkdir(path)
+    try:
+        disk.replace(f"{path}/{PARTITION_METADATA}", encode_partition_metadata(topic_id))
+        return PartitionLog.open(
+            disk,
+            path,
+            topic=source.topic,
+            partition=source.partition,
+            settings=source.settings,
+            wall_ms=wall_ms,
+            clean=False,  # This makes the first flush include the topic id.
+            producer_expiration_ms=source.producers.expiration_ms,
+            log_start_offset=source.log_start_offset,
+        )
+    except OSError:
+        directory.discard_future(path, wall_ms)
+        raise
+
+
+def load_next_batches(source: PartitionLog, future: PartitionLog) -> Steps[None]:
+    """Load and verify the batches that `copy_next_batches` will read, so that it does not block."""
+    offset = max(future.log_end_offset, source.log_start_offset)
+    request = ReadRequest(offset, COPY_STEP_BYTES, source.log_end_offset, min_one_batch=True)
+    with suppress(KafkaError):  # The copy handles a changed log, and reports a corrupt one.
+        yield from source.reader.locate(request)
+
+
+def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) -> int:
+    """Copy up to about 256 KiB of batches from the log `source` to `future`, its copy in another
+    log directory.
+
+    Return the number of bytes copied, which is 0 if the copy has caught up. Raises
+    `CorruptRecordError` or `CorruptLogError` for a corrupt batch, and `OSError` for a disk failure.
+    """
+    if future.log_end_offset < source.log_start_offset:
+        future.truncate_fully_and_start_at(source.log_start_offset)
+    offset, end_offset = future.log_end_offset, source.log_end_offset
+    read = source.read(offset, COPY_STEP_BYTES, max_offset=end_offset, min_one_batch=True)
+    if read.region is None:
+        return 0
+    try:
+        batches = read.region.read(0, read.size)
+    finally:
+        read.region.release()
+    try:
+        future.append_replicated(batches, wall_ms)
+    except BatchAroundStartError as found:
+        future.truncate_fully_and_start_at(found.base_offset)
+        future.append_replicated(batches, wall_ms)
+    # The copy has no high watermark. It takes over the source's transactions when it is complete.
+    future.producers.transactions.forget_ended_below(future.log_end_offset)
+    return len(batches)
+
+
+def replace_log(
+    directory: LogDirectory,
+    future: PartitionLog,
+    source: PartitionLog,
+    wall_ms: int,
+    *,
+    high_watermark: int,
+    first_dirty: int,
+) -> PartitionLog:
+    """Finish moving a partition to another log directory by making the complete copy `future` the
+    partition's log.
+
+    Return the reopened log. `first_dirty` is the offset up to which the original log `source` had
+    been compacted before it was copied. The copy, its checkpoints and its new name are flushed in
+    that order, because only then may `source` be deleted. The call blocks while the data since the
+    last flush is written. Raises `OSError` on failure.
+    """
+    disk = directory.disk
+    topic, partition = source.topic, source.partition
+    future.advance_log_start(source.log_start_offset)
+    disk.sync_paths_now(future.close(clean=True, finish_snapshots=False))
+    first_dirty = min(first_dirty, future.segments.active.base_offset)
+    offsets = LogOffsets(
+        future.log_end_offset, future.log_start_offset, high_watermark, first_dirty
+    )
+    directory.checkpoints.replace((topic, partition), offsets, may_have_gaps=source.may_have_gaps)
+    path = directory.log_path(topic, partition)
+    disk.rename(future.directory, path)
+    try:
+        disk.fsync_dir_now(directory.path)
+        loaded = load_moved(
+            disk, path, future.leader_epochs, source.producers, future.log_end_offset
+        )
+    except OSError:
+        # The source remains the replica's log. It must not change while the copy has its name,
+        # because a restart would prefer the copy.
+        unique = UUID(future.directory.removesuffix(FUTURE_SUFFIX).rpartition(".")[2])
+        directory.schedule_delete(topic, partition, unique, wall_ms=wall_ms, delay_ms=0)
+        source.segments.pending.add(partial(directory.finish_deletion, (topic, partition)))
+        raise
+    segments = LogSegments(disk, path, loaded.segments, source.settings, None, wall_ms)
+    log = PartitionLog(disk, path, topic, partition, segments, loaded)
+    log.log_start_offset = future.log_start_offset
+    # Closing the copy may have left out its snapshot.
+    log.snapshotter.batch_count = future.snapshotter.batch_count
+    log.may_have_gaps = source.may_have_gaps
+    directory.add(log)
+    return log

@@ -1,0 +1,109 @@
+"""Reads and writes an `*-offset-checkpoint` file, which stores one offset per partition."""
+
+import logging
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+from minikafka.protocol.types import TopicPartition
+from minikafka.runtime.disk import Disk
+from minikafka.server.log.formats.checkpoints import decode_offsets, offsets_template
+
+_LOG = logging.getLogger("minikafka.log")
+
+
+class OffsetCheckpoint:
+    """An offset checkpoint file in a log directory.
+
+    `offsets` holds the values for the next write, and `durable` holds those of the last successful
+    write. `has_removals` is true if the file may still have entries that were forgotten.
+
+    A corrupt file is ignored. The broker then recovers or compacts more data than necessary, or
+    starts with a lower high watermark or log start offset.
+    """
+
+    def __init__(self, disk: Disk, directory: str, name: str) -> None:
+        self._disk = disk
+        self._path = f"{directory}/{name}"
+        self.offsets: dict[TopicPartition, int] = {}
+        try:
+            self.offsets = decode_offsets(disk.read_bytes(self._path))
+        except FileNotFoundError:
+            pass
+        except ValueError as fault:
+            _LOG.error("%s: ignoring this damaged checkpoint (%s)", self._path, fault)
+        self.durable = dict(self.offsets)
+        self.has_removals = False
+        self._write_count = 0
+        # These are the contents of the writes in progress, by their numbers.
+        self._pending: dict[int, dict[TopicPartition, int]] = {}
+        # A write that failed may have replaced the file. These are the highest such offsets.
+        self._unconfirmed: dict[TopicPartition, int] = {}
+        self._limits: list[tuple[TopicPartition, int]] = []
+        self._partitions: list[TopicPartition] = []
+        self._template = offsets_template(self._partitions)
+
+    async def write(self) -> None:
+        """Replace the file's contents with `offsets`, atomically and durably."""
+        with self._writing() as data:
+            await self._disk.replace_atomically(self._path, data)
+        if self.has_removals and self.durable.keys() - self.offsets.keys():
+            await self.write()  # `forget` was called during the write.
+
+    def write_now(self) -> None:
+        """Do the same as `write`, but block until the file is durable."""
+        with self._writing() as data:
+            self._disk.replace_atomically_now(self._path, data)
+
+    @contextmanager
+    def _writing(self) -> Iterator[bytes]:
+        """Provide the data for one write, and track what the file may hold because of it."""
+        for partition, limit in self._limits:
+            self.lower(partition, limit)
+        number = self._write_count = self._write_count + 1
+        written = self._pending[number] = dict(self.offsets)
+        try:
+            yield self._encode(written)
+            if number in self._pending:  # No later write has overtaken this one.
+                self.durable = written
+                self._pending = {n: each for n, each in self._pending.items() if n > number}
+                if number == self._write_count:
+                    self._unconfirmed = {}
+                    self.has_removals = self.has_removals and written.keys() != self.offsets.keys()
+        finally:
+            for partition, offset in self._pending.pop(number, {}).items():
+                self._unconfirmed[partition] = max(offset, self._unconfirmed.get(partition, 0))
+
+    def _encode(self, offsets: Mapping[TopicPartition, int]) -> bytes:
+        """Encode the checkpoint file. The formatted partition names are reused if the partitions
+        are unchanged.
+        """
+        if (partitions := list(offsets)) != self._partitions:
+            self._partitions, self._template = partitions, offsets_template(partitions)
+        return self._template % tuple(offsets.values())
+
+    def exceeds(self, partition: TopicPartition, offset: int) -> bool:
+        """Return whether the file may hold, now or later, a higher offset for `partition`."""
+        versions = (self.offsets, self.durable, self._unconfirmed, *self._pending.values())
+        return any(version.get(partition, offset) > offset for version in versions)
+
+    def lower(self, partition: TopicPartition, offset: int) -> None:
+        """Lower a partition's offset for the next write to at most `offset`."""
+        if self.offsets.get(partition, offset) > offset:
+            self.offsets[partition] = offset
+
+    @contextmanager
+    def limited(self, partition: TopicPartition, offset: int) -> Iterator[None]:
+        """Keep a partition's offset at or below `offset` in the writes that begin in the block."""
+        limit = partition, offset
+        self._limits.append(limit)
+        try:
+            yield
+        finally:
+            if any(each is limit for each in self._limits):
+                self._limits = [each for each in self._limits if each is not limit]
+                self.lower(*limit)
+
+    def forget(self, partition: TopicPartition) -> None:
+        """Leave a partition out of the next write, and lift its limits."""
+        self.has_removals |= self.offsets.pop(partition, None) is not None
+        self._limits = [limit for limit in self._limits if limit[0] != partition]

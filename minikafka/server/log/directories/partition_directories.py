@@ -1,0 +1,157 @@
+"""Names, creates and scans the partition subdirectories of a log directory.
+
+<topic>-<partition>                   the log of a partition
+<topic>-<partition>.<32 hex>-delete   deleted, and removed after file.delete.delay.ms
+<topic>-<partition>.<32 hex>-stray    not in the metadata, and kept for the operator
+<topic>-<partition>.<32 hex>-future   being moved here from another log directory
+"""
+
+import logging
+from contextlib import suppress
+from errno import EIO
+from typing import NamedTuple
+from uuid import UUID
+
+from minikafka.protocol.topic_names import METADATA_TOPIC
+from minikafka.runtime.disk import Disk
+from minikafka.server.log.errors import LogDirectoryError, UnusableNameError, is_shortage
+from minikafka.server.log.formats.checkpoints import (
+    PARTITION_METADATA,
+    decode_partition_metadata,
+    encode_partition_metadata,
+)
+
+_LOG = logging.getLogger("minikafka.log")
+
+
+DELETE_SUFFIX = "-delete"
+STRAY_SUFFIX = "-stray"
+FUTURE_SUFFIX = "-future"
+_NAME_LENGTH_MAX = 255
+
+
+class FoundPartition(NamedTuple):
+    """A partition directory that was found on disk.
+
+    `topic_id` is None if the directory has no readable `partition.metadata` file.
+    """
+
+    topic: str
+    partition: int
+    path: str
+    topic_id: UUID | None
+
+
+def renamed_directory_name(topic: str, partition: int, unique: UUID, suffix: str) -> str:
+    """Return the directory name `<topic>-<partition>.<unique id><suffix>` for a log that is
+    deleted, stray or being moved.
+
+    The topic name is shortened if the name would exceed 255 characters.
+    """
+    tail = f"-{partition}.{unique.hex}{suffix}"
+    return f"{topic[: _NAME_LENGTH_MAX - len(tail)]}{tail}"
+
+
+def renamed_partition(path: str) -> tuple[str, int]:
+    """Return the (topic, partition) from the path of a `-delete`, `-stray` or `-future` partition
+    directory.
+
+    A long topic name may have been shortened in the path.
+    """
+    topic, _, partition = path.rpartition("/")[2].rpartition(".")[0].rpartition("-")
+    return topic, int(partition) if partition.isdigit() else -1
+
+
+def create_partition_directory(disk: Disk, path: str, topic_id: UUID) -> None:
+    """Create a partition's directory and its `partition.metadata` file.
+
+    Raises `UnusableNameError` if the file system cannot hold the directory's name, and `OSError` if
+    the disk fails. In both cases, nothing is left behind.
+    """
+    log_directory, _, name = path.rpartition("/")
+    try:
+        disk.mkdir(path)
+        try:
+            disk.replace(f"{path}/{PARTITION_METADATA}", encode_partition_metadata(topic_id))
+        except OSError:
+            remove_partition_directory(disk, path)
+            raise
+    except OSError as error:
+        # File systems refuse a name with many different errors, so try a harmless name instead.
+        if (
+            error.errno == EIO
+            or is_shortage(error)
+            or not _accepts_directories(disk, log_directory)
+        ):
+            raise
+        raise UnusableNameError(name, error) from error
+
+
+def _accepts_directories(disk: Disk, log_directory: str) -> bool:
+    # A crash can leave this directory behind. Because of its suffix, the next startup removes it
+    # in the background, so it may already exist here and may disappear at any moment.
+    path = f"{log_directory}/probe.0{DELETE_SUFFIX}"
+    try:
+        with suppress(FileExistsError):
+            disk.mkdir(path)
+        with suppress(FileNotFoundError):
+            disk.rmdir(path)
+    except OSError:
+        return False
+    return True
+
+
+def remove_partition_directory(disk: Disk, path: str) -> None:
+    """Remove a partition's directory at once. Use this only for a log that could not be created."""
+    for name in disk.listdir(path):
+        disk.unlink(f"{path}/{name}")
+    disk.rmdir(path)
+
+
+def scan_partitions(
+    disk: Disk, log_directory: str, *, was_clean: bool
+) -> tuple[list[FoundPartition], list[str], list[str]]:
+    """List the partition directories in a log directory, excluding the metadata log and stray
+    directories.
+
+    Return the partitions sorted by name, the paths of the `-delete` directories, and the paths of
+    the `-future` directories. Raises `LogDirectoryError` for any other subdirectory.
+    """
+    found, deleted, future = [], [], []
+    for status in disk.scan(log_directory):
+        # An ext4 volume has lost+found at its top, where Kafka would fail.
+        if not status.is_directory or status.name == "lost+found":
+            continue
+        name, path = status.name, f"{log_directory}/{status.name}"
+        if name.endswith(DELETE_SUFFIX) and "." in name:
+            deleted.append(path)
+            continue
+        if name.endswith(FUTURE_SUFFIX) and "." in name:
+            future.append(path)
+            continue
+        if name.endswith(STRAY_SUFFIX) and "." in name:
+            _LOG.warning("%s: ignoring this stray partition directory", path)
+            continue
+        topic, dash, partition = name.rpartition("-")
+        if not topic or not dash or not partition.isdigit():
+            raise LogDirectoryError(
+                path, "this is not a partition directory; move it out of the log directory"
+            )
+        if topic != METADATA_TOPIC:
+            topic_id = _topic_id(disk, path, was_clean=was_clean)
+            found.append(FoundPartition(topic, int(partition), path, topic_id))
+    return found, deleted, future
+
+
+def _topic_id(disk: Disk, path: str, *, was_clean: bool) -> UUID | None:
+    file = f"{path}/{PARTITION_METADATA}"
+    try:
+        return decode_partition_metadata(disk.read_bytes(file))
+    except FileNotFoundError:
+        return None
+    except ValueError as fault:
+        if was_clean:
+            raise LogDirectoryError(file, str(fault)) from fault
+        # A log's first flush also makes this file durable, so this log was never flushed.
+        _LOG.warning("%s: %s; the file was probably lost in a power failure", file, fault)
+        return None

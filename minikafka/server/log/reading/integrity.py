@@ -1,0 +1,124 @@
+"""Verifies the data that already existed when a log was opened, before serving it to clients.
+
+A batch's CRC does not cover its base offset or leader epoch, and the indexes have no checksums.
+However, this data is redundant and can be cross-checked. Offsets and epochs increase from batch to
+batch, each index entry refers to a batch, and aborted transactions can be derived from the batches.
+On a mismatch, the broker logs an error and either rebuilds the index or fails the read with
+`CORRUPT_MESSAGE`. Data that this process wrote itself is trusted.
+"""
+
+from bisect import bisect_left, bisect_right
+
+from minikafka.records.batch import has_valid_crc
+from minikafka.runtime.slices import Steps
+from minikafka.server.log.formats.batches import NoBatchError
+from minikafka.server.log.formats.blocks import Block
+from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.segments.empty_markers import note_if_empty_marker
+from minikafka.server.log.segments.segment import Segment, header_at
+
+_WRONG_CRC = "the batch does not match its CRC"
+_VERIFIED_RANGES_MAX = 64
+
+
+def verify_preexisting(
+    segment: Segment, start: int, end: int, end_offset: int, epochs: LeaderEpochs
+) -> Steps[int]:
+    """Verify the batches that begin between the byte positions `start` and `end` of a segment.
+
+    Return `end`, or the position of the first batch with a wrong CRC. Raises `CorruptLogError` if
+    that is the batch at `start`, or if `verify_headers` would. Each batch is verified only once.
+    """
+    position, stop = start, min(end, segment.preexisting_bytes)
+    while (position := _first_unverified(segment, position)) < stop:
+        block = yield from _read_verified_block(segment, position, stop, end_offset, epochs)
+        if len(block.data) < (size := block.end - position):
+            yield from segment.warm(position, size)
+            block = block._replace(data=segment.file.pread(size, position))
+        corrupt = (at for at, _, batch in block.batches() if not has_valid_crc(batch))
+        position = next(corrupt, block.end)
+        if position == start:
+            raise segment.corrupt(NoBatchError(start, _WRONG_CRC))
+        for at, header in block.headers:
+            if not header.record_count:
+                note_if_empty_marker(segment, at, header)
+        _add_verified(segment, block.start, position)
+        if position < block.end:
+            return position
+    return end
+
+
+def verify_headers(
+    segment: Segment, start: int, end: int, end_offset: int, epochs: LeaderEpochs
+) -> Steps[None]:
+    """Verify the batch headers between the byte positions `start` and `end` of a segment.
+
+    The batches must be in offset order, match the leader epoch cache, and end below `end_offset`.
+    Raises `CorruptLogError` otherwise.
+    """
+    position, stop = start, min(end, segment.preexisting_bytes)
+    while (position := _first_unverified(segment, position)) < stop:
+        block = yield from _read_verified_block(segment, position, stop, end_offset, epochs)
+        position = block.end
+
+
+def _read_verified_block(
+    segment: Segment, start: int, stop: int, end_offset: int, epochs: LeaderEpochs
+) -> Steps[Block]:
+    yield  # Pause first, because one request can ask for thousands of unverified ranges.
+    block = yield from segment.read_block(start, stop)
+    headers = block.headers
+    if block.end < segment.size:
+        # Also check the following batch, because it can reveal a wrong offset in the last one.
+        headers = [*headers, (block.end, (yield from header_at(segment, block.end)))]
+    next_offset = segment.base_offset
+    for at, header in headers:
+        offset = header.base_offset
+        if offset < next_offset:
+            reason = f"offset {offset} follows offset {next_offset - 1}"
+        elif at == block.end:
+            break
+        elif (next_offset := offset + header.last_offset_delta + 1) > end_offset:
+            reason = f"the batch at offset {offset} is out of order"
+        elif 0 <= (epoch := epochs.at(offset)) != header.partition_leader_epoch:
+            reason = (
+                f"the batch has leader epoch {header.partition_leader_epoch}, but its offset "
+                f"belongs to epoch {epoch}"
+            )
+        else:
+            continue
+        raise segment.corrupt(NoBatchError(at, reason))
+    return block
+
+
+def _first_unverified(segment: Segment, position: int) -> int:
+    at = bisect_right(segment.verified, position)
+    return segment.verified[at] if at % 2 else position
+
+
+def _add_verified(segment: Segment, start: int, end: int) -> None:
+    """Add a byte range to `segment.verified`, and merge it with the ranges that it touches."""
+    bounds = segment.verified
+    if len(bounds) >= 2 * _VERIFIED_RANGES_MAX:
+        shortest = min(range(0, len(bounds), 2), key=lambda at: bounds[at + 1] - bounds[at])
+        bounds = bounds[:shortest] + bounds[shortest + 2 :]
+    low, high = bisect_left(bounds, start), bisect_right(bounds, end)
+    # An odd index lies inside a known range, whose bound then takes the place of the new one.
+    added = (() if low % 2 else (start,)) + (() if high % 2 else (end,))
+    segment.verified = bounds[:low] + added + bounds[high:]
+
+
+def verify_if_read_again(segment: Segment, position: int, size: int) -> Steps[None]:
+    """Check the CRC of the first batch of a read if the previous read started at the same position.
+
+    The broker does not normally check CRCs when it serves data that it wrote itself, so clients are
+    the first to notice corruption of that data. A client that cannot get past a batch fetches it
+    again, which lets the broker detect and log the problem. Raises `CorruptLogError` if the CRC
+    does not match.
+    """
+    is_repeated, segment.last_read_position = segment.last_read_position == position, position
+    if is_repeated and position != segment.crc_verified_position:
+        yield from segment.warm(position, size)
+        if not has_valid_crc(segment.file.pread(size, position)):
+            raise segment.corrupt(NoBatchError(position, _WRONG_CRC))
+        segment.crc_verified_position = position

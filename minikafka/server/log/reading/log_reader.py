@@ -1,0 +1,403 @@
+"""Reads from a log: batches by offset, records by timestamp, and aborted transactions.
+
+Each read is written once, as a generator that pauses for cold data and during long checks (ADR 66).
+A read of cached, verified data does not pause. The methods that do not return `Steps` run such a
+generator to completion, so they may block.
+"""
+
+from bisect import bisect_left
+from collections.abc import Callable
+from contextlib import suppress
+from itertools import takewhile
+from typing import NamedTuple, TypeVar
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.records.batch import HEADER_BYTES
+from minikafka.runtime.disk import FileRegion
+from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.formats.batches import begins_with_batch
+from minikafka.server.log.formats.transaction_index import AbortedTransaction
+from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.log_state import LogState
+from minikafka.server.log.producers.entry import CachedBatch, ProducerState
+from minikafka.server.log.producers.replay import earlier_batches
+from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.reading.aborted_transactions import AbortedTransactionFinder
+from minikafka.server.log.reading.integrity import (
+    verify_headers,
+    verify_if_read_again,
+    verify_preexisting,
+)
+from minikafka.server.log.reading.lookups import RecordPosition, first_at_or_after, latest
+from minikafka.server.log.segments.empty_markers import without_empty_markers
+from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.segments.segment import Segment
+
+ResultT = TypeVar("ResultT")
+
+_SMALL_INDEX_ENTRIES = 1024
+"""An offset index up to this size is not worth freeing as soon as a reader has passed it."""
+
+
+class ReadRequest(NamedTuple):
+    """The arguments of a read, which `LogReader.read` describes.
+
+    `with_aborted` also asks for the aborted transactions. If `offset_count` is positive, the caller
+    needs only the batches with that many offsets. `skips_empty` starts the read at a batch that has
+    records, if there is one.
+    """
+
+    offset: int
+    max_bytes: int
+    max_offset: int
+    min_one_batch: bool
+    min_bytes: int = 0
+    with_aborted: bool = False
+    offset_count: int = 0
+    skips_empty: bool = False
+
+
+class BatchRange(NamedTuple):
+    """Verified batches in the page cache. The range is valid while `LogSegments.version` stays the
+    same. `first_size` is the size of its first batch. `reaches_end` is true if a higher
+    `max_offset` could have made the range longer.
+    """
+
+    segment: Segment
+    position: int
+    size: int
+    first_size: int
+    reaches_end: bool
+    aborted: list[AbortedTransaction] | None
+
+    def region(self) -> FileRegion:
+        """Return the range for reading or sending. The caller must release the result."""
+        return self.segment.file.region(self.position, self.size)
+
+    def for_fetch(self) -> bytes | FileRegion:
+        """Like `region`, but in a form that every client can read. The result may be shorter."""
+        return without_empty_markers(self.segment, self.position, self.size)
+
+
+class LogRead:
+    """The result of a log read: `region` is the byte range of a segment file that holds the
+    batches, and `size` is its length.
+
+    If there is no data, `region` is None and `size` is 0. The caller must call `region.release()`
+    so that the file can be closed.
+    """
+
+    __slots__ = ("region", "size")
+
+    def __init__(self, region: FileRegion | None, size: int) -> None:
+        self.region = region
+        self.size = size
+
+
+NOTHING = LogRead(None, 0)
+
+
+class LogReader:
+    """The read-only operations of a log."""
+
+    __slots__ = (
+        "_finder",
+        "_is_closed",
+        "_leader_epochs",
+        "_log",
+        "_segments",
+        "_snapshots",
+        "_trusted_from",
+    )
+
+    def __init__(
+        self,
+        log: LogState,
+        segments: LogSegments,
+        leader_epochs: LeaderEpochs,
+        snapshots: ProducerSnapshots,
+    ) -> None:
+        self._log = log
+        self._segments = segments
+        self._leader_epochs = leader_epochs
+        self._snapshots = snapshots
+        self._trusted_from = log.log_end_offset
+        self._finder: AbortedTransactionFinder | None = None
+        self._is_closed = False
+        self.release_memory()  # Opening the log may have read sealed segments.
+
+    def close(self) -> None:
+        """Fail the reads that are paused, because the log's files are being closed."""
+        self._is_closed, self._finder = True, None
+        self._segments.version += 1
+
+    def release_memory(self) -> None:
+        """Free the indexes of the sealed segments. Readers load them again on demand."""
+        if self._finder is not None:  # It must survive, because paused reads share its replays.
+            self._finder.forget_scans()
+        for segment in self._segments.all[:-1]:
+            segment.forget_indexes()
+
+    def consistently(self, start: Callable[[], Steps[ResultT]]) -> Steps[ResultT]:
+        """Run the steps that `start` returns, and start over if segments are truncated, deleted or
+        replaced during a pause. Raises `NOT_LEADER_OR_FOLLOWER` if the log is closed during one.
+        """
+        segments = self._segments
+        while True:
+            version, steps = segments.version, start()
+            while version == segments.version:
+                try:
+                    wait = next(steps)
+                except StopIteration as end:
+                    result: ResultT = end.value
+                    return result
+                yield wait
+            if self._is_closed:
+                raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+    def read(
+        self,
+        offset: int,
+        max_bytes: int,
+        *,
+        max_offset: int,
+        min_one_batch: bool,
+        min_bytes: int = 0,
+    ) -> LogRead:
+        """Read batches, starting with the batch that contains `offset` and ending below
+        `max_offset`.
+
+        The result is limited to `max_bytes`. A partial batch at the end is omitted if the index
+        shows where it starts and at least `min_bytes` remain. If the first batch is larger than
+        `max_bytes`, the result depends on `min_one_batch`: the whole batch is returned if it is
+        true, and nothing is returned if it is false. Raises `OFFSET_OUT_OF_RANGE` if `offset` is
+        before the log start or after the log end.
+        """
+        request = ReadRequest(offset, max_bytes, max_offset, min_one_batch, min_bytes)
+        found = run_to_completion(self._locate(request))
+        return NOTHING if found is None else LogRead(found.region(), found.size)
+
+    def read_in_steps(
+        self, offset: int, max_bytes: int, *, max_offset: int, min_one_batch: bool
+    ) -> Steps[LogRead]:
+        """Do the work of `read`."""
+        found = yield from self.locate(ReadRequest(offset, max_bytes, max_offset, min_one_batch))
+        return NOTHING if found is None else LogRead(found.region(), found.size)
+
+    def locate(self, request: ReadRequest) -> Steps[BatchRange | None]:
+        """Find, load and verify the batches for a read. Return None if there are none."""
+        return self.consistently(lambda: self._locate(request))
+
+    def check_range(self, offset: int) -> None:
+        """Raise `OFFSET_OUT_OF_RANGE` if `offset` is before the log start or after the log end."""
+        if not self._log.log_start_offset <= offset <= self._log.log_end_offset:
+            raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
+
+    def _locate(self, request: ReadRequest) -> Steps[BatchRange | None]:
+        log, segments, offset = self._log, self._segments, request.offset
+        self.check_range(offset)
+        max_offset = min(request.max_offset, log.log_end_offset)
+        if offset >= max_offset or (request.max_bytes <= 0 and not request.min_one_batch):
+            return None
+        segment, position, first_size, first_offset = yield from self._first_batch(offset)
+        if first_size == HEADER_BYTES and request.skips_empty:
+            offset = yield from self._skip_empty_batches(offset, max_offset)
+            segment, position, first_size, first_offset = yield from self._first_batch(offset)
+        end = segment.size
+        if max_offset < log.log_end_offset:
+            end = yield from segments.bytes_below(segment, max_offset)
+        if end <= position or first_offset >= max_offset:
+            # A corrupt offset must not look like the end of the readable data.
+            yield from self._verify_headers(segment, position, position + first_size)
+            return None
+        if first_size > request.max_bytes and not request.min_one_batch:
+            return None
+        size = _size_of_read(request, segment, range(position, end), first_size, first_offset)
+        is_sealed = segment is not segments.active
+        reaches_end = position + size == end and (not is_sealed or end < segment.size)
+        is_passed = is_sealed and position + size == segment.size
+        frees_indexes = is_passed and len(segment.index) > _SMALL_INDEX_ENTRIES
+        end_offset = max_offset
+        if request.with_aborted:
+            end_offset = yield from self._end_of_read(segment, position + size, max_offset)
+        yield from segment.warm(position, size)
+        if position < segment.preexisting_bytes:
+            size = yield from self._verified_size(segment, position, size)
+        if is_sealed or position < segment.preexisting_bytes:
+            yield from verify_if_read_again(segment, position, first_size)
+        aborted = None
+        if request.with_aborted:
+            aborted = yield from self._aborted(offset, end_offset)
+        if frees_indexes:
+            segment.forget_indexes()
+        return BatchRange(segment, position, size, first_size, reaches_end, aborted)
+
+    def _first_batch(self, offset: int) -> Steps[tuple[Segment, int, int, int]]:
+        """Return the (segment, position, size, base offset) of the first batch that ends at or
+        after `offset`. The size is 0 if there is no such batch.
+        """
+        segment = self._segments.at(offset)
+        while True:
+            position, size, base_offset, _ = yield from segment.find_in_steps(offset)
+            if segment.preexisting_bytes and (not size or base_offset > offset):
+                # Either compaction has removed the offset, or a batch since the previous index
+                # entry has a corrupt base offset.
+                start = segment.index.lookup(offset - segment.base_offset)[1]
+                yield from self._verify_headers(segment, start, position)
+            following = None if size else self._segments.after(segment)
+            if following is None:
+                return segment, position, size, base_offset
+            segment = following
+            self._segments.keep_indexes(segment)
+
+    def _skip_empty_batches(self, offset: int, max_offset: int) -> Steps[int]:
+        """Return the offset that follows the empty batches at `offset`, because some consumers
+        cannot get past a response without records (ADR 40).
+
+        If no other batch precedes `max_offset`, return the last offset of the last empty batch, so
+        that a consumer's position still reaches the end.
+        """
+        last_offset = offset
+        while offset < max_offset:
+            segment, position, size, base_offset = yield from self._first_batch(offset)
+            if not size or base_offset >= max_offset:
+                break
+            if size > HEADER_BYTES:
+                return offset
+            block = yield from segment.read_block(position)
+            readable = (header for _, header in block.headers if header.base_offset < max_offset)
+            empty = list(takewhile(lambda header: header.size_bytes == HEADER_BYTES, readable))
+            size = yield from self._verified_size(segment, position, len(empty) * HEADER_BYTES)
+            last_offset = max(offset, empty[size // HEADER_BYTES - 1].last_offset)
+            offset = last_offset + 1
+            yield
+        return last_offset
+
+    def read_recent(
+        self, offset: int, max_offset: int, max_bytes: int, in_memory_max_bytes: int
+    ) -> bytes | FileRegion | None:
+        """Read the newest batches without an index lookup, for clients at the log end (ADR 26).
+
+        Return None unless `offset` is the base offset of a recent batch and all data up to
+        `max_offset` is cached and fits into `max_bytes`. Data larger than `in_memory_max_bytes` is
+        returned as a region.
+        """
+        log, segments = self._log, self._segments
+        positions, active = segments.recent_positions, segments.active
+        start = positions.get(offset)
+        end = active.size if max_offset == log.log_end_offset else positions.get(max_offset, 0)
+        if start is None or not 0 < end - start <= max_bytes or offset < log.log_start_offset:
+            return None
+        file, size = active.file, end - start
+        if size <= in_memory_max_bytes:
+            data = file.pread_cached(size, start)
+            return data if len(data) == size and begins_with_batch(data, offset, size) else None
+        header = file.pread(HEADER_BYTES, start) if file.is_cached(start, size) else b""
+        return file.region(start, size) if begins_with_batch(header, offset, size) else None
+
+    def _verified_size(self, segment: Segment, start: int, size: int) -> Steps[int]:
+        """Return how many of the `size` bytes at `start` precede the first corrupt batch."""
+        limit = self._segments.end_offset(segment, self._log.log_end_offset)
+        end = yield from verify_preexisting(
+            segment, start, start + size, limit, self._leader_epochs
+        )
+        return end - start
+
+    def _verify_headers(self, segment: Segment, start: int, end: int) -> Steps[None]:
+        limit = self._segments.end_offset(segment, self._log.log_end_offset)
+        return verify_headers(segment, start, end, limit, self._leader_epochs)
+
+    def earlier_batches(self, producer: ProducerState) -> list[CachedBatch]:
+        """Read from the log a producer's recent batches that are too old to be cached in its state,
+        for duplicate detection.
+
+        Only batches of the producer's current epoch are returned.
+        """
+        return earlier_batches(self._segments.all, producer)
+
+    def _end_of_read(self, segment: Segment, end: int, max_offset: int) -> Steps[int]:
+        """Return an upper bound for the offsets below `max_offset` that precede the byte position
+        `end` of a segment.
+
+        The bound is the offset of the next index entry only if the batches confirm that entry. With
+        a bound that is too low, aborted records would appear committed.
+        """
+        bound = min(max_offset, self._segments.end_offset(segment, self._log.log_end_offset))
+        index = segment.index
+        at = bisect_left(index.positions, end)
+        if at < len(index) and (offset := segment.base_offset + index.offsets[at]) < bound:
+            with suppress(CorruptLogError):  # The damage fails only the reads that reach it.
+                if (yield from segment.find_in_steps(offset))[0] >= end:
+                    return offset
+        return bound
+
+    def aborted_transactions(self, from_offset: int, to_offset: int) -> list[AbortedTransaction]:
+        """Return the aborted transactions that overlap [from_offset, to_offset), in any order."""
+        return run_to_completion(self._aborted(from_offset, to_offset))
+
+    def aborted_transactions_in_steps(
+        self, from_offset: int, to_offset: int
+    ) -> Steps[list[AbortedTransaction]]:
+        """Do the work of `aborted_transactions`."""
+        return self.consistently(lambda: self._aborted(from_offset, to_offset))
+
+    def _aborted(self, from_offset: int, to_offset: int) -> Steps[list[AbortedTransaction]]:
+        segments, active = self._segments, self._segments.active
+        is_new = from_offset >= max(self._trusted_from, active.base_offset)
+        if is_new and active.transaction_index.has_none_from(from_offset):
+            return []
+        if self._finder is None or self._finder.version != segments.version:
+            self._finder = AbortedTransactionFinder(
+                self._log, segments, self._snapshots, self._trusted_from
+            )
+        return (yield from self._finder.find(from_offset, to_offset))
+
+    def search_by_time(self, timestamp: int | None) -> Steps[RecordPosition | None]:
+        """Return the first record whose timestamp is at least `timestamp` (ms), or None.
+
+        If `timestamp` is None, return the first record that has the log's largest timestamp.
+        """
+        log, segments = self._log, self._segments
+        limit_bytes = log.settings.max_decompressed_message_bytes
+        if timestamp is None:
+            return (yield from self.consistently(lambda: latest(segments, limit_bytes)))
+        while True:
+            found = yield from self.consistently(
+                lambda: first_at_or_after(segments, timestamp, log.log_start_offset, limit_bytes)
+            )
+            # DeleteRecords may have removed the record during a pause.
+            if found is None or found.offset >= log.log_start_offset:
+                return found
+
+    def lookup_timestamp(self, timestamp: int, max_offset: int) -> RecordPosition | None:
+        """Return the first record below `max_offset` whose timestamp is at least `timestamp`
+        (ms).
+        """
+        found = run_to_completion(self.search_by_time(timestamp))
+        return found if found is not None and found.offset < max_offset else None
+
+    def max_timestamp_entry(self) -> RecordPosition | None:
+        """Return the first record that has the log's largest timestamp, or None if no record has a
+        timestamp.
+        """
+        return run_to_completion(self.search_by_time(None))
+
+
+def _size_of_read(
+    request: ReadRequest, segment: Segment, readable: range, first_size: int, first_offset: int
+) -> int:
+    """Return how many of the `readable` bytes of a segment a read returns."""
+    index, max_bytes = segment.index, request.max_bytes
+    if request.offset_count > 0:
+        last = max(request.offset, first_offset) + request.offset_count - segment.base_offset
+        if (after := bisect_left(index.offsets, last) + 1) < len(index):
+            needed = index.positions[after] - readable.start
+            max_bytes = min(max_bytes, max(needed, request.min_bytes))
+    if first_size > max_bytes:
+        return first_size
+    if len(readable) <= max_bytes:
+        return len(readable)
+    # Omit a partial batch at the end if the index shows where it starts.
+    whole = index.start_of_cut_batch(readable.start + max_bytes) - readable.start
+    return whole if whole >= max(first_size, request.min_bytes) else max_bytes

@@ -1,0 +1,139 @@
+"""Finds records by timestamp, for ListOffsets.
+
+These lookups have to decode batches. A batch header only has the largest timestamp in the batch,
+but ListOffsets needs the offset of the exact record. A lookup raises `OversizedRecordError` if it
+has to read a compressed record of more than `max_record_bytes`. As in Kafka, it does not read the
+records after the one that it finds.
+"""
+
+from typing import NamedTuple
+
+from minikafka.records.batch import HEADER_BYTES, BatchHeader, has_valid_crc
+from minikafka.records.compression import decompress
+from minikafka.records.errors import CorruptRecordError
+from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, decode_records
+from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
+from minikafka.runtime.slices import Steps
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.formats.indexes import TimeEntry
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.segments.segment import Segment, matches_time_entry
+
+_SEARCH_STEP_BYTES = 8192
+"""A search usually ends within the distance between two index entries."""
+
+
+class RecordPosition(NamedTuple):
+    """A record found by timestamp. `leader_epoch` is the epoch of its batch, or -1 if unknown."""
+
+    offset: int
+    timestamp: int
+    leader_epoch: int
+
+
+def first_at_or_after(
+    segments: LogSegments, timestamp: int, start_offset: int, max_record_bytes: int
+) -> Steps[RecordPosition | None]:
+    """Return the first record at or after `start_offset` whose timestamp is at least `timestamp`
+    (ms).
+    """
+    for segment in segments.all:
+        if not segment.has_timestamps:
+            yield from segment.load_timestamps_in_steps()
+        if segment.largest.timestamp >= timestamp:
+            offset = max((yield from _indexed_offset(segment, timestamp)), start_offset)
+            position = yield from _position_of(segments, segment, offset)
+            found = yield from _search(segment, position, timestamp, start_offset, max_record_bytes)
+            if found is not None:
+                return found
+    return None
+
+
+def latest(segments: LogSegments, max_record_bytes: int) -> Steps[RecordPosition | None]:
+    """Return the first record that has the largest timestamp in the log, or None if no record has a
+    timestamp.
+    """
+    newest = segments.all[0]
+    for segment in segments.all:
+        if not segment.has_timestamps:
+            yield from segment.load_timestamps_in_steps()
+        if segment.largest.timestamp > newest.largest.timestamp:
+            newest = segment
+    timestamp, last_offset = newest.largest
+    if timestamp < 0:
+        return None
+    position = yield from _position_of(segments, newest, last_offset)
+    return (yield from _search(newest, position, timestamp, 0, max_record_bytes))
+
+
+def _indexed_offset(segment: Segment, timestamp: int) -> Steps[int]:
+    """Return the offset at which the time index lets a search for `timestamp` start."""
+    yield from segment.load_indexes()
+    known, relative = segment.time_index.lookup(timestamp)
+    entry = TimeEntry(known, segment.base_offset + relative)
+    if (known, relative) != (-1, 0) and not (yield from matches_time_entry(segment, entry)):
+        reason = f"no batch has timestamp {known} at offset {entry.offset}"
+        yield from segment.rebuild_indexes_in_steps(reason)
+        relative = segment.time_index.lookup(timestamp)[1]
+    return segment.base_offset + relative
+
+
+def _position_of(segments: LogSegments, segment: Segment, offset: int) -> Steps[int]:
+    """Return the position of the index entry before `offset`, and free unneeded indexes."""
+    yield from segment.find_in_steps(offset)  # This rebuilds the index if the entry is wrong.
+    position = segment.index.lookup(offset - segment.base_offset)[1]
+    if segment is not segments.active:
+        segment.forget_indexes()
+    return position
+
+
+def _search(
+    segment: Segment, position: int, timestamp: int, start_offset: int, max_record_bytes: int
+) -> Steps[RecordPosition | None]:
+    while position < segment.size:
+        block = yield from segment.read_block(position, position + _SEARCH_STEP_BYTES)
+        for at, header in block.headers:
+            if header.max_timestamp >= timestamp and header.last_offset >= start_offset:
+                yield from segment.warm(at, header.size_bytes)
+                found = _search_batch(
+                    segment, at, header, timestamp, start_offset, max_record_bytes
+                )
+                if found is not None:
+                    return found
+        position = block.end
+        yield
+    return None
+
+
+def _search_batch(
+    segment: Segment,
+    position: int,
+    header: BatchHeader,
+    timestamp: int,
+    start_offset: int,
+    max_record_bytes: int,
+) -> RecordPosition | None:
+    batch = segment.file.pread(header.size_bytes, position)
+    if not has_valid_crc(batch):
+        reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
+        raise CorruptLogError(segment.files.path(LOG_SUFFIX), position, reason)
+    try:
+        records = decode_records(batch)
+    except CorruptRecordError:
+        if not header.codec:
+            raise
+        # The producer sent invalid compressed data, which the leader did not check (ADR 4). Use the
+        # batch header instead, so that timestamp lookups in this log keep working.
+        offset = max(header.base_offset, start_offset)
+        return RecordPosition(offset, header.max_timestamp, header.partition_leader_epoch)
+    found, read_count = None, 0
+    for record in records:
+        read_count += 1
+        if record.timestamp >= timestamp and record.offset >= start_offset:
+            found = RecordPosition(record.offset, record.timestamp, header.partition_leader_epoch)
+            break
+    if header.codec and max_record_bytes < ANY_RECORD_SIZE:
+        data = decompress(header.codec, batch[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES)
+        require_record_sizes(data, read_count, max_record_bytes)
+    return found

@@ -1,0 +1,1 @@
+"""Opens a log, and recovers it if the broker did not shut down cleanly."""

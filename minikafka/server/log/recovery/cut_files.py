@@ -1,0 +1,134 @@
+"""Saves the data that recovery or repair removes from a log, so that it can be inspected (ADR 40).
+
+The data is stored in the partition directory. The file name contains the offset of the data and the
+time of its removal in milliseconds:
+
+    00000000000000000123.1767225600000.cut
+
+Both minikafka and Apache Kafka ignore these files, and retention does not count them. The files of
+the last five removals are kept. `minikafka dump-log` can read them.
+"""
+
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from minikafka.runtime.disk import DataFile, Disk
+from minikafka.runtime.slices import Steps
+from minikafka.server.log.segments.damage_scan import WholeBatch, scan_for_damage
+
+CUT_SUFFIX: Final = ".cut"
+_CUTS_KEPT: Final = 5
+_COPY_BYTES: Final = 1 << 20
+
+
+class CutBytes(NamedTuple):
+    """A summary of the data that is removed from a segment, up to byte position `end`.
+
+    The record count and offsets describe the complete batches in that data. `is_torn` is true if
+    the data is only the beginning of a single batch.
+    """
+
+    end: int
+    record_count: int = 0
+    first_offset: int = -1
+    last_offset: int = -1
+    is_torn: bool = True
+
+    def __str__(self) -> str:
+        if self.first_offset < 0:
+            return "no complete batch"
+        offsets = f"offsets {self.first_offset} to {self.last_offset}"
+        return f"{self.record_count} readable records at {offsets}"
+
+
+def examine_cut(file: DataFile, position: int, base_offset: int) -> Steps[CutBytes]:
+    """Summarize a segment file from `position` on, ignoring trailing zeros from preallocation."""
+    found = CutBytes((yield from _written_end(file, position)))
+    for part in scan_for_damage(file.pread, position, found.end, base_offset):
+        if isinstance(part, WholeBatch):
+            header = part.header
+            first_offset = header.base_offset if found.first_offset < 0 else found.first_offset
+            count = found.record_count + header.record_count
+            found = CutBytes(found.end, count, first_offset, header.last_offset, is_torn=False)
+        elif not part.is_torn:
+            found = found._replace(is_torn=False)
+        yield
+    return found
+
+
+def _written_end(file: DataFile, position: int) -> Steps[int]:
+    """Return the position in a segment file, at or after `position`, from which the file holds only
+    preallocated zeros.
+
+    The file is checked in blocks of 1 MiB, so the result may be up to one block too high. If the
+    last block is not all zeros, return the file size.
+    """
+
+    def is_blank(start: int) -> bool:
+        chunk = file.pread(_COPY_BYTES, start)
+        return chunk.count(0) == len(chunk)
+
+    if is_blank(max(position, file.size - _COPY_BYTES)):
+        for start in range(position, file.size, _COPY_BYTES):
+            if is_blank(start):
+                return start
+            yield
+    return file.size
+
+
+class CutFiles:
+    """Saves the data that one recovery or repair removes from the log in `directory`."""
+
+    def __init__(self, disk: Disk, directory: str, wall_ms: int) -> None:
+        self._disk = disk
+        self._directory = directory
+        self._wall_ms = wall_ms
+
+    def keep_file(self, source: str, offset: int) -> str:
+        """Rename a whole segment file to a `.cut` file and return the new path.
+
+        The rename is durable only after `flush`.
+        """
+        path = self._prepare_path(offset)
+        self._disk.rename(source, path)
+        return path
+
+    def keep_bytes(self, source: DataFile, start: int, end: int, offset: int) -> Steps[str]:
+        """Copy part of a segment to a `.cut` file, flush the file, and return its path.
+
+        If the copy fails with `OSError`, the partial file is removed.
+        """
+        path = self._prepare_path(offset)
+        copy = self._disk.open(path)
+        try:
+            for position in range(start, end, _COPY_BYTES):
+                copy.append([source.pread(min(_COPY_BYTES, end - position), position)])
+                yield
+        except OSError:
+            self._disk.unlink(path)
+            raise
+        finally:
+            copy.close()
+        self._disk.sync_paths_now([path])
+        return path
+
+    def flush(self) -> None:
+        """Flush the partition directory, so that the renaming of segments to `.cut` files is
+        durable.
+        """
+        self._disk.fsync_dir_now(self._directory)
+
+    def _prepare_path(self, offset: int) -> str:
+        """Return the path for a new `.cut` file, and delete the `.cut` files of all but the last
+        five recoveries or repairs.
+        """
+        times = {}
+        for name in self._disk.listdir(self._directory):
+            if name.endswith(CUT_SUFFIX):
+                with suppress(ValueError):  # Keep files that the operator has renamed.
+                    times[name] = int(name.split(".")[1])
+        earlier = sorted(set(times.values()) - {self._wall_ms}, reverse=True)
+        for name, cut_ms in times.items():
+            if cut_ms in earlier[_CUTS_KEPT - 1 :]:
+                self._disk.unlink(f"{self._directory}/{name}")
+        return f"{self._directory}/{offset:020d}.{self._wall_ms}{CUT_SUFFIX}"

@@ -1,0 +1,259 @@
+"""Repairs the log of an offline partition by skipping its corrupt data (ADR 40).
+
+Each damaged range is replaced by an empty batch that spans the same offsets, like the empty batches
+that compaction leaves. No offset changes or is reused, so consumers, followers, recovery and Apache
+Kafka can all read the repaired log without special handling.
+"""
+
+from collections.abc import Iterator, Sequence
+from itertools import chain, groupby, pairwise
+from typing import NamedTuple
+
+from minikafka.records.batch import (
+    MAGIC,
+    NO_PRODUCER_EPOCH,
+    NO_PRODUCER_ID,
+    NO_SEQUENCE,
+    NO_TIMESTAMP,
+    BatchHeader,
+)
+from minikafka.records.control import EndTransactionMarker, end_transaction_batch
+from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log.compaction.batch_filter import empty_batch
+from minikafka.server.log.formats.segment_files import (
+    CLEANED_SUFFIX,
+    INDEX_SUFFIX,
+    LOG_SUFFIX,
+    TIME_INDEX_SUFFIX,
+)
+from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.recovery.cut_files import CutFiles
+from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
+from minikafka.server.log.recovery.log_loader import attach_segments
+from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
+from minikafka.server.log.segments.segment import DEFAULT_INDEX_INTERVAL_BYTES, Segment
+
+_COPY_BYTES = 1 << 20
+
+
+class Loss(NamedTuple):
+    """A damaged range of a segment, which held the offsets [first_offset, end_offset).
+
+    `open_producers` lists the producers with an open transaction at that point, whose commit
+    markers may have been lost. `replacement` holds the batches that replace the damaged bytes.
+    """
+
+    segment: Segment
+    damage: Damage
+    first_offset: int
+    end_offset: int
+    open_producers: tuple[int, ...]
+    replacement: bytes
+
+
+class LogRepair:
+    """Repairs one partition's log by replacing its corrupt ranges with empty batches.
+
+    The caller must lock the log directory. `log_end_offset` is known only after a clean shutdown.
+    If it is None, damage at the end of the last segment is left for crash recovery to handle.
+    """
+
+    def __init__(self, disk: Disk, directory: str, log_end_offset: int | None) -> None:
+        self._disk = disk
+        self._directory = directory
+        self._log_end_offset = log_end_offset
+        self._epochs = read_leader_epochs(disk, directory) or LeaderEpochs()
+        self._epoch = 0  # The leader epoch of the last valid batch.
+        # Maps the producer id of each open transaction to the transaction's latest batch.
+        self._open_transactions: dict[int, BatchHeader] = {}
+
+    def find_losses(self) -> list[Loss]:
+        """Read the whole log without modifying it and return the damaged ranges.
+
+        Raises `OSError` if a read fails.
+        """
+        names = {status.name: status for status in self._disk.scan(self._directory)}
+        segments = attach_segments(self._disk, self._directory, names)
+        losses: list[Loss] = []
+        for segment, following in pairwise([*segments, None]):
+            assert segment is not None
+            try:
+                if following is None:
+                    losses += self._losses_in(segment, self._log_end_offset, None)
+                else:
+                    first = next(_parts(following), None)
+                    losses += self._losses_in(segment, following.base_offset, first)
+            finally:
+                segment.close()
+        return losses
+
+    def _losses_in(
+        self, segment: Segment, end_offset: int | None, behind: WholeBatch | Damage | None
+    ) -> Iterator[Loss]:
+        offset, damage = segment.base_offset, None
+        for part, following in pairwise(chain(_parts(segment), [behind])):
+            if isinstance(part, WholeBatch):
+                part = self._in_order(part, following, offset, end_offset)
+            if isinstance(part, Damage):
+                damage = part if damage is None else damage._replace(size=damage.size + part.size)
+                continue
+            assert part is not None, "`part` can be None only after the end of the segment"
+            header = part.header
+            if damage is not None:
+                yield self._loss(segment, damage, range(offset, header.base_offset), header)
+            offset, damage, self._epoch = header.next_offset, None, header.partition_leader_epoch
+            if header.is_control:
+                self._open_transactions.pop(header.producer_id, None)
+            elif header.is_transactional:
+                self._open_transactions[header.producer_id] = header
+        if damage is not None and end_offset is not None:
+            after = behind.header if isinstance(behind, WholeBatch) else None
+            yield self._loss(segment, damage, range(offset, end_offset), after)
+
+    def _in_order(
+        self,
+        batch: WholeBatch,
+        following: WholeBatch | Damage | None,
+        offset: int,
+        end_offset: int | None,
+    ) -> WholeBatch | Damage:
+        """Check the base offset and leader epoch of a record batch against the neighboring batches.
+
+        Return `batch` if they are consistent, and otherwise a `Damage` that marks the batch's bytes
+        as corrupt. The CRC does not cover these two fields, so they need a separate check.
+        """
+        header, epoch = batch.header, batch.header.partition_leader_epoch
+        is_misplaced = header.base_offset < offset or header.next_offset > (end_offset or 2**63)
+        is_of_other_epoch = 0 <= epoch < self._epoch or epoch < -1
+        if isinstance(following, WholeBatch):
+            after = following.header
+            is_misplaced |= (
+                offset < header.base_offset and offset < after.base_offset < header.next_offset
+            )
+            is_of_other_epoch |= self._epoch <= after.partition_leader_epoch < epoch
+        if is_misplaced or is_of_other_epoch:
+            reason = f"offset {header.base_offset} of leader epoch {epoch} is out of order"
+            return Damage(batch.position, header.size_bytes, reason)
+        return batch
+
+    def _loss(
+        self, segment: Segment, damage: Damage, offsets: range, after: BatchHeader | None
+    ) -> Loss:
+        """Describe a damaged range and build the batches that replace it.
+
+        Lost abort markers are recreated from the transaction index. Without them, consumers would
+        also treat the producer's next transaction as aborted.
+        """
+        aborted = {
+            each.last_offset: each.producer_id
+            for each in segment.transaction_index.entries()
+            if each.last_offset in offsets and each.producer_id in self._open_transactions
+        }
+        starts = [start for _, start in self._epochs.entries() if start in offsets]
+        bounds = {offsets.start, offsets.stop, *starts, *aborted, *(at + 1 for at in aborted)}
+        batches = []
+        for first, end in pairwise(sorted(bounds) if offsets else ()):
+            epoch = self._epochs.at(first)
+            if after is not None:
+                epoch = min(epoch, after.partition_leader_epoch)
+            self._epoch = max(self._epoch, epoch)
+            last = self._open_transactions.pop(aborted.get(first, NO_PRODUCER_ID), None)
+            if last is None:
+                batches.append(_placeholder(first, end, self._epoch))
+            else:
+                batches.append(_abort_marker(last, first, self._epoch))
+        producers = tuple(self._open_transactions) if offsets else ()
+        return Loss(segment, damage, offsets.start, offsets.stop, producers, b"".join(batches))
+
+    def skip(self, losses: Sequence[Loss], wall_ms: int) -> list[str]:
+        """Rewrite the damaged segments, and return the `.cut` files that hold the removed data.
+
+        Raises `OSError` if the disk fails.
+        """
+        cut_files, kept = CutFiles(self._disk, self._directory, wall_ms), []
+        for segment, group in groupby(losses, lambda loss: loss.segment):
+            own = list(group)
+            try:
+                for loss in own:
+                    start, end = loss.damage.position, loss.damage.position + loss.damage.size
+                    copying = cut_files.keep_bytes(segment.file, start, end, loss.first_offset)
+                    kept.append(run_to_completion(copying))
+                self._rewrite(segment, own)
+            finally:
+                segment.close()
+        return kept
+
+    def _rewrite(self, segment: Segment, losses: Sequence[Loss]) -> None:
+        """Replace a segment with a repaired copy.
+
+        A crash leaves either the old or the new `.log` file, at worst without indexes.
+        """
+        disk = self._disk
+        new = Segment.create(disk, self._directory, segment.base_offset, 0, 0, CLEANED_SUFFIX)
+        try:
+            position = 0
+            for loss in losses:
+                _copy(segment, new, position, loss.damage.position)
+                new.file.append([loss.replacement])
+                position = loss.damage.position + loss.damage.size
+            _copy(segment, new, position, segment.size)
+            new.reset_indexes()
+            for part in _parts(new):
+                if isinstance(part, WholeBatch):
+                    header = part.header
+                    extent = header.last_offset, header.max_timestamp, header.size_bytes
+                    new.batch_appended(*extent, DEFAULT_INDEX_INTERVAL_BYTES)
+            disk.sync_paths_now([*new.write_indexes(), new.files.path(LOG_SUFFIX)])
+        except OSError:
+            new.files.remove()
+            raise
+        finally:
+            new.close()
+        for path in map(segment.files.path, (INDEX_SUFFIX, TIME_INDEX_SUFFIX)):
+            if disk.exists(path):
+                disk.unlink(path)
+        for kind in (LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX):
+            disk.fsync_dir_now(self._directory)
+            disk.rename(new.files.path(kind), segment.files.path(kind))
+        disk.fsync_dir_now(self._directory)
+
+
+def _parts(segment: Segment) -> Iterator[WholeBatch | Damage]:
+    return scan_for_damage(segment.file.pread, 0, segment.file.size, segment.base_offset)
+
+
+def _copy(source: Segment, target: Segment, start: int, end: int) -> None:
+    for position in range(start, end, _COPY_BYTES):
+        target.file.append([source.file.pread(min(_COPY_BYTES, end - position), position)])
+
+
+def _placeholder(first_offset: int, end_offset: int, epoch: int) -> bytes:
+    return empty_batch(
+        BatchHeader(
+            base_offset=first_offset,
+            batch_length=0,
+            partition_leader_epoch=epoch,
+            magic=MAGIC,
+            crc=0,
+            attributes=0,
+            last_offset_delta=end_offset - first_offset - 1,
+            base_timestamp=NO_TIMESTAMP,
+            max_timestamp=NO_TIMESTAMP,
+            producer_id=NO_PRODUCER_ID,
+            producer_epoch=NO_PRODUCER_EPOCH,
+            base_sequence=NO_SEQUENCE,
+            record_count=0,
+        )
+    )
+
+
+def _abort_marker(last: BatchHeader, offset: int, epoch: int) -> bytes:
+    return end_transaction_batch(
+        EndTransactionMarker(committed=False, coordinator_epoch=0),
+        producer_id=last.producer_id,
+        producer_epoch=last.producer_epoch,
+        timestamp_ms=last.max_timestamp,
+        base_offset=offset,
+        leader_epoch=epoch,
+    )

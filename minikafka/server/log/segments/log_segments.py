@@ -1,0 +1,362 @@
+"""The ordered segments of a log, with operations to find, roll, delete and replace segments."""
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from random import Random
+
+from minikafka.records.batch import BatchHeader
+from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
+from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX, SWAP_SUFFIX, SegmentFiles
+from minikafka.server.log.leader_epochs import NO_EPOCH
+from minikafka.server.log.segments.pending_operations import PendingOperations
+from minikafka.server.log.segments.segment import ROLL_TIME_UNKNOWN, Segment
+from minikafka.server.settings.topic import TopicSettings
+
+_RECENTLY_READ_MAX = 4
+"""The number of sealed segments per log whose indexes stay in memory after a read."""
+
+_NO_POSITION: tuple[int, Segment | None, int] = (-1, None, 0)
+
+
+class LogSegments:
+    """The segments of one log. There is always at least one.
+
+    `all` lists the segments in offset order, `base_offsets` lists their base offsets, and `active`
+    is the last segment.
+
+    Several values are cached for the append path. `segment_bytes` and `index_interval_bytes` come
+    from the topic's settings. `recent_positions` maps the base offsets of the latest batches to
+    their positions. `last_batch_epoch` is the leader epoch of the last batch, if that epoch is
+    checkpointed. `recent_positions` and `last_batch_epoch` are reset whenever the list of segments
+    changes.
+
+    `truncation_count` counts the truncations, so that readers and flushes can detect that their
+    results are stale. `version` also counts the deletions and replacements of segments.
+    `wall_ms` is the most recent time that a caller has passed in.
+
+    The methods that truncate, delete or replace segments leave their file operations in `pending`.
+    """
+
+    __slots__ = (
+        "_directory",
+        "_disk",
+        "_known_position",
+        "_random",
+        "_recently_read",
+        "_with_aborted",
+        "active",
+        "all",
+        "base_offsets",
+        "deleted_files",
+        "index_interval_bytes",
+        "last_batch_epoch",
+        "on_files_deleted",
+        "pending",
+        "recent_positions",
+        "segment_bytes",
+        "settings",
+        "truncation_count",
+        "version",
+        "wall_ms",
+    )
+
+    def __init__(
+        self,
+        disk: Disk,
+        directory: str,
+        segments: list[Segment],
+        settings: TopicSettings,
+        random: Random | None,
+        wall_ms: int,
+    ) -> None:
+        self._disk = disk
+        self._directory = directory
+        self._random = random
+        self._recently_read: tuple[Segment, ...] = ()
+        # Maps the path of each file that was renamed to `.deleted` to the time of its removal.
+        self.deleted_files: dict[str, int] = {}
+        self.on_files_deleted: Callable[[], None] | None = None
+        self.pending = PendingOperations()
+        self.truncation_count = self.version = 0
+        self.wall_ms = wall_ms
+        self._use(segments)
+        self.configure(settings)
+
+    def configure(self, settings: TopicSettings) -> None:
+        """Apply changed topic settings, such as `segment.bytes`, to this log from the next append
+        on.
+        """
+        self.settings = settings
+        self.segment_bytes = settings.segment_bytes
+        self.index_interval_bytes = settings.index_interval_bytes
+        self.active.roll_at = ROLL_TIME_UNKNOWN
+
+    def _use(self, segments: list[Segment]) -> None:
+        """Replace the log's list of segments, and clear all values that were cached for the old
+        list.
+        """
+        self.all = segments
+        self.base_offsets = [segment.base_offset for segment in segments]
+        self.active = segments[-1]
+        self._recently_read = tuple(found for found in self._recently_read if found in segments)
+        self.recent_positions: dict[int, int] = {}
+        self.last_batch_epoch = NO_EPOCH
+        # This caches the last result of `bytes_below` as (offset, segment, position).
+        self._known_position = _NO_POSITION
+        # This caches the indexes in `all` of the sealed segments that have aborted transactions.
+        self._with_aborted: list[int] | None = None
+
+    # -- finding ----------------------------------------------------------------------------------
+
+    @property
+    def size_bytes(self) -> int:
+        return sum(segment.size for segment in self.all)
+
+    def largest_timestamp(self) -> int:
+        """Return the largest record timestamp in the log, or -1 if there is none."""
+        for segment in self.all:
+            segment.load_timestamps()
+        return max(segment.largest.timestamp for segment in self.all)
+
+    def from_offset(self, offset: int) -> list[Segment]:
+        """Return the segment that contains `offset` and all later segments.
+
+        If `offset` is before the first segment, return all segments.
+        """
+        return self.all[max(0, bisect_right(self.base_offsets, offset) - 1) :]
+
+    def with_aborted_transactions(self, offset: int) -> Iterator[Segment]:
+        """Yield the segments from `offset` on that may contain aborted transactions."""
+        segments, with_aborted = self.all, self._with_aborted
+        if with_aborted is None:
+            indexes = enumerate(segment.transaction_index for segment in self.all[:-1])
+            with_aborted = [at for at, index in indexes if index.exists or index.is_incomplete]
+            self._with_aborted = with_aborted
+        first = bisect_left(with_aborted, bisect_right(self.base_offsets, offset) - 1)
+        for at in range(first, len(with_aborted)):
+            yield segments[with_aborted[at]]
+        yield segments[-1]
+
+    def at(self, offset: int) -> Segment:
+        """Return the segment that contains `offset`, in order to read it."""
+        segment = self.all[bisect_right(self.base_offsets, offset) - 1]
+        self.keep_indexes(segment)
+        return segment
+
+    def keep_indexes(self, segment: Segment) -> None:
+        """Record that a segment is being read. Only a few sealed segments keep their indexes."""
+        if segment is not self.active and segment not in self._recently_read:
+            self._recently_read += (segment,)
+            if len(self._recently_read) > _RECENTLY_READ_MAX:
+                self._recently_read[0].forget_indexes()
+                self._recently_read = self._recently_read[1:]
+
+    def end_offset(self, segment: Segment, log_end_offset: int) -> int:
+        """Return the next segment's base offset, or `log_end_offset` for the active segment."""
+        following = self.after(segment)
+        return log_end_offset if following is None else following.base_offset
+
+    def after(self, segment: Segment) -> Segment | None:
+        at = bisect_right(self.base_offsets, segment.base_offset)
+        return self.all[at] if at < len(self.all) else None
+
+    def bytes_below(self, segment: Segment, offset: int) -> Steps[int]:
+        """Return the size of the segment's batches that lie entirely below `offset`."""
+        known_offset, known_segment, position = self._known_position
+        if known_offset == offset and known_segment is segment:
+            return position
+        if segment is self.active and offset in self.recent_positions:
+            return self.recent_positions[offset]
+        following = self.after(segment)
+        if following is not None and following.base_offset <= offset:
+            return segment.size
+        position, found_size, _, _ = yield from segment.find_in_steps(offset)
+        if found_size:
+            # Many consumers read up to the same high watermark, so cache its position.
+            self._known_position = (offset, segment, position)
+        return position
+
+    # -- rolling ----------------------------------------------------------------------------------
+
+    def has_space(self, timestamp: int, last_offset: int, size: int, wall_ms: int) -> bool:
+        """Return whether a batch certainly fits into the active segment.
+
+        The batch has `size` bytes and ends at `last_offset`. This is only a quick check. If it
+        returns False, the caller must use `is_roll_due` to find out whether a new segment is
+        needed.
+        """
+        segment = self.active
+        return (
+            segment.size + size <= self.segment_bytes
+            and last_offset <= segment.last_offset_limit
+            and (timestamp if segment.first_timestamp >= 0 else wall_ms) <= segment.roll_at
+        )
+
+    def is_roll_due(self, header: BatchHeader, last_offset: int, size: int, wall_ms: int) -> bool:
+        """Return whether a batch must be written to a new segment instead of the active segment.
+
+        A segment rolls when it is too large or too old, its index is full, or the relative offset
+        would overflow. An empty segment rolls only for the last reason.
+        """
+        active = self.active
+        if not active.size:
+            return last_offset > active.last_offset_limit
+        if active.roll_at == ROLL_TIME_UNKNOWN:
+            # An append must not fail after its data has been written.
+            run_to_completion(active.load_indexes())
+            self.set_roll_limits(active.first_timestamp)
+        return not self.has_space(header.max_timestamp, last_offset, size, wall_ms)
+
+    def set_roll_limits(self, first_timestamp: int) -> None:
+        """Compute the time and the index size at which the active segment must roll.
+
+        The age is measured from the first batch's timestamp, or from the segment's creation if the
+        batch has none. `segment.jitter.ms` keeps partitions that were created together from rolling
+        at the same time.
+        """
+        segment, settings = self.active, self.settings
+        jitter_ms, segment_ms = 0, settings.segment_ms
+        if "compact" in settings.cleanup_policy:
+            # The active segment cannot be compacted, so it must roll within the maximum lag.
+            segment_ms = min(segment_ms, settings.max_compaction_lag_ms)
+        if settings.segment_jitter_ms and self._random is not None:
+            longest = min(settings.segment_jitter_ms, segment_ms)
+            jitter_ms = int(self._random.random() * longest)
+        began = first_timestamp if first_timestamp >= 0 else segment.created_ms
+        segment.first_timestamp = first_timestamp
+        segment.roll_at = began + segment_ms - jitter_ms
+        index_bytes = settings.segment_index_bytes
+        segment.index_entries_max = max(
+            1, min(index_bytes // OFFSET_ENTRY_BYTES, index_bytes // TIME_ENTRY_BYTES - 1)
+        )
+
+    def add(self, base_offset: int) -> None:
+        """Create a new active segment at `base_offset`."""
+        segment = Segment(self._disk, self._directory, base_offset, 0, self.wall_ms)
+        self._create_file(segment)
+        self._use([*self.all, segment])
+
+    def _create_file(self, segment: Segment) -> None:
+        segment.create_file(self.settings.segment_bytes if self.settings.preallocate else 0)
+
+    # -- truncating, deleting, replacing ----------------------------------------------------------
+
+    def truncate(self, offset: int) -> int:
+        """Remove the batches that end at or after `offset`, and return the new log end offset.
+
+        `offset` must not be before the first segment. If it is inside a batch, the new log end
+        offset is that batch's base offset.
+        """
+        count = bisect_right(self.base_offsets, offset)
+        kept, dropped = self.all[:count], self.all[count:]
+        last = kept[-1]
+        end_offset = last.truncate(offset)
+        self.truncation_count += 1
+        # Delete the last segment first, so that a crash cannot leave a gap.
+        self._delete(dropped[::-1])
+        is_old = last.preexisting_bytes > 0
+        self.pending.add(partial(last.transaction_index.truncate, offset, has_old_batches=is_old))
+        self.pending.add(last.truncate_file)
+        self._use(kept)
+        return end_offset
+
+    def reset_to(self, base_offset: int, remove_derived_files: Callable[[], None]) -> None:
+        """Delete all segments and create an empty segment at `base_offset`.
+
+        `remove_derived_files` runs in between, so that a crash cannot leave the new segment with
+        files that describe the old ones.
+        """
+        self.truncation_count += 1
+        self._delete(self.all)
+        self._use([Segment(self._disk, self._directory, base_offset, 0, self.wall_ms)])
+        self.pending.add(remove_derived_files)
+        self.pending.add(partial(self._create_file, self.active))
+
+    def delete_oldest(self, count: int) -> None:
+        """Delete the `count` oldest segments, which must not include the active segment."""
+        dropped, kept = self.all[:count], self.all[count:]
+        self._delete(dropped)
+        self._use(kept)
+
+    def replace(self, old: Sequence[Segment], cleaned: Segment) -> Segment:
+        """Replace the adjacent sealed segments `old` with the compacted segment `cleaned`, and
+        return the new segment.
+
+        The files of `cleaned` must already be flushed. The change takes effect when they all have
+        the suffix `.swap`. A crash leaves a prefix of the renames, because directory operations are
+        persisted in order. Kafka uses the same names and order, so either broker can complete the
+        other's swap (see `log_loader`).
+        """
+        at = self.all.index(old[0])
+        assert self.all[at : at + len(old)] == list(old), "the replaced segments must be adjacent"
+        assert self.active is not old[-1], "the active segment is never replaced"
+        segment = Segment(
+            self._disk,
+            self._directory,
+            cleaned.base_offset,
+            cleaned.size,
+            cleaned.created_ms,
+            has_transaction_index=cleaned.transaction_index.exists,
+            file_suffix=SWAP_SUFFIX,
+        )
+        segment.indexes_written = segment.transaction_index.is_verified = True
+        cleaned.close()
+        for index in (cleaned.transaction_index, segment.transaction_index):
+            if not index.exists and self._disk.exists(index.path):
+                self._disk.unlink(index.path)  # An earlier pass failed and could not clean up.
+        cleaned.files.rename(SWAP_SUFFIX)
+        # The log owns the files from now on, so discarding `cleaned` must not find them.
+        cleaned.files = SegmentFiles(
+            self._disk, self._directory, old[0].base_offset, CLEANED_SUFFIX
+        )
+        self._delete(old)
+        self.pending.add(partial(_remove_suffix, segment))
+        self._use([*self.all[:at], segment, *self.all[at + len(old) :]])
+        return segment
+
+    def _delete(self, segments: Sequence[Segment]) -> None:
+        self.version += 1
+        for segment in segments:
+            segment.close()
+            self.pending.add(partial(self._delete_files, segment))
+
+    def _delete_files(self, segment: Segment) -> None:
+        """Add the suffix `.deleted` to a segment's files, and schedule their removal after
+        `file.delete.delay.ms`.
+
+        Data from these files that is still being sent to clients stays readable.
+        """
+        due_ms = self.wall_ms + self.settings.file_delete_delay_ms
+        if self.on_files_deleted is not None:
+            self.on_files_deleted()
+        for path in segment.files.delete():
+            self.deleted_files[path] = due_ms
+
+    async def purge(self, wall_ms: int) -> None:
+        """Remove the files of segments deleted at least `file.delete.delay.ms` ago."""
+        due = {path: due_ms for path, due_ms in self.deleted_files.items() if due_ms <= wall_ms}
+        if not due:
+            return
+        for path in due:
+            del self.deleted_files[path]  # Compaction may use the name again during the removal.
+        try:
+            await self._disk.remove(list(due))
+        except OSError:
+            self.deleted_files.update(due)
+            raise
+
+
+def _remove_suffix(segment: Segment) -> None:
+    segment.close()  # A reader may have opened the file under its temporary name.
+    segment.files.rename("")
+
+
+def index_of_segment(segments: Sequence[Segment], offset: int) -> int:
+    """Return the index of the segment that contains `offset`, or -1 if it precedes all segments."""
+    at = len(segments) - 1
+    while at >= 0 and segments[at].base_offset > offset:
+        at -= 1
+    return at

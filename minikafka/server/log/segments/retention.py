@@ -1,0 +1,97 @@
+"""Selects the old segments to delete, for `cleanup.policy=delete` and DeleteRecords.
+
+Segments are deleted oldest first, up to the first segment that must be kept, so the log never has
+gaps. Data at or above the high watermark is never deleted. The active segment is deleted only if it
+is not empty, and it is then replaced by an empty segment.
+"""
+
+from collections.abc import Callable, Sequence
+
+from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import Steps
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.segments.segment import Segment
+from minikafka.server.settings.topic import TopicSettings
+
+
+def deletable_counts(
+    segments: Sequence[Segment],
+    *,
+    disk: Disk,
+    settings: TopicSettings,
+    log_start_offset: int,
+    log_end_offset: int,
+    high_watermark: int,
+    wall_ms: int,
+    max_count: int,
+) -> dict[str, int]:
+    """Return the number of old segments to delete, separately for each reason for deletion.
+
+    The total is at most `max_count`.
+
+    The rules apply in the same order as in Kafka. First come the segments that are entirely below
+    the log start offset, regardless of the cleanup policy. Then `retention.bytes` applies, and
+    finally `retention.ms`.
+    """
+    ends = [segment.base_offset for segment in segments[1 : max_count + 1]] + [log_end_offset]
+    counts: dict[str, int] = {}
+
+    def take(reason: str, is_deletable: Callable[[Segment, int], bool]) -> None:
+        for count in range(sum(counts.values()), min(len(segments), max_count)):
+            segment, end = segments[count], ends[count]
+            is_empty_active = count == len(segments) - 1 and segment.size == 0
+            if is_empty_active or end > high_watermark or not is_deletable(segment, end):
+                break
+            counts[reason] = counts.get(reason, 0) + 1
+
+    def below_log_start(segment: Segment, end: int) -> bool:
+        return segment is not segments[-1] and end <= log_start_offset
+
+    take("they are below the log start offset", below_log_start)
+    if "delete" not in settings.cleanup_policy:
+        return counts
+    if settings.retention_bytes >= 0:
+        kept = segments[sum(counts.values()) :]
+        surplus = sum(segment.size for segment in kept) - settings.retention_bytes
+
+        def beyond_size(segment: Segment, end: int) -> bool:
+            nonlocal surplus
+            surplus -= segment.size
+            return surplus >= 0
+
+        take(f"the log exceeds retention.bytes={settings.retention_bytes}", beyond_size)
+    if settings.retention_ms >= 0:
+
+        def too_old(segment: Segment, end: int) -> bool:
+            newest_ms = max(largest_timestamp(disk, segment), segment.written_ms)
+            return wall_ms - newest_ms > settings.retention_ms
+
+        take(f"they are older than retention.ms={settings.retention_ms}", too_old)
+    return counts
+
+
+def load_ages(segments: LogSegments, log_start_offset: int, wall_ms: int) -> Steps[None]:
+    """Load the timestamps that `deletable_counts` will need, so that it does not read any files."""
+    settings = segments.settings
+    if "delete" not in settings.cleanup_policy or settings.retention_ms < 0:
+        return
+    candidates = segments.from_offset(log_start_offset)
+    later_bytes = sum(segment.size for segment in candidates)
+    for segment in candidates:
+        later_bytes -= segment.size
+        if not 0 <= settings.retention_bytes <= later_bytes:
+            yield from segment.load_timestamps_in_steps()
+            if wall_ms - segment.largest.timestamp <= settings.retention_ms:
+                return
+
+
+def largest_timestamp(disk: Disk, segment: Segment) -> int:
+    """Return the largest timestamp in a segment.
+
+    If the segment has no timestamps, return the modification time of its file.
+    """
+    segment.load_timestamps()
+    if segment.largest.timestamp >= 0:
+        return segment.largest.timestamp
+    return disk.stat(segment.files.path(LOG_SUFFIX)).modified_ms

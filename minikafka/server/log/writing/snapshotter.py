@@ -1,0 +1,109 @@
+"""Snapshots a log in the middle of its active segment, so that recovery can resume there (ADR 64).
+
+A snapshot leaves the same files as a clean shutdown: the active segment's indexes, a producer
+snapshot at the log end offset, and flushed data. `resumption` reads them after a crash.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+
+from minikafka.server.log.log_state import LogState
+from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.recovery.resumption import is_resumable
+from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.writing.unflushed_files import UnflushedFiles
+
+DUE_BATCH_COUNT = 1000
+DUE_BYTES = 16 << 20
+"""A snapshot is worth its fsync calls after this many new batches or bytes."""
+
+_SEGMENT_BYTES_PER_DUE_BATCH = 32 << 10
+"""Each snapshot rewrites the indexes, so a larger segment waits for more new batches."""
+
+
+class Snapshotter:
+    """Decides when a log needs a snapshot, and takes it.
+
+    `batch_count` is the number of batches that were appended or replayed since the last `take`.
+    """
+
+    __slots__ = (
+        "_log",
+        "_position",
+        "_producers",
+        "_segments",
+        "_snapshots",
+        "_unflushed",
+        "batch_count",
+    )
+
+    def __init__(
+        self,
+        log: LogState,
+        segments: LogSegments,
+        producers: ProducerStates,
+        snapshots: ProducerSnapshots,
+        unflushed: UnflushedFiles,
+    ) -> None:
+        self._log = log
+        self._segments = segments
+        self._producers = producers
+        self._snapshots = snapshots
+        self._unflushed = unflushed
+        # This is the size that the active segment had at its last snapshot, if that is known.
+        self._position = 0
+        self.batch_count = 0
+
+    @property
+    def is_due(self) -> bool:
+        """Whether replaying the batches since the last snapshot would cost more than a new one."""
+        if not self.batch_count:
+            return False
+        size, producer_count = self._segments.active.size, len(self._producers)
+        due_count = max(DUE_BATCH_COUNT, size // _SEGMENT_BYTES_PER_DUE_BATCH, producer_count // 4)
+        return self.batch_count >= due_count or size - self._position >= DUE_BYTES
+
+    def begin(self, offset: int) -> None:
+        """Start a producer snapshot at `offset`. The log's next flush makes it durable."""
+        self._unflushed.add(self._snapshots.begin(offset, self._producers))
+        self._position = 0
+
+    def delete_through(self, marker_offset: int) -> None:
+        """Delete the snapshots that precede a marker, before compaction removes that marker.
+
+        A replay from one of them would leave the marker's transaction open forever.
+        """
+        self._snapshots.delete_below(marker_offset + 1)
+
+    def withdraw(self) -> None:
+        """Queue the deletion of a snapshot beyond the log end, which a failed roll has begun."""
+        self._segments.pending.add(partial(self._snapshots.delete_above, self._log.log_end_offset))
+
+    async def take(self) -> None:
+        """Snapshot and flush the log at its end offset, and delete the superseded snapshots.
+
+        Recovery uses the snapshot once the caller has saved the log's new recovery point. Raises
+        `OSError` if the disk fails.
+        """
+        self._segments.pending.finish()
+        active = self._segments.active
+        if is_resumable(active):
+            if not active.indexes_written:
+                self._unflushed.add(*active.write_indexes(trim=False))
+            self.begin(self._log.log_end_offset)
+        self.batch_count, self._position = 0, active.size
+        await self._unflushed.flush()
+        if not self._unflushed.is_closed:
+            delete_superseded(self._snapshots, self._segments.all)
+
+
+def delete_superseded(snapshots: ProducerSnapshots, segments: Sequence[Segment]) -> None:
+    """Delete the producer snapshots that neither recovery nor a truncation is likely to need.
+
+    A large active segment keeps two. The newest may be above the checkpointed recovery point, or
+    cover records that are not committed yet.
+    """
+    newest_count = 2 if is_resumable(segments[-1]) else 1
+    snapshots.keep_only((segment.base_offset for segment in segments), newest_count)

@@ -1,0 +1,162 @@
+"""Tracks and flushes the files of a log that have unflushed changes."""
+
+import asyncio
+from errno import EIO
+
+from minikafka.runtime.disk import Disk
+from minikafka.runtime.slices import in_slices
+from minikafka.server.log.formats.checkpoints import (
+    LEADER_EPOCHS,
+    PARTITION_METADATA,
+    encode_leader_epochs,
+)
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.log_state import LogState
+from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.segments.log_segments import LogSegments
+
+
+class UnflushedFiles:
+    """Tracks the files of one log that need an fsync, and flushes them.
+
+    The `.log` files after the recovery point are always included. `is_directory_new` is true while
+    a power failure could still lose the log's directory entries.
+    """
+
+    __slots__ = (
+        "_being_flushed",
+        "_directory",
+        "_disk",
+        "_failure",
+        "_lock",
+        "_log",
+        "_paths",
+        "_segments",
+        "_snapshots",
+        "is_closed",
+        "is_directory_new",
+    )
+
+    def __init__(
+        self,
+        disk: Disk,
+        directory: str,
+        segments: LogSegments,
+        snapshots: ProducerSnapshots,
+        log: LogState,
+    ) -> None:
+        self._disk = disk
+        self._directory = directory
+        self._segments = segments
+        self._snapshots = snapshots
+        self._log = log
+        self._paths: list[str] = []
+        # These are the paths whose fsync is in progress.
+        self._being_flushed: tuple[str, ...] = ()
+        self._lock: asyncio.Lock | None = None
+        # Remember a failed fsync. The kernel drops the dirty pages, so a retry would falsely
+        # succeed.
+        self._failure: OSError | None = None
+        self.is_directory_new = False
+        self.is_closed = False
+
+    def add(self, *paths: str) -> None:
+        # A roll that keeps failing adds the same paths with each attempt.
+        self._paths += [path for path in paths if path not in self._paths]
+
+    def write_leader_epochs(self, epochs: LeaderEpochs) -> None:
+        """Write the leader epoch checkpoint if the epochs have changed."""
+        if epochs.dirty:
+            path = f"{self._directory}/{LEADER_EPOCHS}"
+            self._disk.replace(path, encode_leader_epochs(epochs.entries()))
+            epochs.dirty = False
+            self.add(path)
+
+    def request_flush(self) -> None:
+        """Ask for this log to be flushed soon, by calling its `on_flush_due` callback if one is
+        set.
+        """
+        if self._log.on_flush_due is not None:
+            self._log.on_flush_due(self._log)
+
+    async def flush(self) -> int:
+        """Flush the log and return its recovery point. See `PartitionLog.flush`."""
+        log = self._log
+        wanted = log.log_end_offset
+        if self._lock is None:
+            self._lock = asyncio.Lock()
+        async with self._lock:
+            while not self.is_closed and (
+                log.recovery_point < min(wanted, log.log_end_offset)
+                or self._paths
+                or self._being_flushed
+                or self._segments.pending.queue
+            ):
+                await self._flush_once()
+            return log.recovery_point
+
+    async def _flush_once(self) -> None:
+        """Call fsync once on each file of the log that has unflushed changes, and advance the log's
+        recovery point.
+
+        The recovery point is not advanced if the log was truncated in the meantime.
+        """
+        self.require_no_failure()
+        log, segments = self._log, self._segments
+        segments.pending.finish()
+        unflushed = segments.from_offset(log.recovery_point)
+        for segment in unflushed:
+            segment.transaction_index.write_missing()
+        end_offset, truncations = log.log_end_offset, segments.truncation_count
+        # Keep the paths until the fsync ends, so that a close or a cancellation cannot lose them.
+        paths = self._being_flushed = (*self._being_flushed, *self._take_paths())
+        if self._snapshots.has_unfinished:
+            await in_slices(self._snapshots.finish())
+            if self.is_closed:
+                return
+        try:
+            for segment in unflushed:
+                if segment in segments.all:
+                    await segment.file.fsync()
+            if paths:
+                await self._disk.sync_paths(paths)
+        except OSError as failure:
+            # Report EIO even if the disk was only full. The kernel has dropped the dirty pages, and
+            # freeing space does not restore them.
+            self._failure = OSError(EIO, failure.strerror, failure.filename)
+            raise self._failure from failure
+        self._being_flushed = ()
+        # After a truncation, the flushed offset is meaningless.
+        if segments.truncation_count == truncations:
+            log.recovery_point = max(log.recovery_point, end_offset)
+
+    def require_no_failure(self) -> None:
+        """Raise `OSError` if an earlier flush failed, because the log's data may then not be on
+        disk.
+        """
+        if self._failure is not None:
+            raise self._failure
+
+    def take_all(self) -> list[str]:
+        """Return the paths of all of the log's files that need an fsync in a clean shutdown. The
+        caller must flush them.
+        """
+        log = self._log
+        logs: list[str] = []
+        if log.recovery_point < log.log_end_offset:
+            behind = self._segments.from_offset(log.recovery_point)
+            logs = [segment.files.path(LOG_SUFFIX) for segment in behind]
+        return [*logs, *self._being_flushed, *self._take_paths()]
+
+    def _take_paths(self) -> list[str]:
+        paths, self._paths = self._paths, []
+        if self.is_directory_new:
+            self.is_directory_new = False
+            # Flush `partition.metadata` first, because a log without it is treated as stray.
+            paths += [
+                f"{self._directory}/{PARTITION_METADATA}",
+                self._segments.active.files.path(LOG_SUFFIX),
+                self._directory,
+            ]
+        return paths
