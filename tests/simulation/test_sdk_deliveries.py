@@ -17,6 +17,7 @@ from minikafka_client import (
     Consumer,
     NotConnected,
     Producer,
+    ProducerFenced,
     TopicPartition,
     TransactionAborted,
     TransactionOutcomeUnknown,
@@ -246,3 +247,18 @@ async def test_batches_that_compression_enlarges_are_sent_separately(world):
             await producer.flush(2000)
         assert producer.metrics()["record-retry-total"] == 0
     assert await world.stored() == small + large
+
+
+@simulated(1)
+async def test_timeout_fences_a_lone_producer_with_transaction_version_1(world):
+    await world.create([1])
+    async with Admin(world.bootstrap) as admin:
+        await admin.update_features({"transaction.version": 1}, downgrade=True)
+    options = {"transactional_id": "slow", "transaction_timeout_ms": 1_000}
+    async with Producer(world.bootstrap, **options) as producer:
+        await producer.begin_transaction()
+        await producer.send("t", b"too slow")
+        await asyncio.sleep(15)
+        with pytest.raises(ProducerFenced, match="transaction_timeout_ms"):
+            await producer.commit_transaction()
+    assert await world.stored() == []

@@ -2,7 +2,7 @@
 
 EndTxn returns the same error for a timed-out transaction as for a fenced producer. InitProducerId
 with the current epoch distinguishes the two, because it succeeds only after a timeout (KIP-360,
-KIP-588).
+KIP-588). If the cluster's `transaction.version` is below 2, it fails after a timeout too.
 """
 
 from __future__ import annotations

@@ -292,6 +292,14 @@ class TransactionManager:
         error.__cause__ = cause
         return error
 
+    def _fenced(self) -> ProducerFenced:
+        cause = f"a newer producer has transactional_id {self._requests.transactional_id!r}"
+        if not self._requests.is_v2:
+            cause += ", or the transaction was open for longer than transaction_timeout_ms"
+        return ProducerFenced(
+            f"{cause}: close this producer, and give each running instance a unique id"
+        )
+
     def _raise_if_fatal(self) -> None:
         if self._fatal is not None:
             raise self._fatal.with_traceback(None)
@@ -397,10 +405,7 @@ class TransactionManager:
         except ClientError as error:
             self._fatal = error
             if isinstance(error, BrokerError) and error.code in STALE_EPOCH:
-                self._fatal = ProducerFenced(
-                    f"a newer producer has transactional_id {self._requests.transactional_id!r}: "
-                    "close this producer, and give each running instance a unique id"
-                )
+                self._fatal = self._fenced()
             logger.error("%s: the producer cannot continue: %s", self._name, self._fatal)
         self._commits.value += transaction.committed
         self._aborts.value += transaction.state is _State.ABORTING
