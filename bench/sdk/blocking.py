@@ -32,6 +32,17 @@ async def read(load: Workload) -> float:
         return _read(consumer, len(load.orders))
 
 
+async def poll(load: Workload, max_records: int) -> float:
+    with Consumer(load.bootstrap, load.topic, start="earliest") as consumer:
+        count, seen, watch = len(load.orders), 0, start_stopwatch()
+        while seen < count:
+            records = consumer.poll(max_records=max_records, timeout_ms=1000)
+            for record in records:
+                _ = record.key, record.value, record.headers
+            seen += len(records)
+        return us_per_record(watch, seen)
+
+
 async def kafka_python_read(load: Workload) -> float:
     options = {"bootstrap_servers": load.bootstrap, "auto_offset_reset": "earliest"}
     with closing(KafkaConsumer(load.topic, **options)) as consumer:

@@ -79,6 +79,13 @@ BLOCKING_CONSUMERS = {
     KAFKA_PYTHON: ClientVariant(blocking.kafka_python_read),
     CONFLUENT: ClientVariant(consume.confluent),
 }
+POLLING_CONSUMERS = {
+    f"{BLOCKING}, 500 records": ClientVariant(partial(blocking.poll, max_records=500), goal=1.2),
+    f"{ASYNCIO}, 500 records": ClientVariant(partial(consume.poll, max_records=500), goal=1.2),
+    CONFLUENT: ClientVariant(consume.confluent),
+    f"{BLOCKING}, 1 record": ClientVariant(partial(blocking.poll, max_records=1)),
+    f"{ASYNCIO}, 1 record": ClientVariant(partial(consume.poll, max_records=1), 0.25),
+}
 
 
 class Row(NamedTuple):
@@ -201,6 +208,7 @@ PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
     "consume": partial(cpu_rows, "consume", CONSUMERS),
     "latency": latency_rows,
     "blocking": blocking_rows,
+    "poll": partial(cpu_rows, "poll", POLLING_CONSUMERS),
 }
 
 

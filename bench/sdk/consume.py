@@ -53,6 +53,17 @@ async def batches(load: Workload, *, values_only: bool = False) -> float:
         return us_per_record(watch, seen)
 
 
+async def poll(load: Workload, max_records: int) -> float:
+    async with Consumer(load.bootstrap, load.topic, start="earliest") as consumer:
+        count, seen, watch = len(load.orders), 0, start_stopwatch()
+        while seen < count:
+            records = await consumer.poll(max_records=max_records, timeout_ms=1000)
+            for record in records:
+                _ = record.key, record.value, record.headers
+            seen += len(records)
+        return us_per_record(watch, seen)
+
+
 async def aiokafka(load: Workload) -> float:
     """Consume the benchmark's records by iterating over aiokafka's consumer, and return the CPU
     time per record in microseconds.

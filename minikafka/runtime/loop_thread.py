@@ -214,11 +214,19 @@ class CallerTask:
         self._running: Future[Any] | None = None
         self._task: asyncio.Task[None] | None = None
 
-    def submit(self, begin: Callable[[], Awaitable[T]]) -> Future[T]:
-        """Await `begin()` after the earlier calls. Cancelling the future cancels only this call."""
+    def call(
+        self, begin: Callable[[], Awaitable[T]], wait: Callable[[Future[T]], T] = result_of
+    ) -> T:
+        """Await `begin()` after the earlier calls, and block in `wait` until it has finished.
+
+        An interrupt at any point cancels the call, which could otherwise delay all later ones.
+        """
         future = self._thread.new_future()
-        self._thread.loop.call_soon_threadsafe(self._put, partial(self._perform, begin, future))
-        return future
+        try:
+            self._thread.loop.call_soon_threadsafe(self._put, partial(self._perform, begin, future))
+            return wait(future)
+        finally:
+            future.cancel()
 
     def end(self) -> None:
         """Let the task return when it has no more calls. A later call starts another task."""

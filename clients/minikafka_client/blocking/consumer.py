@@ -10,16 +10,16 @@ from collections.abc import (
     Sequence,
 )
 from functools import partial
-from typing import Any, Generic, Literal, Unpack
+from typing import Generic, Literal, Unpack
 
 from minikafka_client.assignors import Assignor
 from minikafka_client.blocking.client import BlockingClient, forward, forward_plain, options_for
 from minikafka_client.blocking.consumer_driver import ConsumerDriver
-from minikafka_client.blocking.offers import Offer, Offers
+from minikafka_client.blocking.offers import Offers
+from minikafka_client.blocking.reads import RecordIterator, poll
 from minikafka_client.config import CallOptions, at_least
 from minikafka_client.consumer import Consumer as AsyncConsumer
 from minikafka_client.consumer.hooks import RebalanceHook
-from minikafka_client.consumer.reader import _deserialize
 from minikafka_client.consumer.settings import (
     MAX_BUFFERED_BYTES,
 )
@@ -40,8 +40,9 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
     Args:
         max_poll_interval_ms: How long the application may take between two reads. After that, the
             consumer leaves its group, and the next read calls `on_lost` and joins again.
-        rebalance_timeout_ms: Defaults to `max_poll_interval_ms`, because a hook has to wait until
-            the application reads again.
+        rebalance_timeout_ms: Defaults to `max_poll_interval_ms`.
+        drain_timeout_ms: How long a rebalance waits for the next read before it revokes partitions.
+            By default only `max_poll_interval_ms` limits that wait.
 
     Raises:
         ConfigError: An option is unknown or invalid.
@@ -60,6 +61,7 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         value_deserializer: DeserializerLike[V] | None = None,
         on_deserialization_error: Callable[[DeserializationError], object] | None = None,
         consumer_timeout_ms: float | None = None,
+        max_poll_records: int | None = None,
         fetch_max_wait_ms: int = 500,
         fetch_min_bytes: int = 1,
         fetch_max_bytes: int = 50 << 20,
@@ -105,6 +107,9 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
     def __iter__(self) -> Iterator[ConsumerRecord[K, V]]:
         return self.records()
 
+    def __next__(self) -> ConsumerRecord[K, V]:
+        return next(self.records())
+
     def records(self, timeout_ms: float | None = None) -> Iterator[ConsumerRecord[K, V]]:
         """Iterate over the records until `stop` or `close` is called.
 
@@ -118,7 +123,7 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         driver = self._driver
         if timeout_ms is None:
             timeout_ms = driver.client._settings.consumer_timeout_ms
-        return _Records(self, driver.call(lambda: Offers(driver.client._open, timeout_ms)))
+        return RecordIterator(self, driver.call(lambda: Offers(driver.client._open, timeout_ms)))
 
     def batches(self, timeout_ms: float | None = None) -> Iterator[FetchedBatch[K, V]]:
         """Iterate like `records`, but over batches, each of which is processed as a whole."""
@@ -128,6 +133,13 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
     def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None:
         """Wait for the next batch. Return None after `timeout_ms` or after `stop`."""
         return self._driver.read_batch(partial(self._driver.client.next_batch, timeout_ms))
+
+    def poll(
+        self, *, max_records: int | None = None, timeout_ms: float | None = None
+    ) -> list[ConsumerRecord[K, V]]:
+        """Wait for a record, and return those that have arrived, like the asyncio method."""
+        driver = self._driver
+        return poll(driver, driver.client._settings.poll_size(max_records), timeout_ms)
 
     def unsubscribe(self, timeout_ms: float | None = None) -> None:
         """Give up all topics and partitions, like the asyncio consumer's method."""
@@ -175,42 +187,3 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
     def failure(self) -> BaseException | None:
         """The error that has permanently stopped the consumer, or None."""
         return self._driver.client.failure
-
-
-class _Records(Iterator[ConsumerRecord[Any, Any]]):
-    """Takes records from offers. Unlike a generator, it remains usable after an error."""
-
-    def __init__(self, consumer: Consumer[Any, Any], offers: Offers) -> None:
-        self._consumer = consumer
-        self._driver = consumer._driver
-        self._offers = offers
-        self._offer: Offer | None = None
-        self._deserializer = self._driver.runtime.reader.deserializer
-
-    def __next__(self) -> ConsumerRecord[Any, Any]:
-        driver = self._driver
-        while True:
-            offer = self._offer
-            if (
-                offer is None
-                or offer.lease.interrupted
-                or driver.is_stopped
-                or driver.process.is_replaced
-            ):
-                self._offer = None
-                self._offer = self._consumer._driver.read(partial(driver.next_offer, self._offers))
-                if self._offer is None:
-                    raise StopIteration
-                continue
-            try:
-                record = offer.records.popleft()
-                if self._deserializer is None:
-                    return record
-                return _deserialize(self._deserializer, record)
-            except IndexError:  # The offer is used up or withdrawn.
-                self._offer = None
-            except DeserializationError as error:
-                driver.read(partial(driver.runtime.reader.skip_unreadable, offer.lease, error))
-            except BaseException:  # After Ctrl-C, the record must be delivered again.
-                self._offer, driver.unreceived = None, offer.lease
-                raise

@@ -13,7 +13,8 @@ from functools import cached_property, partial
 from math import inf
 from typing import Any, Final, TypeVar
 
-from minikafka.runtime.loop_thread import CallerTask, finish_call
+from minikafka.runtime.loop_thread import CallerTask
+from minikafka.runtime.threads import result_of
 from minikafka.runtime.unpatched import monotonic_s
 from minikafka_client.blocking.client import Driver
 from minikafka_client.blocking.offers import Offer, Offers
@@ -22,8 +23,9 @@ from minikafka_client.callbacks import check_hook
 from minikafka_client.consumer import Consumer
 from minikafka_client.consumer.hooks import QueuedHook
 from minikafka_client.consumer.leases import Lease
+from minikafka_client.consumer.polling import Records
 from minikafka_client.consumer.runtime import ConsumerRuntime
-from minikafka_client.errors import ClientError
+from minikafka_client.errors import ClientError, DeserializationError
 from minikafka_client.fetched import FetchedBatch
 
 T = TypeVar("T")
@@ -50,9 +52,13 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         self.is_stopped = self._is_abandoned = False
         self.unreceived: Lease | None = None
         """The records of a read that has not returned them. After Ctrl-C they are read again."""
+        self.offered_lists: Offer | None = None
+        """The latest offer that was made to `poll`."""
+        self._is_idle = asyncio.Event()
+        self._is_idle.set()
         self._relay = Relay()
         self._offer: tuple[Offer, asyncio.TimerHandle] | None = None
-        self._consuming_thread: int | None = None
+        self.consuming_thread: int | None = None
         self._reads: list[None] = []
         self._hook_contexts: dict[int, Context] = {}
         self._poll_interval_s = max_poll_interval_ms / 1000
@@ -64,6 +70,20 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
     def read(self, function: Callable[[], Awaitable[T]]) -> T:
         """Make a call that finishes the previous records, and run hooks while it waits."""
 
+        async def begin() -> T:
+            self._is_idle.set()
+            try:
+                return await function()
+            finally:
+                if not self.is_closed:
+                    self._is_idle.clear()
+
+        return self._call_as_reader(begin)
+
+    def skip_unreadable(self, lease: Lease, error: DeserializationError) -> None:
+        self._call_as_reader(partial(self.runtime.reader.skip_unreadable, lease, error))
+
+    def _call_as_reader(self, function: Callable[[], Awaitable[T]]) -> T:
         def begin() -> Awaitable[T]:
             self._has_returned.set()
             return function()
@@ -77,9 +97,9 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
                     "the consumer is already being read: give each thread its own consumer, and do "
                     "not read in a hook"
                 )
-            self._consuming_thread, self._busy_since = threading.get_ident(), None
+            self.consuming_thread, self._busy_since = threading.get_ident(), None
             try:
-                result: T = self._serve(self._submit(partial(self.perform, begin), is_read=True))
+                result: T = self._run(partial(self.perform, begin), self._serve, is_read=True)
                 return result
             finally:
                 self._busy_since = monotonic_s()
@@ -91,34 +111,33 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
     ) -> FetchedBatch[Any, Any] | None:
         async def take() -> FetchedBatch[Any, Any] | None:
             if (batch := await function()) is not None:
-                self.unreceived = self.runtime.reader.leases.of(asyncio.current_task())
+                (self.unreceived,) = self.runtime.reader.leases.of(asyncio.current_task())
             return batch
 
         # A hook that ran during the read may have put the batch back or given up its partition.
         while (batch := self.read(take)) is not None:
             lease, self.unreceived = self.unreceived, None
-            if lease is not None and lease.version == lease.state.version:
+            if lease is not None and lease.is_current:
                 break
         return batch
 
     def call_with_hooks(self, function: Callable[[], Any]) -> None:
         """Make a call that may have to wait for a hook."""
-        self.register()
-        call = self._submit(partial(self.perform, function))
-        try:
+
+        def wait(call: Future[object]) -> object:
             # Another thread runs the hooks for as long as it is reading.
-            while self._reads and self._consuming_thread != threading.get_ident():
+            while self._reads and self.consuming_thread != threading.get_ident():
                 with suppress(TimeoutError):
                     call.exception(_READER_CHECK_S)
                 if call.done():
-                    call.result()
-                    return
-            self._serve(call)
-        finally:
-            call.cancel()
+                    return call.result()
+            return self._serve(call)
+
+        self.register()
+        self._run(partial(self.perform, function), wait)
 
     def wait(self, begin: Callable[[], Awaitable[T]]) -> T:
-        return finish_call(self._submit(begin))
+        return self._run(begin, result_of)
 
     def stop(self) -> None:
         self.is_stopped = True
@@ -127,7 +146,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     def begin_close(self, *timeout_ms: float | None) -> Callable[[], object]:
         # Closing needs this thread for the hooks, so it cannot begin before the wait.
-        return lambda: self._serve(self._submit(partial(self.shut_down, *timeout_ms)))
+        return lambda: self._run(partial(self.shut_down, *timeout_ms), self._serve)
 
     def abandon(self) -> None:
         self._is_abandoned = True
@@ -137,7 +156,13 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
     def _task(self) -> CallerTask:
         return CallerTask(self.process.thread)
 
-    def _submit(self, begin: Callable[[], Awaitable[T]], *, is_read: bool = False) -> Future[T]:
+    def _run(
+        self,
+        begin: Callable[[], Awaitable[T]],
+        wait: Callable[[Future[T]], T],
+        *,
+        is_read: bool = False,
+    ) -> T:
         def begin_as_consumer() -> Awaitable[T]:
             self.synchronize_fully()
             if self.is_closed:
@@ -146,19 +171,20 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
         thread, caller = self.process.thread, threading.get_ident()
         thread.check_may_block()
-        is_consumer = caller == self._consuming_thread
+        is_consumer = caller == self.consuming_thread
         hook_context = self._hook_contexts.get(caller)
         if is_read or (is_consumer and not self._reads and hook_context is None):
-            return self._task.submit(begin_as_consumer)
+            return self._task.call(begin_as_consumer, wait)
         # The asyncio consumer recognizes the calls of a hook by their context variables.
         context = copy_context() if hook_context is None else hook_context.copy()
-        return context.run(thread.submit, begin_as_consumer if is_consumer else begin)
-
-    def _serve(self, call: Future[T]) -> T:
+        call = context.run(thread.submit, begin_as_consumer if is_consumer else begin)
         try:
-            return self._relay.serve(call, self.process.thread.new_waiter(), self._run_hook)
+            return wait(call)
         finally:
             call.cancel()
+
+    def _serve(self, call: Future[T]) -> T:
+        return self._relay.serve(call, self.process.thread.new_waiter(), self._run_hook)
 
     def _run_hook(self, job: Job) -> None:
         caller, busy_since = threading.get_ident(), self._busy_since
@@ -198,6 +224,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         await super().start()
         if not hasattr(self, "runtime"):
             self.runtime = self.client._open
+            self.runtime.reader.leases.thread_is_idle = self._is_idle
             self._busy_since = None if self._reads else monotonic_s()
             self.runtime.cluster.scope.spawn(self._watch_poll_interval(), "poll interval")
         if self.is_stopped:
@@ -217,13 +244,29 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     async def next_offer(self, offers: Offers) -> Offer | None:
         if (offer := await anext(offers, None)) is not None:
-            self._offer = offer, self.process.thread.loop.call_later(_OFFER_S, self._expire, offer)
+            self._keep_open(offer)
         return offer
+
+    async def next_list(self, size: int, deadline: float | None) -> Records | None:
+        """Collect records for `poll`, or return an empty list after making an offer instead."""
+        runtime = self.client._open
+        if (lease := await runtime.reader.lease_record_until(deadline)) is None:
+            runtime.reader.check_open()
+            return None
+        if (offer := Offer(runtime, lease, self.offered_lists, size)).items:
+            self.offered_lists = offer
+            self._keep_open(offer)
+            return []
+        self.unreceived = lease
+        return await runtime.poller.collect(lease, size)
+
+    def _keep_open(self, offer: Offer) -> None:
+        self._offer = offer, self.process.thread.loop.call_later(_OFFER_S, self._expire, offer)
 
     def _expire(self, offer: Offer) -> None:
         # Among busy threads or greenlets, the consuming thread may be too late for every offer.
         if offer.is_untouched and not offer.lease.interrupted:
-            self._offer = offer, self.process.thread.loop.call_later(_OFFER_S, self._expire, offer)
+            self._keep_open(offer)
         else:
             self.synchronize()
 
@@ -238,7 +281,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         self.synchronize()
         lease, self.unreceived = self.unreceived, None
         if lease is not None:
-            self.runtime.reader.leases.give_back(lease)
+            self.runtime.reader.leases.give_back_all(lease)
 
     async def _watch_poll_interval(self) -> None:
         while not self.is_closed:

@@ -7,41 +7,61 @@ and commits therefore never include a record that the application has not receiv
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import deque
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import Final
+from operator import attrgetter
+from typing import Any, Final
 
 from minikafka_client.consumer.iteration import ReadIterator
 from minikafka_client.consumer.leases import Lease
 from minikafka_client.consumer.runtime import ConsumerRuntime
 from minikafka_client.errors import ClientError
-from minikafka_client.fetched import ConsumerRecord, DecodedBatch, FetchedBatch, decode_if_small
+from minikafka_client.fetched import DecodedBatch, FetchedBatch, decode_if_small
 
-_RECORDS_AT_MOST: Final = 1024
+_RECORDS_AT_MOST: Final = 4096
+_SHORT_LIST: Final = 100
+"""Batches are not decoded ahead for longer lists, which can afford a call to the loop thread."""
 _DECODED_BYTES_AT_MOST: Final = 1 << 20
 
 
 class Offer:
-    """Consecutive records of one partition. The consuming thread pops them from `records`."""
+    """Consecutive records of one partition. The consuming thread pops them from `items`.
 
-    def __init__(self, runtime: ConsumerRuntime, lease: Lease, count: int) -> None:
-        self.lease = lease
-        self.untaken_count = self.taken_count = 0
+    An item is a record, or a list of exactly `list_size` records. The size of the offer follows the
+    application's pace in the `previous` one, because withdrawn batches are decoded again.
+    """
+
+    def __init__(
+        self,
+        runtime: ConsumerRuntime,
+        lease: Lease,
+        previous: Offer | None,
+        list_size: int | None = None,
+    ) -> None:
+        self.lease, self.list_size = lease, list_size
+        self._step = step = list_size or 1
+        wanted = 1 if previous is None else previous._next_count
+        self._next_count: int = max(1, min(wanted, _RECORDS_AT_MOST) // step) * step
         self._subscriptions = runtime.subscriptions
-        self._offered = list(islice(lease.state.records, count))
+        self._offered = offered = list(islice(lease.state.records, self._next_count))
         self._decoded: dict[FetchedBatch, DecodedBatch] = {}
         deserializer = runtime.reader.deserializer
-        if deserializer is None or not deserializer.needs_preparation:
+        if step <= _SHORT_LIST and (deserializer is None or not deserializer.needs_preparation):
             # A damaged batch is reported when the consumer reaches it.
             with suppress(ClientError):
-                self._add_later_batches(count)
-        self.records: deque[ConsumerRecord] = deque(self._offered)
+                self._add_later_batches(self._next_count)
+        ends = range(step, len(offered) + 1, step)
+        self.items: deque[Any] = deque(
+            offered if list_size is None else (offered[end - step : end] for end in ends)
+        )
+        self._item_count = len(self.items)
 
     @property
     def is_untouched(self) -> bool:
-        return len(self.records) == len(self._offered)
+        return len(self.items) == self._item_count
 
     def _add_later_batches(self, count: int) -> None:
         size_bytes = 0
@@ -55,31 +75,38 @@ class Offer:
             size_bytes += len(decoded.records) * decoded.record_bytes
 
     def settle(self) -> None:
-        """Withdraw the remaining records, and move the lease to the last one that was taken."""
-        lease, state = self.lease, self.lease.state
-        # Each pop is atomic, so every record is either taken or withdrawn.
+        """Withdraw the remaining items, and move the lease to the last one that was taken."""
+        untaken_count = 0
+        # Each pop is atomic, so every item is either taken or withdrawn.
         with suppress(IndexError):
             while True:
-                self.records.pop()
-                self.untaken_count += 1
-        self.taken_count = len(self._offered) - self.untaken_count
-        if not self.taken_count:
-            self._subscriptions.leases.finish(lease)
-        elif lease.version == state.version:
-            lease.offset = self._offered[self.taken_count - 1].offset
-            self._remove_through(lease.offset)
-            for batch in self._decoded:
-                if batch.first_offset <= lease.offset:
-                    lease.batch = batch
+                self.items.pop()
+                untaken_count += 1
+        end = (self._item_count - untaken_count) * self._step
+        self._next_count = end if untaken_count else 2 * self._next_count
+        if not end:
+            self._subscriptions.leases.finish(self.lease)
+        elif self.lease.is_current:
+            last_offset = self._offered[end - 1].offset
+            self._remove_through(last_offset)
+            self._move_lease(self._offered[end - self._step].offset, last_offset + 1)
         self._offered, self._decoded = [], {}
+
+    def _move_lease(self, start: int, end: int) -> None:
+        lease = self.lease
+        for batch in (lease.batch, *self._decoded):
+            offset = max(start, batch.first_offset)
+            count = min(end, batch.next_offset) - offset
+            if offset == start:
+                lease.batch, lease.offset, lease.count = batch, offset, count
+            elif count > 0:
+                self._subscriptions.leases.grant_with(lease, lease.state, batch, offset, count)
 
     def _remove_through(self, offset: int) -> None:
         state = self.lease.state
         while state.position <= offset:
-            if state.records and state.records[-1].offset <= offset:
-                state.records.clear()
-            elif state.records:
-                state.records.popleft()
+            if state.records:
+                state.take_records(bisect_right(state.records, offset, key=attrgetter("offset")))
             elif state.batches and state.batches[0] in self._decoded:
                 state.open_batch(self._decoded[state.batches[0]])
                 self._subscriptions.note_taken(state)
@@ -95,15 +122,10 @@ class Offers(ReadIterator[Offer]):
         super().__init__(runtime.reader.joining, timeout_ms)
         self._runtime = runtime
         self._previous: Offer | None = None
-        self._count = 1
 
     async def __anext__(self) -> Offer:
         reader = self._runtime.reader
         lease = await self._wait_for(reader.lease_record)
         self._on_exit.append(partial(reader.leases.leave_loop, lease))
-        # The size follows the application's pace, because withdrawn batches are decoded again.
-        if (previous := self._previous) is not None:
-            wanted = previous.taken_count if previous.untaken_count else 2 * self._count
-            self._count = max(1, min(wanted, _RECORDS_AT_MOST))
-        self._previous = Offer(self._runtime, lease, self._count)
+        self._previous = Offer(self._runtime, lease, self._previous)
         return self._previous

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, Final
 
 from minikafka.runtime.clock import WALL_TIME_NS
-from minikafka.runtime.loop_thread import CallerTask, finish_call
+from minikafka.runtime.loop_thread import CallerTask
 from minikafka_client.blocking.client import Driver, finish_in_time
 from minikafka_client.errors import BufferFull, ClientError, Closed, ConfigError, Timeout
 from minikafka_client.producer import Delivery, HeadersLike, Producer, RecordMetadata
@@ -120,7 +120,7 @@ class Outbox(Driver[Producer[Any, Any]]):
         if not hasattr(local, "task"):
             local.task, local.marker = CallerTask(self.process.thread), _Marker()
             weakref.finalize(local.marker, local.task.end).atexit = False
-        return finish_call(local.task.submit(partial(self.perform, function)))
+        return local.task.call(partial(self.perform, function))
 
     def begin_exit(self) -> Callable[[], object]:
         if self._is_transactional or self.is_closed:

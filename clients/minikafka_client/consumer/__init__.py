@@ -6,7 +6,7 @@ error_queue                           how background failures reach the applicat
 topics                                the subscribed topics and their partitions
 positions, fetcher, completed_fetch   looking up start offsets and fetching records
 stalls                                the partitions that make no progress, and why
-reader                                returning records to the application
+reader, polling                       returning records to the application
 committer, hooks, handover            commits and the handover of partitions
 group_member, runtime                 starting and closing all these parts
 """

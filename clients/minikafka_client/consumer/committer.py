@@ -136,17 +136,18 @@ class OffsetCommitter:
         count as processed. Partitions whose position is still unknown are omitted.
         """
         leases = self._subscriptions.leases
-        own = leases.of(committer)
-        if (
-            own is not None
-            and self._subscriptions.assigned.get(own.state.topic_partition) is not own.state
-        ):
-            leases.finish(own)
+        assigned = self._subscriptions.assigned
+        revoked: dict[PartitionState, int] = {}
+        for own in leases.of(committer):
+            if assigned.get(own.state.topic_partition) is not own.state:
+                leases.finish(own)
+                revoked.setdefault(own.state, own.offset)
+        for state, offset in revoked.items():
             logger.warning(
                 "%s-%d at offset %d is not committed and will be delivered again: the partition "
                 "was revoked while the record was being processed (see drain_timeout_ms)",
-                *own.state.topic_partition,
-                own.offset,
+                *state.topic_partition,
+                offset,
             )
         return {
             topic_partition: PendingOffset.of(offset, state, Origin.POSITION)

@@ -29,6 +29,7 @@ from minikafka_client.consumer.settings import (
     FetchSettings,
     idle_timeout_ms,
     one_of,
+    record_limit,
     reset_policy,
     topic_names,
     topic_pattern,
@@ -78,6 +79,8 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             of an unreadable record, which is then skipped. By default the read raises the error.
         consumer_timeout_ms: End an iteration when no record has arrived for this long, as in
             kafka-python. By default an iteration waits indefinitely.
+        max_poll_records: The most records in a batch, and the default `max_records` of `poll`. By
+            default a batch is as large as its producer made it.
         fetch_max_wait_ms: How long a broker waits for `fetch_min_bytes` before it responds.
         fetch_min_bytes: The amount of data that a broker waits for.
         fetch_max_bytes: The size limit of one Fetch response, 50 MiB by default.
@@ -134,6 +137,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         value_deserializer: DeserializerLike[V] | None = None,
         on_deserialization_error: Callable[[DeserializationError], object] | None = None,
         consumer_timeout_ms: float | None = None,
+        max_poll_records: int | None = None,
         fetch_max_wait_ms: int = 500,
         fetch_min_bytes: int = 1,
         fetch_max_bytes: int = 50 << 20,
@@ -160,6 +164,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         self._settings = ConsumerSettings(
             topics=topic_names(topics),
             consumer_timeout_ms=idle_timeout_ms(consumer_timeout_ms),
+            max_poll_records=record_limit("max_poll_records", max_poll_records),
             pattern=topic_pattern(pattern),
             start=one_of("start", start, STARTS),
             fetch=FetchSettings(
@@ -309,6 +314,28 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             ClientError: See `records`.
         """
         return await self._open.reader.next_batch(timeout_ms)
+
+    async def poll(
+        self, *, max_records: int | None = None, timeout_ms: float | None = None
+    ) -> list[ConsumerRecord[K, V]]:
+        """Wait for a record, and return those that have arrived, from any batches and partitions.
+
+        The records count as processed when the task reads again. Cancelling the call loses none.
+        The list ends before an unreadable record, which the next read reports.
+
+        Args:
+            max_records: The most records to return. Defaults to `max_poll_records`, or else 500.
+            timeout_ms: How long to wait for the first record. By default there is no limit.
+
+        Returns:
+            The records, in order within each partition. The list is empty after the timeout or
+            after `stop`.
+
+        Raises:
+            Closed: The consumer is closed, or was closed during the call.
+            ClientError: See `records`.
+        """
+        return await self._open.poller.poll(self._settings.poll_size(max_records), timeout_ms)
 
     # --- subscription
 

@@ -13,6 +13,7 @@ members.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Collection
 from typing import Final
@@ -103,17 +104,28 @@ class PartitionHandover:
     async def revoked(self, partitions: list[TopicPartition]) -> None:
         """Wait for the records that are being processed, and then give up the revoked partitions.
 
-        Both steps together are limited by the rebalance timeout.
+        Both steps together are limited by the rebalance timeout, except for the wait for a thread.
         """
         began, states = self._cluster.deadline(0), self._states(partitions)
         self.is_giving_up = True
         self._subscriptions.set_held(states, True)
-        wanted_ms = self._settings.drain_timeout_ms
-        drain_s = _DEFAULT_DRAIN_S if wanted_ms is None else wanted_ms / 1000
-        await self._subscriptions.leases.drain(states, min(drain_s, DRAIN_SHARE * self._timeout_s))
-        await self.give_up(partitions, began + self._timeout_s)
+        await self._drain(states)
+        at_least = self._cluster.deadline((1 - DRAIN_SHARE) * self._timeout_s)
+        await self.give_up(partitions, max(began + self._timeout_s, at_least))
         self.is_giving_up = False
         self._revoke_latency.record(self._cluster.deadline(0) - began)
+
+    async def _drain(self, states: list[PartitionState]) -> None:
+        leases, wanted_ms = self._subscriptions.leases, self._settings.drain_timeout_ms
+        drain_s = _DEFAULT_DRAIN_S if wanted_ms is None else wanted_ms / 1000
+        drain_s = min(drain_s, DRAIN_SHARE * self._timeout_s)
+        if leases.thread_is_idle is None:
+            await leases.drain(states, drain_s)
+            return
+        # By default, only `max_poll_interval_ms` limits this wait, by making the member leave.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(None if wanted_ms is None else drain_s):
+                await leases.thread_is_idle.wait()
 
     async def give_up(
         self, partitions: list[TopicPartition], deadline: float
@@ -186,7 +198,7 @@ class PartitionHandover:
 
     def _remove(self, states: list[PartitionState]) -> None:
         for state in states:
-            for lease in self._subscriptions.leases.on(state):
+            for lease in self._subscriptions.leases.on(state)[:1]:
                 logger.info(
                     "%s-%d at offset %d is unfinished and will be delivered to the partition's "
                     "next owner",

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from minikafka_client.consumer.partition_state import PartitionState
-from minikafka_client.fetched import FetchedBatch
+from minikafka_client.fetched import ConsumerRecord, FetchedBatch
 
 logger = logging.getLogger(__name__)
 
@@ -59,17 +59,31 @@ class Lease:
     """
     reported_overdue: bool = False
 
+    @property
+    def end(self) -> int:
+        return self.offset + self.count
+
+    @property
+    def is_current(self) -> bool:
+        """False if the consumer has since done a seek in the partition or given it up."""
+        return self.version == self.state.version
+
+    def covers(self, record: ConsumerRecord) -> bool:
+        return self.offset <= record.offset < self.end and record[:2] == self.state.topic_partition
+
 
 class Leases:
     """Tracks which consumed records each asyncio task is still processing.
 
-    Each task has at most one entry, a `Lease`, which covers a range of offsets in one partition.
+    A task has the leases of its latest read: one for each batch from which it received records.
     """
 
     def __init__(self, redeliver: Callable[[PartitionState, FetchedBatch], None]) -> None:
         self._redeliver = redeliver
-        self._by_task: dict[Task, Lease] = {}
+        self._by_task: dict[Task, dict[Lease, None]] = {}
         self._changed = asyncio.Event()
+        self.thread_is_idle: asyncio.Event | None = None
+        """Exists if a thread reads. It is clear between its reads, when a rebalance must wait."""
 
     def grant(self, state: PartitionState, offset: int, count: int, now: float) -> Lease:
         """Record that the running task is processing `count` offsets of a partition, from `offset`
@@ -85,15 +99,28 @@ class Leases:
         state.was_read = state.has_unsent_input = True
         lease = Lease(task, state, state.version, state.current, offset, count, now, object())
         _TOKEN.set(lease.token)
-        self._by_task[task] = lease
+        self._by_task[task] = {lease: None}
         task.add_done_callback(self._task_ended)
+        return lease
+
+    def grant_with(
+        self, first: Lease, state: PartitionState, batch: FetchedBatch, offset: int, count: int
+    ) -> Lease:
+        """Lease further records as a part of the read that has received `first`."""
+        state.was_read = state.has_unsent_input = True
+        lease = Lease(
+            first.task, state, state.version, batch, offset, count, first.since, first.token
+        )
+        self._by_task.setdefault(first.task, {})[lease] = None
         return lease
 
     def finish(self, lease: Lease) -> None:
         """Stop tracking the records of `lease` as being processed. A repeated call does nothing."""
-        if self._by_task.get(lease.task) is lease:
-            del self._by_task[lease.task]
-            lease.task.remove_done_callback(self._task_ended)
+        if lease in (held := self._by_task.get(lease.task, {})):
+            del held[lease]
+            if not held:
+                del self._by_task[lease.task]
+                lease.task.remove_done_callback(self._task_ended)
             lease.interrupted = True
             self._changed.set()
 
@@ -105,20 +132,21 @@ class Leases:
         started it, and to tasks that have returned.
         """
         current, token = asyncio.current_task(), _TOKEN.get()
-        for task, lease in list(self._by_task.items()):
+        for task in list(self._by_task):
             if task.done():
                 self._task_ended(task)
-            if task is current or lease.token is token or task.done():
-                self.finish(lease)
+            for lease in self.of(task):
+                if task is current or lease.token is token or task.done():
+                    self.finish(lease)
 
     def finish_below(self, state: PartitionState, offset: int) -> None:
         """Mark the records that tasks are processing in a partition as done, up to a committed
         offset.
 
-        A task's records are marked only if all of them lie below `offset`.
+        A lease is finished only if all of its records lie below `offset`.
         """
         for lease in self.on(state):
-            if lease.offset + lease.count <= offset:
+            if lease.end <= offset:
                 self.finish(lease)
 
     def give_back(self, lease: Lease) -> None:
@@ -127,9 +155,15 @@ class Leases:
         The records are dropped instead if the consumer has since done a seek in their partition or
         given the partition up.
         """
-        if lease in self.on(lease.state):
-            self._redeliver(lease.state, lease.batch.part(lease.offset, lease.offset + lease.count))
+        if lease.is_current and lease in self._by_task.get(lease.task, ()):
+            self._redeliver(lease.state, lease.batch.part(lease.offset, lease.end))
         self.finish(lease)
+
+    def give_back_all(self, first: Lease) -> None:
+        """Call `give_back` for all leases of the read that has received `first`."""
+        for lease in self.of(first.task):
+            if lease.token is first.token:
+                self.give_back(lease)
 
     def leave_loop(self, lease: Lease) -> None:
         """Record that a task has left its `async for` loop, so that rebalances stop waiting for it.
@@ -143,34 +177,35 @@ class Leases:
         """Stop waiting for the running task to process its records, because it is closing the
         consumer.
         """
-        if (lease := self.of(asyncio.current_task())) is not None:
+        for lease in self.of(asyncio.current_task()):
             self.leave_loop(lease)
 
     def interrupt(self) -> None:
         """Make every `async for` loop recheck the consumer's state before its next record."""
-        for lease in self._by_task.values():
+        for lease in self._all():
             lease.interrupted = True
 
     def clear(self) -> None:
         """Forget all records in progress, so that tasks that outlive the consumer do not keep it
         alive.
         """
-        for lease in list(self._by_task.values()):
+        for lease in self._all():
             self.finish(lease)
 
-    def of(self, task: Task | None) -> Lease | None:
-        return None if task is None else self._by_task.get(task)
+    def of(self, task: Task | None) -> list[Lease]:
+        """Return a task's leases in the order of their records. This method is thread-safe."""
+        return [] if task is None else list(self._by_task.get(task, {}).copy())
+
+    def _all(self) -> list[Lease]:
+        # The copies let other threads read the metrics.
+        return [lease for held in self._by_task.copy().values() for lease in held.copy()]
 
     def on(self, state: PartitionState) -> list[Lease]:
         """Return the ranges of records that tasks are still processing in a partition.
 
         Records that were delivered before the latest seek in the partition are left out.
         """
-        return [
-            lease
-            for lease in self._by_task.values()
-            if lease.state is state and lease.version == state.version
-        ]
+        return [lease for lease in self._all() if lease.state is state and lease.is_current]
 
     def finished_offset(self, state: PartitionState, committer: Task | None = None) -> int:
         """Return the offset below which all records of a partition have been processed.
@@ -194,8 +229,8 @@ class Leases:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
                 while any(
-                    lease.state in states and not (lease.loop_left or task.done())
-                    for task, lease in self._by_task.items()
+                    lease.state in states and not (lease.loop_left or lease.task.done())
+                    for lease in self._all()
                 ):
                     self._changed.clear()
                     await self._changed.wait()
@@ -204,13 +239,13 @@ class Leases:
         """Return for how many seconds the oldest unfinished record has been in processing, or 0 if
         none.
         """
-        return max((now - lease.since for lease in [*self._by_task.values()]), default=0.0)
+        return max((now - lease.since for lease in self._all()), default=0.0)
 
     def log_overdue(self, now: float, limit_s: float) -> None:
         """Log one warning for each task that has been processing its records for more than
         `limit_s`.
         """
-        for lease in self._by_task.values():
+        for lease, *_ in self._by_task.values():
             if now - lease.since > limit_s and not lease.reported_overdue:
                 lease.reported_overdue = True
                 logger.warning(
@@ -224,7 +259,7 @@ class Leases:
 
     def _task_ended(self, task: Task) -> None:
         self._changed.set()
-        lease = self._by_task.get(task)
+        lease = next(iter(self.of(task)), None)
         if lease is None or lease.unreadable or _has_returned(task):
             return
         if not task.cancelled():
@@ -238,7 +273,7 @@ class Leases:
                 lease.offset,
                 exc_info=task.exception(),
             )
-        self.give_back(lease)
+        self.give_back_all(lease)
 
 
 def _has_returned(task: Task) -> bool:

@@ -15,6 +15,7 @@ from __future__ import annotations
 from bisect import insort
 from collections import deque
 from dataclasses import dataclass, field
+from itertools import repeat
 from math import inf
 from typing import Final
 from uuid import UUID
@@ -208,6 +209,14 @@ class PartitionState:
         self.current = batch = self.batches.popleft()
         self.buffered_bytes -= batch.size_bytes
         return batch
+
+    def take_records(self, count: int) -> list[ConsumerRecord]:
+        """Remove up to `count` decoded records from the fetch buffer and return them."""
+        if count < len(self.records):
+            return list(map(deque.popleft, repeat(self.records, count)))
+        taken = list(self.records)
+        self.records.clear()
+        return taken
 
     def open_batch(self, decoded: DecodedBatch) -> None:
         """Replace the first batch of the fetch buffer with its decoded records."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -41,11 +42,12 @@ class Reader:
         joining: JoinWatch,
     ) -> None:
         self.joining = joining
-        self._decoder = Decoder(subscriptions, settings, spawn)
+        self.decoder = Decoder(subscriptions, settings, spawn)
         self._subscriptions = subscriptions
         self.leases = subscriptions.leases
         self._errors = errors
         self.deserializer = settings.deserializer
+        self._batch_limit = settings.max_poll_records
         self._on_unreadable = settings.on_deserialization_error
         self._retry_backoff_s = retry_backoff_s
         self._loop = asyncio.get_running_loop()
@@ -71,37 +73,41 @@ class Reader:
         self.stop()
 
     def records(self, timeout_ms: float | None) -> AsyncIterator[ConsumerRecord[Any, Any]]:
-        self._check_open()
+        self.check_open()
         return _Records(self, timeout_ms)
 
     def batches(self, timeout_ms: float | None) -> AsyncIterator[FetchedBatch[Any, Any]]:
-        self._check_open()
+        self.check_open()
         return _Batches(self, timeout_ms)
 
     async def lease_record(self, timeout_ms: float | None) -> Lease | None:
+        return await self.lease_record_until(self.deadline(timeout_ms))
+
+    async def lease_record_until(self, deadline: float | None) -> Lease | None:
         """Wait for a decoded record and lease it. The caller must take it from the buffer."""
-        state = await self._next(self._deadline(timeout_ms), decoded=True)
+        state = await self._next(deadline, decoded=True)
         return None if state is None else self.leases.grant(state, state.position, 1, self._now())
 
     async def next_batch(self, timeout_ms: float | None) -> FetchedBatch[Any, Any] | None:
         taken = await self.lease_batch(timeout_ms)
         if taken is None:
-            self._check_open()
+            self.check_open()
             return None
         return taken[1]
 
     async def lease_batch(
         self, timeout_ms: float | None
     ) -> tuple[Lease, FetchedBatch[Any, Any]] | None:
-        deserializer, deadline = self.deserializer, self._deadline(timeout_ms)
-        while (state := await self._next(deadline, decoded=deserializer is not None)) is not None:
+        deserializer, deadline = self.deserializer, self.deadline(timeout_ms)
+        decoded = deserializer is not None or self._batch_limit is not None
+        while (state := await self._next(deadline, decoded=decoded)) is not None:
             self.time_slice.steps_left -= 1
-            if deserializer is None:
+            if not decoded:
                 batch = state.take_batch()
                 self._subscriptions.note_taken(state)
             else:
                 try:
-                    batch = _deserialize_batch(deserializer, state)
+                    batch = _take_decoded(state, self._batch_limit, deserializer)
                 except DeserializationError as error:
                     lease = self.leases.grant(state, error.offset, 1, self._now())
                     await self.skip_unreadable(lease, error)
@@ -131,7 +137,7 @@ class Reader:
                 self.joining.note_read(has_timed_out=state is None)
                 return state
             # A batch that is being decoded has arrived in time.
-            expired = not await self._wait(None if self._decoder.is_in_thread else deadline)
+            expired = not await self._wait(None if self.decoder.is_in_thread else deadline)
         return None
 
     def _poll(self, decoded: bool) -> PartitionState | None:
@@ -146,7 +152,7 @@ class Reader:
             if state.records or (state.batches and not decoded):
                 return state
             if state.batches:
-                if not self._decoder.open_batch(state):
+                if not self.decoder.open_batch(state):
                     break
             elif (error := state.error) is not None:
                 state.error = None
@@ -180,10 +186,10 @@ class Reader:
             self.leases.give_back(lease)
             raise
 
-    def _deadline(self, timeout_ms: float | None) -> float | None:
+    def deadline(self, timeout_ms: float | None) -> float | None:
         return None if timeout_ms is None else self._now() + timeout_ms / 1000
 
-    def _check_open(self) -> None:
+    def check_open(self) -> None:
         if self._is_closed:
             raise Closed("the consumer is closed")
 
@@ -260,22 +266,24 @@ def _deserialize(deserializer: RecordDeserializer, raw: ConsumerRecord) -> Consu
     return tuple.__new__(ConsumerRecord, (*raw[:4], *deserializer.deserialize(raw), raw.headers))
 
 
-def _deserialize_batch(
-    deserializer: RecordDeserializer, state: PartitionState
+def _take_decoded(
+    state: PartitionState, limit: int | None, deserializer: RecordDeserializer | None
 ) -> FetchedBatch[Any, Any]:
-    """Remove decoded records from the partition's buffer and deserialize them.
+    """Remove up to `limit` decoded records from the partition's buffer and deserialize them.
 
     Stop before the first record that cannot be deserialized. If that is the very first record,
     remove it and raise DeserializationError.
     """
     assert state.current is not None, "the current batch must be decoded"
     raw = state.records
-    records = [_deserialize(deserializer, raw.popleft())]
-    while raw:
-        try:
-            records.append(_deserialize(deserializer, raw[0]))
-        except DeserializationError:
-            break  # The next read starts with the unreadable record.
-        raw.popleft()
+    count = min(limit or len(raw), len(raw))
+    if deserializer is None:
+        records = state.take_records(count)
+    else:
+        records = [_deserialize(deserializer, raw.popleft())]
+        with suppress(DeserializationError):  # The next read starts with the unreadable record.
+            while raw and len(records) < count:
+                records.append(_deserialize(deserializer, raw[0]))
+                raw.popleft()
     end = raw[0].offset if raw else state.current.next_offset
     return state.current.part(records[0].offset, end, records)

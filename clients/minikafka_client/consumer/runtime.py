@@ -20,6 +20,7 @@ from minikafka_client.cluster.lifetime import spawn_essential
 from minikafka_client.consumer.committer import OffsetCommitter
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.fetcher import Fetcher
+from minikafka_client.consumer.polling import Poller
 from minikafka_client.consumer.positions import PositionResolver
 from minikafka_client.consumer.reader import Reader
 from minikafka_client.consumer.settings import ConsumerSettings
@@ -65,6 +66,7 @@ class ConsumerRuntime:
             self._spawn,
             self.subscriber.joining,
         )
+        self.poller = Poller(self.reader, subscriptions, settings.fetch.max_buffered_bytes)
         self.stall_watch = StallWatch(cluster)
         self._settings = settings
         self._topics = self.subscriber.topics

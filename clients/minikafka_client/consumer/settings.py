@@ -18,6 +18,7 @@ from minikafka_client.serialization.records import RecordDeserializer
 T = TypeVar("T")
 
 MAX_BUFFERED_BYTES: Final = 64 << 20
+_POLL_RECORDS: Final = 500
 READ_UNCOMMITTED: Final = 0
 READ_COMMITTED: Final = 1
 ISOLATION_LEVELS: Final = {"read_uncommitted": READ_UNCOMMITTED, "read_committed": READ_COMMITTED}
@@ -56,6 +57,7 @@ class ConsumerSettings(NamedTuple):
     pattern: re.Pattern[str] | None
     start: int | None
     consumer_timeout_ms: float | None
+    max_poll_records: int | None
     fetch: FetchSettings
     group_id: str | None
     group: GroupSettings
@@ -71,6 +73,10 @@ class ConsumerSettings(NamedTuple):
     def is_member(self) -> bool:
         """Whether the consumer joins a group that assigns its partitions."""
         return self.group_id is not None and (bool(self.topics) or self.pattern is not None)
+
+    def poll_size(self, max_records: int | None) -> int:
+        """Validate the argument of `poll`, or return its default."""
+        return record_limit("max_records", max_records) or self.max_poll_records or _POLL_RECORDS
 
     def check(self) -> None:
         """Raise ConfigError if a consumer option is invalid, instead of letting a background task
@@ -102,6 +108,12 @@ def one_of(name: str, given: str, choices: Mapping[str, T]) -> T:
 def reset_policy(on_out_of_range: str | None, start: str) -> int | None:
     """Validate `on_out_of_range`, which follows the `start` option by default."""
     return one_of("on_out_of_range", on_out_of_range, RESETS) if on_out_of_range else STARTS[start]
+
+
+def record_limit(name: str, given: int | None) -> int | None:
+    if given is not None and not (isinstance(given, int) and given > 0):
+        raise ConfigError(f"{name} is {given!r}, but must be a positive integer")
+    return given
 
 
 def idle_timeout_ms(given: float | None) -> float | None:

@@ -148,6 +148,8 @@ class Subscriber:
         if (wanted_ms := self.topics.settings.drain_timeout_ms) is not None:
             drain_s = min(drain_s, wanted_ms / 1000)
         await self._subscriptions.leases.drain(list(self._subscriptions.assigned.values()), drain_s)
+        if (thread_is_idle := self._subscriptions.leases.thread_is_idle) is not None:
+            thread_is_idle.set()  # A rebalance in progress must not wait for another read.
         if self.member is not None:
             return await self.member.leave(deadline)
         await self._committer.auto_commit(deadline)

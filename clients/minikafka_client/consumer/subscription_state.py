@@ -25,7 +25,7 @@ class SubscriptionState:
         """Formerly subscribed topics. Their records are withheld until the group revokes them."""
         self.is_transactional = False
         """Whether records count as processed only when a transaction has committed them."""
-        self.leases = Leases(self._put_back)
+        self.leases = Leases(self.put_back)
         self.readable = asyncio.Event()
         self.fetch_due = Wakeup()
         self.lookup_due = Wakeup()
@@ -110,6 +110,11 @@ class SubscriptionState:
         self._ready[state] = None
         self.readable.set()
 
+    def is_readable(self, state: PartitionState) -> bool:
+        return not (
+            state.paused or state.held or state.topic_partition.topic in self.removed_topics
+        )
+
     def next_ready(self) -> PartitionState | None:
         """Return the next partition that has buffered records or an error to deliver, or None.
 
@@ -120,9 +125,7 @@ class SubscriptionState:
         for state in self._ready:
             if not (state.records or state.batches or state.error):
                 drained.append(state)
-            elif state.topic_partition.topic in self.removed_topics:
-                continue
-            elif not (state.paused or state.held or state.is_preparing):
+            elif self.is_readable(state) and not state.is_preparing:
                 found = state
                 break
         for state in drained:
@@ -139,7 +142,7 @@ class SubscriptionState:
         if has_run_low or (state.awaits_space and not state.batches):
             self.fetch_due.set()
 
-    def _put_back(self, state: PartitionState, batch: FetchedBatch) -> None:
+    def put_back(self, state: PartitionState, batch: FetchedBatch) -> None:
         state.put_back(batch)
         self.enqueue(state)
 

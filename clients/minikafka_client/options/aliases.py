@@ -113,7 +113,6 @@ _WHY_IGNORED: Final = {
     "batch_num_messages": "batches are limited by batch_bytes",
     "queue_buffering_max_messages": "the buffer is limited by buffer_bytes",
     "queued_min_messages queued_max_messages_kbytes": "max_buffered_bytes limits prefetching",
-    "max_poll_records": "the consumer returns single records, or whole batches()",
     "session_timeout_ms heartbeat_interval_ms": "the config of a share group sets this time",
     "max_poll_interval_ms": (
         "this consumer stays in its group while it processes records; see rebalance_timeout_ms"

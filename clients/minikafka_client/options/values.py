@@ -83,7 +83,7 @@ def jaas_credentials(value: Any) -> dict[str, str]:
 
 def parser_of(option: str) -> Callable[[str], Any]:
     """Return the function that parses a string value of the given SDK option."""
-    if option.endswith(("_ms", "_bytes")) or option in ("max_in_flight", "max_records"):
+    if option.endswith(("_ms", "_bytes", "_records")) or option == "max_in_flight":
         return number
     if option.startswith(("enable_", "check_", "allow_", "ssl_check_", "socket_keepalive_")):
         return boolean

@@ -1,0 +1,100 @@
+"""The consuming thread's part of a `for` loop and of `poll`, which both take from offers."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from functools import partial
+from typing import Any
+
+from minikafka.runtime.unpatched import monotonic_s
+from minikafka_client.blocking.client import BlockingClient
+from minikafka_client.blocking.consumer_driver import ConsumerDriver
+from minikafka_client.blocking.offers import Offer, Offers
+from minikafka_client.consumer.leases import Lease
+from minikafka_client.consumer.polling import Records
+from minikafka_client.consumer.reader import _deserialize
+from minikafka_client.errors import DeserializationError
+from minikafka_client.fetched import ConsumerRecord
+
+
+def poll(driver: ConsumerDriver, max_records: int, timeout_ms: float | None) -> Records:
+    deadline = None if timeout_ms is None else monotonic_s() + timeout_ms / 1000
+    while (taken := _take_list(driver, max_records, deadline)) is not None:
+        poller, (lease, raw) = driver.runtime.poller, taken
+        try:
+            driver.unreceived = None
+            records, error = poller.deserialize(raw)
+            if error is not None:
+                driver.call(partial(poller.keep_first, len(records) or 1, raw))
+            if error is None or records:
+                return records
+        except BaseException:  # After Ctrl-C, the records must be delivered again.
+            driver.unreceived = lease
+            raise
+        driver.skip_unreadable(lease, error)
+    return []
+
+
+def _take_list(
+    driver: ConsumerDriver, size: int, deadline: float | None
+) -> tuple[Lease, Records] | None:
+    """Return the next records and their first lease, which remains `driver.unreceived`."""
+    while True:
+        offer = driver.offered_lists
+        if (
+            offer is not None
+            and offer.list_size == size
+            and not (offer.lease.interrupted or driver.is_stopped or driver.unreceived)
+            and driver.consuming_thread == threading.get_ident()
+        ):
+            try:
+                driver.unreceived = offer.lease
+                return offer.lease, offer.items.popleft()
+            except IndexError:  # The offer is used up or withdrawn.
+                driver.unreceived = None
+        if (raw := driver.read(partial(driver.next_list, size, deadline))) is None:
+            return None
+        # A hook that ran during the read may have put the records back or given up a partition.
+        lease = driver.unreceived
+        if raw and lease and (not lease.interrupted or driver.runtime.poller.may_return(lease)):
+            return lease, raw
+
+
+class RecordIterator(Iterator[ConsumerRecord[Any, Any]]):
+    """Takes records from offers. Unlike a generator, it remains usable after an error."""
+
+    def __init__(self, consumer: BlockingClient[ConsumerDriver], offers: Offers) -> None:
+        self._consumer = consumer
+        self._driver = consumer._driver
+        self._offers = offers
+        self._offer: Offer | None = None
+        self._deserializer = self._driver.runtime.reader.deserializer
+
+    def __next__(self) -> ConsumerRecord[Any, Any]:
+        driver = self._driver
+        while True:
+            offer = self._offer
+            if (
+                offer is None
+                or offer.lease.interrupted
+                or driver.is_stopped
+                or driver.process.is_replaced
+            ):
+                self._offer = None
+                self._offer = self._consumer._driver.read(partial(driver.next_offer, self._offers))
+                if self._offer is None:
+                    raise StopIteration
+                continue
+            try:
+                record: ConsumerRecord = offer.items.popleft()
+                if self._deserializer is None:
+                    return record
+                return _deserialize(self._deserializer, record)
+            except IndexError:  # The offer is used up or withdrawn.
+                self._offer = None
+            except DeserializationError as error:
+                driver.skip_unreadable(offer.lease, error)
+            except BaseException:  # After Ctrl-C, the record must be delivered again.
+                self._offer, driver.unreceived = None, offer.lease
+                raise
