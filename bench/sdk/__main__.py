@@ -13,7 +13,7 @@ from bench.running import measuring
 
 
 def scenario_names() -> list[str]:
-    return ["produce", "unique-keys", "uuid-keys", "consume", "latency", "blocking"]
+    return ["produce", "unique-keys", "uuid-keys", "consume", "latency", "blocking", "poll"]
 
 
 def main(words: Sequence[str]) -> int:

@@ -8,6 +8,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
+from contextvars import ContextVar
 from itertools import islice
 
 import pytest
@@ -23,7 +24,12 @@ from minikafka_client.schema_registry import SchemaRegistry
 from minikafka_client.schema_registry.avro import AvroDeserializer, AvroSerializer
 
 CLIENTS = ["Producer", "Consumer", "ShareConsumer", "Admin"]
-DIFFERENT_OPTIONS = {"max_block_ms", "max_poll_interval_ms", "rebalance_timeout_ms"}
+DIFFERENT_OPTIONS = {
+    "max_block_ms",
+    "max_poll_interval_ms",
+    "rebalance_timeout_ms",
+    "on_undelivered",
+}
 
 
 @pytest.fixture
@@ -295,3 +301,74 @@ def test_run_calls_blocking_handlers_concurrently(stage):
     with Producer(stage.bootstrap) as producer, pytest.raises(SystemExit, match="3"):
         blocking.run(handle, stage.bootstrap, stage.topic, group=stage.topic, **options)
     assert (len(output.records()), stage.committed()) == (4, 4)
+
+
+def test_another_thread_checks_and_stops_a_service(stage):
+    def handle(record):
+        seen.append(variable.get())
+        variable.set(record.offset)
+
+    stage.fill(3)
+    seen, variable = [], ContextVar("request", default=None)
+    service = blocking.Service(
+        handle, stage.bootstrap, stage.topic, group=stage.topic, concurrency=1
+    )
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(service.run)
+        try:
+            wait_until(lambda: len(seen) == 3 and service.health().healthy)
+        finally:
+            service.stop()
+        running.result()
+    assert (seen, service.health().state, stage.committed()) == ([None] * 3, "stopped", 3)
+
+
+def test_undelivered_records_reach_a_callback_that_may_block(stage):
+    def store(record):
+        failed.append((record.key, type(record.error), producer.send(stage.topic, b"").offset))
+
+    failed = []
+    with Producer(stage.bootstrap, on_undelivered=store) as producer:
+        producer.post(stage.topic, b"", key=b"small")
+        producer.post(stage.topic, bytes(2_000_000), key=b"huge")
+        producer.flush()
+        assert failed == [(b"huge", sdk.BrokerError, 1)]
+
+
+def test_a_slow_callback_for_undelivered_records_limits_posting():
+    def store(record):
+        released.wait(60)
+        failed.append(record.key)
+
+    failed, posted, released = [], [], threading.Event()
+    options = {"buffer_bytes": 1000, "max_block_ms": 50, "delivery_timeout_ms": 1}
+    producer = Producer(f"127.0.0.1:{free_port()}", on_undelivered=store, **options)
+    with pytest.raises(sdk.BufferFull, match="on_undelivered"):  # noqa: PT012
+        for key in b"abcdefgh":
+            producer.submit("orders", bytes(600), key=bytes([key])).exception()
+            posted.append(bytes([key]))
+    released.set()
+    producer.close()
+    assert failed == posted
+
+
+def test_calls_of_other_libraries_name_ours(stage, caplog):
+    with Producer(stage.bootstrap) as producer, stage.member() as consumer:
+        producer.send(stage.topic, b"")
+        for call, advice in (
+            (lambda: producer.produce, "use post"),
+            (lambda: producer.prodcue, "no attribute 'prodcue'"),
+            (lambda: sdk.Consumer(stage.bootstrap).getmany, "use poll"),
+            (lambda: producer.flush(timeout=10), "timeout_ms, in milliseconds"),
+            (lambda: consumer.poll(1.0), "max_records=..., timeout_ms=..."),
+            (lambda: consumer.subscribe(["a"], on_assign=print), "on_assigned"),
+            (lambda: consumer.commit(next(consumer)), "without arguments"),
+        ):
+            with pytest.raises((AttributeError, TypeError, sdk.ConfigError), match=advice):
+                call()
+        with pytest.warns(UserWarning, match=r"flush\(timeout_ms=10000\)") as warned:  # noqa: PT031
+            producer.flush(timeout_ms=20)
+            producer.flush(10)
+        assert [each.filename for each in warned] == [__file__]
+        producer.close(5)
+        assert "5 milliseconds, not seconds" in caplog.text

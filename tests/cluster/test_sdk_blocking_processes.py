@@ -273,3 +273,54 @@ def test_a_logging_handler_delivers_every_line(run_program, stage):
     first = "import atexit, logging.handlers; atexit.register(logging.info, '3')"
     assert run_program(program, first=first) == ""
     assert numbers(stage) == [0, 1, 2, 3, 4]
+
+
+def test_the_exit_waits_for_on_undelivered(run_program):
+    program = """
+        def store(record):
+            time.sleep(0.01)
+            os.write(2, record.value)
+
+        producer = Producer(bootstrap, close_timeout_ms=500, on_undelivered=store)
+        for number in range(5):
+            producer.post(topic, b"<%d>" % number)
+    """
+    first = "import logging; logging.disable()"
+    assert run_program(program, f"127.0.0.1:{free_port()}", first) == "<0><1><2><3><4>"
+
+
+@posix_only
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("protocol", "fate"), [("classic", "kill"), ("classic", "terminate"), ("consumer", "terminate")]
+)
+def test_workers_that_poll_repeat_records_only_after_a_kill(
+    python, shared_broker, tmp_path, protocol, fate
+):
+    """This test also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka)."""
+    program = """
+        protocol, size = sys.argv[3:]
+        options = dict(auto_commit_ms=10, start="earliest", group_protocol=protocol)
+        if protocol == "classic":
+            options |= dict(session_timeout_ms=6000, heartbeat_interval_ms=100)
+        consumer = Consumer(bootstrap, topic, group=topic, **options)
+        signal.signal(signal.SIGTERM, lambda *_: consumer.stop())
+        with consumer, open("handled", "ab", buffering=0) as handled:
+            while records := consumer.poll(max_records=int(size)):
+                print(flush=True)
+                time.sleep(0 if os.path.exists("hurry") else 0.01 * len(records))
+                handled.write(b"".join(b"%d-%d " % record[1:3] for record in records))
+    """
+    stage, handled = Stage(shared_broker.bootstrap, partitions=4), tmp_path / "handled"
+    for partition, batch_size in enumerate((30, 70, 400, 3000)):
+        stage.fill(3000, batch_size, partition)
+    workers = []
+    for size in ("150", "8", "1"):
+        words = stage.bootstrap, stage.topic, protocol, size
+        workers.append(python("-c", PRELUDE + dedent(program), *words))
+        assert workers[-1].stdout.readline() == "\n"
+    for worker in workers[:2]:
+        getattr(worker, fate)()
+    (tmp_path / "hurry").touch()
+    wait_until(lambda: len(set(handled.read_text().split())) == 12_000)
+    assert len(handled.read_text().split()) <= (12_500 if fate == "kill" else 12_000)

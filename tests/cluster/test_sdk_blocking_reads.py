@@ -3,12 +3,14 @@
 import asyncio
 import threading
 from itertools import islice
+from random import Random
 
 import pytest
 from harness.blocking_clients import Stage
 from harness.waiting import wait_until
 
 from minikafka.runtime.threads import Waiter
+from minikafka_client import DeserializationError
 from minikafka_client.blocking import Admin, Consumer, consumer_driver
 
 
@@ -138,3 +140,69 @@ def test_a_signal_handler_can_unsubscribe_during_a_read(stage, monkeypatch):
         for _ in consumer:
             monkeypatch.setattr(Waiter, "wait", handler)
         assert (threads, stage.committed()) == ([threading.current_thread()], 1)
+
+
+@pytest.mark.parametrize("batch_size", [7, 600])
+def test_poll_returns_and_commits_each_record_once_whatever_happens(shared_broker, batch_size):
+    def deserialize(data):
+        threads.add(threading.current_thread())
+        if int(data) in interrupts:
+            interrupts.remove(int(data))
+            raise KeyboardInterrupt
+        return int(data) / bool(int(data) % 97)
+
+    stage, random = Stage(shared_broker.bootstrap, partitions=2), Random(1)
+    seen, threads, interrupts, size = ([], []), set(), set(range(5, 600, 41)), 1
+    for partition in (0, 1):
+        stage.fill(600, batch_size, partition)
+    with stage.member(value_deserializer=deserialize) as consumer:
+        while sum(map(len, seen)) < 1200:
+            try:
+                records = consumer.poll(max_records=size)
+            except DeserializationError as error:
+                records = [error.record]
+            except KeyboardInterrupt:
+                records = []
+            assert len(records) <= size
+            for record in records:
+                seen[record.partition].append(record.offset)
+            if random.random() < 0.3:
+                size = random.choice([1, 3, 10, 10, 120])
+                consumer.commit()
+                assert sum(consumer.committed(consumer.assignment).values()) == sum(map(len, seen))
+    assert seen == (list(range(600)),) * 2
+    assert threads == {threading.current_thread()}
+
+
+@pytest.mark.parametrize("size", [1, 10, 110])
+def test_the_list_in_hand_is_not_committed_automatically(stage, size):
+    stage.fill(8 * size, 7)
+    with stage.member(max_poll_records=size) as consumer:
+        assert [len(consumer.poll()) for _ in range(6)] == [size] * 6
+        consumer.pause()
+        consumer.seek(stage.partition, size)
+        assert consumer.poll(timeout_ms=0) == []
+        consumer.resume()
+        assert [consumer.poll()[0].offset for _ in range(3)] == [size, 2 * size, 3 * size]
+    assert stage.committed() == 3 * size
+
+
+@pytest.mark.parametrize("end", ["read", "close", "drain_timeout_ms"])
+def test_a_thread_keeps_its_partitions_until_its_next_read(stage, monkeypatch, end):
+    monkeypatch.setattr("minikafka_client.consumer.handover._DEFAULT_DRAIN_S", 0)
+    stage.fill(1)
+    other = Stage(stage.bootstrap)
+    limit_ms = 1 if end == "drain_timeout_ms" else None
+    with stage.member(auto_commit_ms=None, drain_timeout_ms=limit_ms) as consumer:
+        next(consumer)
+        state = consumer._driver.runtime.subscriptions.get(stage.partition)
+        consumer.subscribe(other.topic)
+        wait_until(lambda: state.held)
+        if limit_ms is None:
+            consumer.commit()
+            assert (stage.committed(), consumer.assignment) == (1, [stage.partition])
+        if end == "read":
+            consumer.poll(timeout_ms=0)
+        elif end == "close":
+            consumer.close(timeout_ms=3_600_000)
+        wait_until(lambda: stage.partition not in consumer.assignment)

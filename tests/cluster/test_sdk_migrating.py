@@ -160,7 +160,7 @@ async def test_the_calls_run_in_the_order_of_the_table(shared_broker: RunningBro
             result = eval(here.removeprefix("await "), scope)
             results[calls[0]] = await result if here.startswith("await ") else result
     assert results["getone"].value == b"a"
-    assert results["getmany"].values() == [b"b"]
+    assert [each.value for each in results["getmany"]] == [b"b"]
     assert (results["committed"], results["end_offsets"]) == ({tp: 1}, {tp: 4})
     assert results["list_consumer_group_offsets"] == {tp: 2}
 

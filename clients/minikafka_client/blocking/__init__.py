@@ -10,7 +10,8 @@ other types are imported from `minikafka_client`.
 from minikafka_client.blocking.admin import Admin
 from minikafka_client.blocking.consumer import Consumer
 from minikafka_client.blocking.producer import Producer
-from minikafka_client.blocking.service import run
+from minikafka_client.blocking.service import Service, run
 from minikafka_client.blocking.share_consumer import ShareConsumer
+from minikafka_client.blocking.undelivered import UndeliveredRecord
 
-__all__ = ["Admin", "Consumer", "Producer", "ShareConsumer", "run"]
+__all__ = ["Admin", "Consumer", "Producer", "Service", "ShareConsumer", "UndeliveredRecord", "run"]

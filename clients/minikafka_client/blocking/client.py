@@ -12,7 +12,9 @@ from functools import partial, wraps
 from typing import Any, ClassVar, Concatenate, Final, Generic, ParamSpec, Self, TypeVar, cast
 
 from minikafka_client.blocking.process import THREAD_IS_BLOCKED, Process
-from minikafka_client.errors import ClientError, Closed, Timeout
+from minikafka_client.callbacks import check_hook
+from minikafka_client.errors import ClientError, Closed, ConfigError, Timeout
+from minikafka_client.options.calls import ExplainsMethods, explains_arguments
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -47,6 +49,10 @@ class Driver(Generic[C]):
         """Call `function` in the loop thread, await its result if necessary, and return that."""
         self.register()
         return self.wait(partial(self.perform, function))
+
+    def ensure_started(self) -> None:
+        if not (self.is_started or self.is_closed):
+            self.call(self.start)
 
     def wait(self, begin: Callable[[], Awaitable[T]]) -> T:
         self.process.thread.check_may_block()
@@ -111,7 +117,7 @@ def finish_in_time(call: Future[T], limit_ms: float) -> T:
     return call.result()
 
 
-class BlockingClient(Generic[D]):
+class BlockingClient(ExplainsMethods, Generic[D]):
     """The base class of the blocking clients.
 
     `create` returns a driver. It is called again in a forked child, unless `unforkable` names the
@@ -184,7 +190,13 @@ def forward_plain(method: Callable[Concatenate[Any, P], T]) -> Callable[Concaten
         driver = self._driver
         return driver.call(partial(method, driver.client, *arguments, **options))
 
-    return call
+    return explains_arguments(call)
+
+
+def check_plain_function(name: str, function: object) -> None:
+    if inspect.iscoroutinefunction(function) or not callable(function):
+        raise ConfigError(f"{name} is {function!r}: pass a plain function")
+    check_hook(function)
 
 
 def options_for(client: type[Any], given: Mapping[str, Any]) -> dict[str, Any]:

@@ -28,6 +28,7 @@ from minikafka_client.errors import DeserializationError
 from minikafka_client.fetched import ConsumerRecord, FetchedBatch, TopicPartition
 from minikafka_client.group.settings import GroupProtocol
 from minikafka_client.options import accepts_aliases
+from minikafka_client.options.calls import explains_arguments, warns_of_seconds
 from minikafka_client.serialization.records import DeserializerLike, K, V
 
 
@@ -96,6 +97,7 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         """End the `for` loop after its current record. Threads and signal handlers may call it."""
         self._latest.stop()
 
+    @warns_of_seconds
     def close(self, timeout_ms: float | None = None) -> None:
         """Stop iterating, call `on_revoked`, auto-commit, leave the group and disconnect.
 
@@ -134,6 +136,7 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
         """Wait for the next batch. Return None after `timeout_ms` or after `stop`."""
         return self._driver.read_batch(partial(self._driver.client.next_batch, timeout_ms))
 
+    @explains_arguments
     def poll(
         self, *, max_records: int | None = None, timeout_ms: float | None = None
     ) -> list[ConsumerRecord[K, V]]:

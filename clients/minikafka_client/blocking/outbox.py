@@ -14,8 +14,16 @@ from typing import Any, Final
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.loop_thread import CallerTask
+from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.blocking.client import Driver, finish_in_time
-from minikafka_client.errors import BufferFull, ClientError, Closed, ConfigError, Timeout
+from minikafka_client.blocking.undelivered import QueuedRecord, UndeliveredReporter
+from minikafka_client.errors import (
+    BufferFull,
+    ClientError,
+    Closed,
+    ConfigError,
+    Timeout,
+)
 from minikafka_client.producer import Delivery, HeadersLike, Producer, RecordMetadata
 from minikafka_client.producer.delivery import ProduceResult
 from minikafka_client.producer.record import (
@@ -26,19 +34,26 @@ from minikafka_client.producer.record import (
     check_timestamp,
     check_topic,
 )
+from minikafka_client.producer.transaction_manager import TransactionManager
 
 _ALLOWANCE_BYTES: Final = 256 << 10
 """How much the threads may queue before one of them waits for the loop thread to catch up."""
 
-_Record = tuple[str, bytes | None, bytes | None, HeadersLike, int | None, int]
 _Observer = Callable[[Delivery], None]
 
 
 class Outbox(Driver[Producer[Any, Any]]):
     """Validates and serializes records in the calling thread, and queues them for the loop."""
 
-    def __init__(self, client: Producer[Any, Any], max_block_ms: float) -> None:
+    def __init__(
+        self,
+        client: Producer[Any, Any],
+        max_block_ms: float,
+        undelivered: UndeliveredReporter | None = None,
+    ) -> None:
         super().__init__(client)
+        self.was_commit_interrupted = False
+        self._undelivered = undelivered
         self.serializer, client._serializer = client._serializer, None
         config = client._producer_config
         self._is_transactional = config.transactional_id is not None
@@ -46,7 +61,7 @@ class Outbox(Driver[Producer[Any, Any]]):
         self._buffer_bytes = config.buffer_bytes
         self._max_block_ms = max_block_ms
         self._time_ns = WALL_TIME_NS.get()
-        self._queue: deque[tuple[_Record, Context | None, _Observer | None]] = deque()
+        self._queue: deque[tuple[QueuedRecord, int, Context | None, _Observer | None]] = deque()
         self._topics: set[str] = set()
         self._allowance_bytes = 0
         self._is_scheduled = False
@@ -87,7 +102,9 @@ class Outbox(Driver[Producer[Any, Any]]):
         if self._is_transactional:
             self.client._open().check_accepting()
         self._allowance_bytes -= size
-        self._queue.append((record, copy_context() if self._needs_context else None, observer))
+        self._queue.append(
+            (record, size, copy_context() if self._needs_context else None, observer)
+        )
         if not self._is_scheduled:
             try:
                 self._is_scheduled = True
@@ -114,20 +131,36 @@ class Outbox(Driver[Producer[Any, Any]]):
 
     def call_as_thread(self, function: Callable[[], Any]) -> Any:
         """Make a call in the task that owns the calling thread's transactions."""
-        self.process.thread.check_may_block()
         self.register()
+        return self.caller_task().call(partial(self.perform, function))
+
+    def caller_task(self) -> CallerTask:
+        self.process.thread.check_may_block()
         local = self._local
         if not hasattr(local, "task"):
             local.task, local.marker = CallerTask(self.process.thread), _Marker()
             weakref.finalize(local.marker, local.task.end).atexit = False
-        return local.task.call(partial(self.perform, function))
+        task: CallerTask = local.task
+        return task
+
+    def begin_close(self, *timeout_ms: float | None) -> Callable[[], object]:
+        return partial(self._then_report, super().begin_close(*timeout_ms))
 
     def begin_exit(self) -> Callable[[], object]:
         if self._is_transactional or self.is_closed:
             return self.begin_close()
         limit_ms = self.client._config.close_timeout_ms
         flushing = self.process.thread.submit(partial(self._flush_or_close, limit_ms))
-        return partial(finish_in_time, flushing, limit_ms)
+        return partial(self._then_report, partial(finish_in_time, flushing, limit_ms))
+
+    def flush(self, timeout_ms: float | None) -> None:
+        self._then_report(partial(self.call, partial(self.client.flush, timeout_ms)))
+
+    def _then_report(self, wait: Callable[[], object]) -> None:
+        wait()
+        reporter = self._undelivered
+        if reporter is not None and not reporter.catch_up(self.client._config.close_timeout_ms):
+            raise Timeout("a call of on_undelivered has not returned within close_timeout_ms")
 
     @property
     def _local(self) -> Any:
@@ -138,8 +171,11 @@ class Outbox(Driver[Producer[Any, Any]]):
         if self.is_closed:
             raise Closed("the producer is closed")
         self.register()
+        if self._undelivered is not None:
+            self._undelivered.start()
         if not (thread := self.process.thread).is_current:
             thread.check_may_block()
+            self._wait_for_reporter()
             finish_in_time(
                 thread.submit(partial(self.perform, self._until_space)), self._max_block_ms
             )
@@ -149,7 +185,24 @@ class Outbox(Driver[Producer[Any, Any]]):
         if not self._renew_allowance():
             raise BufferFull("the buffer is full, and a callback cannot wait for space")
 
+    def _wait_for_reporter(self) -> None:
+        reporter = self._undelivered
+        if reporter is not None and not reporter.make_room(self._buffer_bytes, self._max_block_ms):
+            raise BufferFull("buffer_bytes of failed records are waiting for on_undelivered")
+
     # --- in the loop thread
+
+    @property
+    def transactions(self) -> TransactionManager:
+        return self.client._open().require_transactions()
+
+    async def shut_down(self, *timeout_ms: float | None) -> None:
+        try:
+            await super().shut_down(*timeout_ms)
+        finally:
+            if self._undelivered is not None:
+                await yield_to_loop()  # The reporter learns of the last failures in callbacks.
+                self._undelivered.end()
 
     async def start_implicitly(self) -> None:
         if self._is_transactional or self._starting.locked():
@@ -198,7 +251,7 @@ class Outbox(Driver[Producer[Any, Any]]):
         accept = pipeline.accept if traced is None else partial(traced.send, pipeline)
         with pipeline.incomplete.space_reserved():
             for _ in range(len(queue)):
-                record, context, observer = queue.popleft()
+                record, size, context, observer = queue.popleft()
                 try:
                     if context is None:
                         delivery = accept(*record)
@@ -208,8 +261,10 @@ class Outbox(Driver[Producer[Any, Any]]):
                     delivery = self._reject(record, error)
                 if observer is not None:
                     observer(delivery)
+                if self._undelivered is not None:
+                    self._undelivered.watch(record, size, delivery)
 
-    def _reject(self, record: _Record, error: Exception) -> Delivery:
+    def _reject(self, record: QueuedRecord, error: Exception) -> Delivery:
         pipeline, (topic, *_, partition, _) = self.client._pipeline, record
         assert pipeline is not None, "only a started producer rejects records"
         failure = error if isinstance(error, ClientError) else ConfigError(f"{topic}: {error!r}")

@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import contextmanager
 from functools import partial
 from typing import Any, Generic, Literal, Unpack
 
-from minikafka_client.blocking.client import BlockingClient, forward, options_for
+from minikafka_client.blocking.client import (
+    BlockingClient,
+    check_plain_function,
+    forward,
+    options_for,
+)
 from minikafka_client.blocking.consumer import Consumer
 from minikafka_client.blocking.outbox import Outbox
+from minikafka_client.blocking.transaction import TransactionBlock, abort, begin, commit
+from minikafka_client.blocking.undelivered import UndeliveredRecord, UndeliveredReporter
 from minikafka_client.config import ConnectionOptions, at_least
 from minikafka_client.errors import ConfigError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.options import accepts_aliases
+from minikafka_client.options.calls import warns_of_seconds
 from minikafka_client.producer import Producer as AsyncProducer
 from minikafka_client.producer import RecordMetadata
 from minikafka_client.producer.incomplete_batches import FailureHook
@@ -34,6 +41,9 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
 
     Args:
         max_block_ms: How long `send`, `post` and `submit` wait for buffer space or for a schema.
+        on_undelivered: A function that receives an `UndeliveredRecord` for each record of `post`,
+            `submit` or `send` that fails. It runs in a thread of its own, so it may block or use
+            an ORM. `flush` and `close` wait for it, up to `close_timeout_ms` per record.
 
     Raises:
         ConfigError: An option is unknown or invalid.
@@ -60,15 +70,21 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         partitioner: Partitioner | PartitionerName | None = None,
         on_failure: FailureHook | None = None,
         max_block_ms: float = 60_000,
+        on_undelivered: Callable[[UndeliveredRecord], object] | None = None,
         **options: Unpack[ConnectionOptions],
     ) -> None:
         chosen = options_for(AsyncProducer, locals())
         at_least("max_block_ms", max_block_ms, 0)
-        super().__init__(
-            lambda: Outbox(AsyncProducer(bootstrap, **chosen), max_block_ms),
-            None if transactional_id is None else "transactional producer",
-        )
+        if on_undelivered is not None:
+            check_plain_function("on_undelivered", on_undelivered)
 
+        def create() -> Outbox:
+            reporter = None if on_undelivered is None else UndeliveredReporter(on_undelivered)
+            return Outbox(AsyncProducer(bootstrap, **chosen), max_block_ms, reporter)
+
+        super().__init__(create, None if transactional_id is None else "transactional producer")
+
+    @warns_of_seconds
     def close(self, timeout_ms: float | None = None) -> None:
         """Deliver the pending records and disconnect. The rest are passed to `on_failure`.
 
@@ -171,17 +187,21 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         send = partial(outbox.client.send_many, topic, raw_values, keys=raw_keys, headers=headers)
         return list(outbox.call(partial(send, partition=partition, timeout_ms=timeout_ms)))
 
+    @warns_of_seconds
+    def flush(self, timeout_ms: float | None = None) -> None:
+        """Wait until all records are acknowledged or have failed, like the asyncio method."""
+        self._driver.flush(timeout_ms)
+
     ready = forward(AsyncProducer.ready)
-    flush = forward(AsyncProducer.flush)
     partitions = forward(AsyncProducer.partitions)
 
-    @contextmanager
     def transaction(
         self, consumer: Consumer[Any, Any] | None = None, *, timeout_ms: float | None = None
-    ) -> Iterator[None]:
+    ) -> TransactionBlock:
         """Run a `with` block as one transaction, which is aborted if the block raises.
 
-        The transactions of different threads take turns.
+        The transactions of different threads take turns. An interrupt such as Ctrl-C aborts the
+        transaction, unless its commit is already on its way.
 
         Args:
             consumer: A consumer whose offsets are committed with the transaction. It is rewound to
@@ -191,17 +211,7 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         Raises:
             ClientError: The errors of `begin_transaction` and `commit_transaction`.
         """
-        reader = None if consumer is None else _started(consumer)
-        create = partial(self._driver.client.transaction, reader, timeout_ms=timeout_ms)
-        transaction = self._driver.call(create)
-        self._call_for(consumer, transaction.__aenter__)
-        try:
-            yield
-        except BaseException as error:
-            if not self._latest.process.is_inherited:
-                self._call_for(consumer, partial(transaction.__aexit__, type(error), error, None))
-            raise
-        self._call_for(consumer, partial(transaction.__aexit__, None, None, None))
+        return TransactionBlock(self, consumer and _blocking(consumer), timeout_ms)
 
     def send_offsets(
         self,
@@ -211,40 +221,33 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         timeout_ms: float | None = None,
     ) -> None:
         """Add a consumer's offsets to the open transaction, like the asyncio producer's method."""
-        send = self._driver.client.send_offsets
-        self._call_for(consumer, partial(send, _started(consumer), offsets, timeout_ms=timeout_ms))
+        outbox, reader = self._driver, _blocking(consumer)._driver
+
+        def send() -> object:
+            reader.synchronize_fully()
+            return outbox.client.send_offsets(reader.client, offsets, timeout_ms=timeout_ms)
+
+        reader.ensure_started()
+        outbox.call_as_thread(send)
 
     def begin_transaction(self, timeout_ms: float | None = None) -> None:
         """Begin a transaction for the calling thread, like the asyncio producer's method."""
-        outbox = self._driver
-        outbox.call_as_thread(partial(outbox.client.begin_transaction, timeout_ms))
+        begin(self._driver, timeout_ms)
 
+    @warns_of_seconds
     def commit_transaction(self, timeout_ms: float | None = None) -> None:
         """Flush and commit the open transaction, like the asyncio producer's method."""
         outbox = self._driver
-        outbox.call_as_thread(partial(outbox.client.commit_transaction, timeout_ms))
+        outbox.call_as_thread(partial(commit, outbox, timeout_ms))
 
+    @warns_of_seconds
     def abort_transaction(self, timeout_ms: float | None = None) -> None:
         """Abort the open transaction, if any, like the asyncio producer's method."""
         outbox = self._driver
-        outbox.call_as_thread(partial(outbox.client.abort_transaction, timeout_ms))
-
-    def _call_for(self, consumer: Consumer[Any, Any] | None, step: Callable[[], object]) -> None:
-        """Take a step of a transaction while the consumer's positions are up to date."""
-
-        def call() -> object:
-            if consumer is not None:
-                consumer._driver.synchronize_fully()
-            return step()
-
-        self._driver.call_as_thread(call)
+        outbox.call_as_thread(partial(abort, outbox, timeout_ms))
 
 
-def _started(consumer: object) -> Any:
-    """Return the asyncio consumer behind a blocking one, starting it if it has not been used."""
+def _blocking(consumer: object) -> Consumer[Any, Any]:
     if not isinstance(consumer, Consumer):
         raise ConfigError("a blocking producer needs a consumer from minikafka_client.blocking")
-    driver = consumer._driver
-    if not (driver.is_started or driver.is_closed):
-        consumer.start()
-    return driver.client
+    return consumer

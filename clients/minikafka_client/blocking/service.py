@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 import operator
 import queue
 import signal
@@ -11,15 +10,99 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from typing import Any
+from typing import Any, Generic
 
+from minikafka_client.blocking.client import check_plain_function
 from minikafka_client.blocking.process import Process
 from minikafka_client.blocking.relay import Job, Relay
 from minikafka_client.callbacks import check_hook
-from minikafka_client.errors import ConfigError
-from minikafka_client.fetched import ConsumerRecord
+from minikafka_client.fetched import ConsumerRecord, TopicPartition
 from minikafka_client.serialization.records import DeserializerLike, K, V
-from minikafka_client.service import Service
+from minikafka_client.service import Health
+from minikafka_client.service import Service as AsyncService
+
+
+class Service(Generic[K, V]):
+    """A blocking `minikafka_client.Service`, with the same options and a plain function as handler.
+
+    The handler runs in up to `concurrency` threads, with fresh context variables for each record.
+    A handler that exceeds `handler_timeout_ms` or `drain_timeout_ms` is abandoned but keeps
+    running, because a thread cannot be cancelled. Any thread may call the methods.
+
+    Raises:
+        ConfigError: An option is unknown or invalid.
+    """
+
+    def __init__(
+        self,
+        handler: Callable[[ConsumerRecord[K, V]], object],
+        bootstrap: str | Iterable[str],
+        *topics: str | Iterable[str],
+        group: str = "",
+        key_deserializer: DeserializerLike[K] | None = None,
+        value_deserializer: DeserializerLike[V] | None = None,
+        **options: Any,
+    ) -> None:
+        check_plain_function("the handler", handler)
+        self._handler, self._relay = handler, Relay()
+        self._signals = options.pop("stop_signals", (signal.SIGTERM, signal.SIGINT))
+        for name in ("on_assigned", "on_revoked", "on_lost"):
+            if callable(options.get(name)):
+                options[name] = _relayed(self._relay, options[name])
+        options |= {"key_deserializer": key_deserializer, "value_deserializer": value_deserializer}
+        self._service: AsyncService[K, V] = AsyncService(
+            _relayed(self._relay, handler),
+            bootstrap,
+            *topics,
+            group=group,
+            stop_signals=(),
+            **options,
+        )
+
+    def run(self) -> None:
+        """Handle records until `stop` is called or, in the main thread, a stop signal arrives.
+
+        Rebalance hooks run in the calling thread.
+
+        Raises:
+            ClientError: The errors of the asyncio service's `run`.
+        """
+        service, relay, thread = self._service, self._relay, Process.current().thread
+        workers, waiter = _Workers(partial(_abort, service)), thread.new_waiter()
+
+        def dispatch(job: Job) -> None:
+            if isinstance(job.function, partial) and job.function.args[0] is self._handler:
+                workers.put(job)
+            else:
+                job.run()
+
+        with _on_signals(
+            self._signals, partial(thread.loop.call_soon_threadsafe, service._signalled)
+        ):
+            running = thread.submit(service.run)
+            try:
+                relay.serve(running, waiter, dispatch)
+            finally:
+                if not running.done():  # An exception such as KeyboardInterrupt ended the wait.
+                    thread.loop.call_soon_threadsafe(service.stop)
+                    relay.serve(running, waiter, dispatch)
+                workers.close()
+
+    def stop(self) -> None:
+        """Begin a graceful shutdown. `run` returns when it is complete."""
+        self._service.stop()
+
+    def health(self) -> Health:
+        """Return the service's current `Health`, without sending a request."""
+        return self._service.health()
+
+    def lag(self) -> dict[TopicPartition, int]:
+        """Return the number of unread and unfinished records in each assigned partition."""
+        return self._service.lag()
+
+    def metrics(self) -> dict[str, float]:
+        """Return the metrics of the service's consumer and of its handler, by name."""
+        return self._service.metrics()
 
 
 def run(
@@ -31,11 +114,7 @@ def run(
     value_deserializer: DeserializerLike[V] | None = None,
     **options: Any,
 ) -> None:
-    """Call a handler for each record, at least once, until a stop signal arrives.
-
-    The handler runs in up to `concurrency` threads, and rebalance hooks run in the calling thread.
-    A handler that exceeds `handler_timeout_ms` or `drain_timeout_ms` is abandoned but keeps
-    running, because a thread cannot be cancelled.
+    """Create a `Service` and run it until a stop signal arrives.
 
     Args:
         handler: A plain function that takes a `ConsumerRecord`.
@@ -50,37 +129,11 @@ def run(
     Raises:
         ClientError: See `Service` and `Service.run`.
     """
-    if inspect.iscoroutinefunction(handler) or not callable(handler):
-        raise ConfigError(f"the handler is {handler!r}: pass a plain function")
-    relay, thread = Relay(), Process.current().thread
-    signals = options.pop("stop_signals", (signal.SIGTERM, signal.SIGINT))
-    for name in ("on_assigned", "on_revoked", "on_lost"):
-        if callable(options.get(name)):
-            options[name] = _relayed(relay, options[name])
     options |= {"key_deserializer": key_deserializer, "value_deserializer": value_deserializer}
-    service: Service[K, V] = Service(
-        _relayed(relay, handler), bootstrap, *topics, group=group, stop_signals=(), **options
-    )
-    workers, waiter = _Workers(partial(_abort, service)), thread.new_waiter()
-
-    def dispatch(job: Job) -> None:
-        if isinstance(job.function, partial) and job.function.args[0] is handler:
-            workers.put(job)
-        else:
-            job.run()
-
-    with _on_signals(signals, partial(thread.loop.call_soon_threadsafe, service._signalled)):
-        running = thread.submit(service.run)
-        try:
-            relay.serve(running, waiter, dispatch)
-        finally:
-            if not running.done():  # An exception such as KeyboardInterrupt ended the wait.
-                thread.loop.call_soon_threadsafe(service.stop)
-                relay.serve(running, waiter, dispatch)
-            workers.close()
+    Service(handler, bootstrap, *topics, group=group, **options).run()
 
 
-async def _abort(service: Service[Any, Any]) -> None:
+async def _abort(service: AsyncService[Any, Any]) -> None:
     """Stop the service at once, so that the caller's record is neither finished nor retried."""
     service.stop()
     service._signalled()

@@ -16,6 +16,7 @@ from minikafka_client.blocking.client import (
 from minikafka_client.config import CallOptions
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.options import accepts_aliases
+from minikafka_client.options.calls import warns_of_seconds
 from minikafka_client.serialization.records import DeserializerLike, K, V
 from minikafka_client.share import ShareConsumer as AsyncShareConsumer
 from minikafka_client.share.record import ShareRecord
@@ -74,6 +75,7 @@ class ShareConsumer(BlockingClient[_ShareDriver], Generic[K, V]):
         if not driver.process.is_inherited:
             driver.client.stop(drain=drain)
 
+    @warns_of_seconds
     def close(self, timeout_ms: float | None = None) -> None:
         """Stop iterating, send pending acknowledgements, leave the group and disconnect.
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from minikafka.runtime.system import after_fork
 from minikafka.runtime.tasks import Scope
 from minikafka_client.errors import ClientError, Closed, NotConnected
+from minikafka_client.options.calls import ExplainsMethods
 
 T = TypeVar("T")
 
@@ -106,7 +107,7 @@ def check_loop(loop: asyncio.AbstractEventLoop) -> None:
     CHECKED.loop_id = id(running)
 
 
-class AsyncContext:
+class AsyncContext(ExplainsMethods):
     """Explains the mistake of using `with`. Type checkers still report it, too."""
 
     if not TYPE_CHECKING:

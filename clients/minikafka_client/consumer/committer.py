@@ -120,6 +120,11 @@ class OffsetCommitter:
 
         Raise ConfigError if a partition or an offset is malformed.
         """
+        if not hasattr(offsets, "items"):
+            raise ConfigError(
+                f"cannot commit a {type(offsets).__name__}: call commit() without arguments, or "
+                "commit({TopicPartition(record.topic, record.partition): record.offset + 1})"
+            )
         pending = {}
         for key, offset in offsets.items():
             topic_partition = as_topic_partition(key)

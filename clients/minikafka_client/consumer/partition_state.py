@@ -117,9 +117,14 @@ class PartitionState:
     @property
     def position(self) -> int:
         """The offset of the next record to return, or UNKNOWN until it has been looked up."""
-        if self.records:
-            return self.records[0].offset
-        return self.batches[0].first_offset if self.batches else self.fetch_offset
+        try:
+            if self.records:
+                return self.records[0].offset
+            return self.batches[0].first_offset if self.batches else self.fetch_offset
+        except (
+            IndexError
+        ):  # Another thread is reading the metrics, and the buffer has just changed.
+            return self.position
 
     @property
     def lag(self) -> int | None:

@@ -110,10 +110,10 @@ def reset_policy(on_out_of_range: str | None, start: str) -> int | None:
     return one_of("on_out_of_range", on_out_of_range, RESETS) if on_out_of_range else STARTS[start]
 
 
-def record_limit(name: str, given: int | None) -> int | None:
-    if given is not None and not (isinstance(given, int) and given > 0):
-        raise ConfigError(f"{name} is {given!r}, but must be a positive integer")
-    return given
+def record_limit(name: str, given: object) -> int | None:
+    if given is None or (isinstance(given, int) and given > 0):
+        return given
+    raise ConfigError(f"{name} is {given!r}, but must be a positive integer")
 
 
 def idle_timeout_ms(given: float | None) -> float | None:

@@ -37,7 +37,8 @@ class Latency:
         The keys are `avg`, `p50`, `p99` and `max`, and the percentiles use the nearest rank. The
         values are in milliseconds, and are 0 if there are no samples.
         """
-        samples = sorted(self._samples_s) or [0.0]
+        # Without the GIL, only `copy` is safe while another thread records a sample.
+        samples = sorted(self._samples_s.copy()) or [0.0]
         return {
             "avg": 1000 * sum(samples) / len(samples),
             "p50": 1000 * samples[ceil(0.5 * len(samples)) - 1],

@@ -91,6 +91,7 @@ _PRODUCER_NAMES: Final = """
     linger_ms max_in_flight max_request_bytes on_failure partitioner transaction_timeout_ms
     transactional_id value_serializer batch_num_messages dr_cb max_block_ms message_send_max_retries
     on_delivery partitioner_class queue_buffering_max_kbytes queue_buffering_max_messages retries
+    on_undelivered
 """
 _CONSUMER_NAMES: Final = """
     acknowledgement acquire_mode api_timeout_ms assignors auto_commit_ms check_crcs client_rack
@@ -125,6 +126,7 @@ _WHY_IGNORED: Final = {
     "api_version_fallback_ms broker_version_fallback": (
         "the client negotiates API versions with each broker"
     ),
+    "metadata_max_idle_ms": "metadata_max_age_ms sets how often metadata is refreshed",
     "loop": "the client uses the running event loop",
     "socket_nagle_disable": "TCP_NODELAY is always set",
     "socket_connection_setup_timeout_max_ms": "connect_timeout_ms limits every connection attempt",
@@ -148,14 +150,14 @@ BUILT_IN: Final[Mapping[str, str]] = {
 
 _ADVICE: Final = {
     "partitioner_class": "pass a function as the partitioner option instead",
-    "on_delivery dr_cb": "await the result of send(), or use on_failure",
+    "on_delivery dr_cb": "use the result of send(), on_failure, or the blocking on_undelivered",
     "enable_auto_offset_store": "only finished records are committed; see auto_commit_ms",
     "enable_partition_eof": "call lag() instead, which returns 0 at the end of a partition",
     "topic topics": (
         "a consumer's topics are the positional arguments that follow its bootstrap servers: "
         "Consumer(servers, *topics)"
     ),
-    "on_commit": "await commit()",
+    "on_commit": "call commit(), which waits for the result",
     "stats_cb metric_reporters": "call metrics()",
     "error_cb": (
         "the client raises errors as exceptions, and logs to the Python logger 'minikafka_client'"
@@ -164,6 +166,10 @@ _ADVICE: Final = {
     "oauth_cb sasl_oauth_token_provider sasl_login_callback_handler_class": (
         "pass a function as sasl_token_provider"
     ),
+    "sasl_oauthbearer_method sasl_oauthbearer_client_id sasl_oauthbearer_client_secret "
+    "sasl_oauthbearer_token_endpoint_url sasl_oauthbearer_scope sasl_oauthbearer_extensions "
+    "sasl_oauthbearer_config": "pass a function that fetches the token as sasl_token_provider",
+    "default_topic_config": "pass its entries as ordinary options, such as start or acks",
     "sasl_kerberos_service_name sasl_kerberos_domain_name": (
         "see sasl_mechanism; GSSAPI is not supported"
     ),

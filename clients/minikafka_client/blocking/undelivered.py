@@ -1,0 +1,123 @@
+"""Passes the records that a blocking producer could not deliver to a callback that may block."""
+
+from __future__ import annotations
+
+import logging
+import threading
+from _queue import SimpleQueue
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from minikafka.runtime.threads import Waiter, real_lock, start_thread
+from minikafka.runtime.unpatched import monotonic_s
+from minikafka_client.errors import ClientError
+from minikafka_client.producer import Delivery, HeadersLike
+from minikafka_client.producer.delivery import ProduceResult
+
+logger = logging.getLogger(__name__)
+
+_CHECK_S: Final = 0.005
+
+QueuedRecord = tuple[str, bytes | None, bytes | None, HeadersLike, int | None, int]
+
+
+class UndeliveredRecord(NamedTuple):
+    """A record that no broker has acknowledged. After a timeout, it may have been stored anyway.
+
+    Attributes:
+        topic: The name of the topic.
+        key: The serialized key, or None.
+        value: The serialized value, or None for a tombstone.
+        headers: The `(name, value)` pairs of the headers.
+        partition: The partition that the application asked for, or None.
+        timestamp_ms: The record's timestamp, in milliseconds since the epoch.
+        error: The reason why the delivery failed.
+    """
+
+    topic: str
+    key: bytes | None
+    value: bytes | None
+    headers: HeadersLike
+    partition: int | None
+    timestamp_ms: int
+    error: ClientError
+
+
+class UndeliveredReporter:
+    """Keeps records until their outcome is known, and calls `on_undelivered` in its own thread."""
+
+    def __init__(self, callback: Callable[[UndeliveredRecord], object]) -> None:
+        self._callback = callback
+        self._pending: dict[ProduceResult, list[tuple[QueuedRecord, int, Delivery]]] = {}
+        self._jobs: SimpleQueue[tuple[UndeliveredRecord, int] | None] = SimpleQueue()
+        self._starting = real_lock()
+        self._has_thread = False
+        self._thread_id: int | None = None
+        self._failed_bytes = self._reported_bytes = 0  # Each is written by one thread only.
+
+    def start(self) -> None:
+        """Start the thread before any failure, because Python 3.12 starts none while it exits."""
+        with self._starting:
+            if not self._has_thread:
+                try:
+                    start_thread(self._work, "minikafka-undelivered")
+                except RuntimeError:  # The threads that wait for the calls then make them.
+                    return
+                self._has_thread = True
+
+    def watch(self, record: QueuedRecord, size_bytes: int, delivery: Delivery) -> None:
+        """Report the record if its delivery fails. This method runs in the loop thread."""
+        if not delivery.done:
+            if (batch := delivery.batch) not in self._pending:
+                batch.wait().add_done_callback(lambda _: self._review(batch))
+            self._pending.setdefault(batch, []).append((record, size_bytes, delivery))
+        elif (error := delivery.failure) is not None:
+            self._failed_bytes += size_bytes
+            self._jobs.put((UndeliveredRecord(*record, error), size_bytes))
+
+    def catch_up(self, patience_ms: float) -> bool:
+        """Wait for the calls so far. Return False if one takes longer than `patience_ms`."""
+        goal = self._failed_bytes
+        while (reported := self._reported_bytes) < goal and not self._is_caller:
+            if not self._wait_until_reported(reported + 1, patience_ms):
+                return False
+        return True
+
+    def make_room(self, limit_bytes: int, timeout_ms: float) -> bool:
+        """Wait until at most `limit_bytes` are unreported. Return False after `timeout_ms`."""
+        goal = self._failed_bytes - limit_bytes
+        return self._is_caller or self._wait_until_reported(goal, timeout_ms)
+
+    def end(self) -> None:
+        """Let the thread end after the calls so far."""
+        self._jobs.put(None)
+
+    @property
+    def _is_caller(self) -> bool:
+        return threading.get_ident() == self._thread_id
+
+    def _wait_until_reported(self, goal_bytes: int, timeout_ms: float) -> bool:
+        if not self._has_thread:
+            self.end()
+            self._work()
+        deadline = monotonic_s() + timeout_ms / 1000
+        while self._reported_bytes < goal_bytes and monotonic_s() < deadline:
+            Waiter().wait(_CHECK_S)
+        return self._reported_bytes >= goal_bytes
+
+    def _review(self, batch: ProduceResult) -> None:
+        for each in self._pending.pop(batch):
+            self.watch(*each)
+
+    def _work(self) -> None:
+        self._thread_id = threading.get_ident()
+        while (job := self._jobs.get()) is not None:
+            self._report(*job)
+        self._thread_id = None
+
+    def _report(self, record: UndeliveredRecord, size_bytes: int) -> None:
+        try:
+            self._callback(record)
+        except (Exception, SystemExit):
+            logger.exception("on_undelivered raised an exception for a record of %s", record.topic)
+        self._reported_bytes += size_bytes
