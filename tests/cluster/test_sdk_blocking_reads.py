@@ -11,7 +11,7 @@ from harness.waiting import wait_until
 
 from minikafka.runtime.threads import Waiter
 from minikafka_client import DeserializationError
-from minikafka_client.blocking import Admin, Consumer, consumer_driver
+from minikafka_client.blocking import Admin, Consumer, consumer_driver, offers
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ def test_ctrl_c_after_a_record_was_taken_skips_nothing(stage, monkeypatch, batch
         return data
 
     stage.fill(20, batch_size)
-    monkeypatch.setattr(consumer_driver, "_OFFER_S", 60)
+    monkeypatch.setattr(offers, "_OFFER_S", 60)
     with stage.member(value_deserializer=deserialize) as consumer:
         records = iter(consumer)
         assert offsets(records, 5) == [0, 1, 2, 3, 4]
@@ -78,7 +78,7 @@ def test_a_thread_that_always_wakes_up_late_still_receives_records(stage, monkey
         def read_late(function):
             reads.append(read(function))
             assert len(reads) < 10
-            driver.process.thread.call(lambda: asyncio.sleep(2 * consumer_driver._OFFER_S))
+            driver.process.thread.call(lambda: asyncio.sleep(2 * offers._OFFER_S))
             return reads[-1]
 
         monkeypatch.setattr(driver, "read", read_late)

@@ -50,10 +50,6 @@ class Driver(Generic[C]):
         self.register()
         return self.wait(partial(self.perform, function))
 
-    def ensure_started(self) -> None:
-        if not (self.is_started or self.is_closed):
-            self.call(self.start)
-
     def wait(self, begin: Callable[[], Awaitable[T]]) -> T:
         self.process.thread.check_may_block()
         return self.process.thread.call(begin)

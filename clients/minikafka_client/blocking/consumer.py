@@ -16,7 +16,7 @@ from minikafka_client.assignors import Assignor
 from minikafka_client.blocking.client import BlockingClient, forward, forward_plain, options_for
 from minikafka_client.blocking.consumer_driver import ConsumerDriver
 from minikafka_client.blocking.offers import Offers
-from minikafka_client.blocking.reads import RecordIterator, poll
+from minikafka_client.blocking.reads import RecordIterator, poll, read_batch
 from minikafka_client.config import CallOptions, at_least
 from minikafka_client.consumer import Consumer as AsyncConsumer
 from minikafka_client.consumer.hooks import RebalanceHook
@@ -130,11 +130,11 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
     def batches(self, timeout_ms: float | None = None) -> Iterator[FetchedBatch[K, V]]:
         """Iterate like `records`, but over batches, each of which is processed as a whole."""
         batches = self._driver.call(partial(self._driver.client.batches, timeout_ms))
-        return iter(lambda: self._driver.read_batch(lambda: anext(batches, None)), None)
+        return iter(lambda: read_batch(self._driver, lambda: anext(batches, None)), None)
 
     def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None:
         """Wait for the next batch. Return None after `timeout_ms` or after `stop`."""
-        return self._driver.read_batch(partial(self._driver.client.next_batch, timeout_ms))
+        return read_batch(self._driver, partial(self._driver.client.next_batch, timeout_ms))
 
     @explains_arguments
     def poll(

@@ -17,16 +17,14 @@ from minikafka.runtime.loop_thread import CallerTask
 from minikafka.runtime.threads import result_of
 from minikafka.runtime.unpatched import monotonic_s
 from minikafka_client.blocking.client import Driver
-from minikafka_client.blocking.offers import Offer, Offers
+from minikafka_client.blocking.offers import Offer, OpenOffer
 from minikafka_client.blocking.relay import Job, Relay
 from minikafka_client.callbacks import check_hook
 from minikafka_client.consumer import Consumer
 from minikafka_client.consumer.hooks import QueuedHook
 from minikafka_client.consumer.leases import Lease
-from minikafka_client.consumer.polling import Records
 from minikafka_client.consumer.runtime import ConsumerRuntime
 from minikafka_client.errors import ClientError, DeserializationError
-from minikafka_client.fetched import FetchedBatch
 
 T = TypeVar("T")
 
@@ -34,8 +32,6 @@ logger = logging.getLogger(__name__)
 
 _HOOKS: Final = ("on_assigned", "on_revoked", "on_lost", "on_deserialization_error")
 _READER_CHECK_S: Final = 0.1
-_OFFER_S: Final = 0.05
-"""How long an offer stays open, and thus how far auto commit can lag behind the application."""
 
 
 class ConsumerDriver(Driver[Consumer[Any, Any]]):
@@ -57,7 +53,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         self._is_idle = asyncio.Event()
         self._is_idle.set()
         self._relay = Relay()
-        self._offer: tuple[Offer, asyncio.TimerHandle] | None = None
+        self.open_offer = OpenOffer()
         self.consuming_thread: int | None = None
         self._reads: list[None] = []
         self._hook_contexts: dict[int, Context] = {}
@@ -105,21 +101,6 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
                 self._busy_since = monotonic_s()
         finally:
             self._reads.pop()
-
-    def read_batch(
-        self, function: Callable[[], Awaitable[FetchedBatch[Any, Any] | None]]
-    ) -> FetchedBatch[Any, Any] | None:
-        async def take() -> FetchedBatch[Any, Any] | None:
-            if (batch := await function()) is not None:
-                (self.unreceived,) = self.runtime.reader.leases.of(asyncio.current_task())
-            return batch
-
-        # A hook that ran during the read may have put the batch back or given up its partition.
-        while (batch := self.read(take)) is not None:
-            lease, self.unreceived = self.unreceived, None
-            if lease is not None and lease.is_current:
-                break
-        return batch
 
     def call_with_hooks(self, function: Callable[[], Any]) -> None:
         """Make a call that may have to wait for a hook."""
@@ -242,39 +223,8 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         finally:
             self._task.end()
 
-    async def next_offer(self, offers: Offers) -> Offer | None:
-        if (offer := await anext(offers, None)) is not None:
-            self._keep_open(offer)
-        return offer
-
-    async def next_list(self, size: int, deadline: float | None) -> Records | None:
-        """Collect records for `poll`, or return an empty list after making an offer instead."""
-        runtime = self.client._open
-        if (lease := await runtime.reader.lease_record_until(deadline)) is None:
-            runtime.reader.check_open()
-            return None
-        if (offer := Offer(runtime, lease, self.offered_lists, size)).items:
-            self.offered_lists = offer
-            self._keep_open(offer)
-            return []
-        self.unreceived = lease
-        return await runtime.poller.collect(lease, size)
-
-    def _keep_open(self, offer: Offer) -> None:
-        self._offer = offer, self.process.thread.loop.call_later(_OFFER_S, self._expire, offer)
-
-    def _expire(self, offer: Offer) -> None:
-        # Among busy threads or greenlets, the consuming thread may be too late for every offer.
-        if offer.is_untouched and not offer.lease.interrupted:
-            self._keep_open(offer)
-        else:
-            self.synchronize()
-
     def synchronize(self) -> None:
-        if self._offer is not None:
-            (offer, timer), self._offer = self._offer, None
-            timer.cancel()
-            offer.settle()
+        self.open_offer.settle()
 
     def synchronize_fully(self) -> None:
         """Also put back the records that a read has taken but not returned."""

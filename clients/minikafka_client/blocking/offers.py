@@ -7,6 +7,7 @@ and commits therefore never include a record that the application has not receiv
 
 from __future__ import annotations
 
+import asyncio
 from bisect import bisect_right
 from collections import deque
 from contextlib import suppress
@@ -21,9 +22,11 @@ from minikafka_client.consumer.runtime import ConsumerRuntime
 from minikafka_client.errors import ClientError
 from minikafka_client.fetched import DecodedBatch, FetchedBatch, decode_if_small
 
-_RECORDS_AT_MOST: Final = 4096
+_RECORDS_AT_MOST: Final = 1024
 _SHORT_LIST: Final = 100
-"""Batches are not decoded ahead for longer lists, which can afford a call to the loop thread."""
+"""For longer lists, decoding ahead costs more in garbage collection than it saves in calls."""
+_OFFER_S: Final = 0.05
+"""How long an offer stays open, and thus how far auto commit can lag behind the application."""
 _DECODED_BYTES_AT_MOST: Final = 1 << 20
 
 
@@ -113,6 +116,29 @@ class Offer:
             else:  # The buffer was discarded in the meantime.
                 state.refetch_from(offset + 1)
                 self._subscriptions.fetch_due.set()
+
+
+class OpenOffer:
+    """Holds a consumer's unsettled offer, if any, and settles it after a short time."""
+
+    def __init__(self) -> None:
+        self._open: tuple[Offer, asyncio.TimerHandle] | None = None
+
+    def set(self, offer: Offer) -> None:
+        self._open = offer, asyncio.get_running_loop().call_later(_OFFER_S, self._expire, offer)
+
+    def settle(self) -> None:
+        if self._open is not None:
+            (offer, timer), self._open = self._open, None
+            timer.cancel()
+            offer.settle()
+
+    def _expire(self, offer: Offer) -> None:
+        # Among busy threads or greenlets, the consuming thread may be too late for every offer.
+        if offer.is_untouched and not offer.lease.interrupted:
+            self.set(offer)
+        else:
+            self.settle()
 
 
 class Offers(ReadIterator[Offer]):

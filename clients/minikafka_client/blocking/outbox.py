@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import threading
-import weakref
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -13,9 +11,9 @@ from functools import partial
 from typing import Any, Final
 
 from minikafka.runtime.clock import WALL_TIME_NS
-from minikafka.runtime.loop_thread import CallerTask
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.blocking.client import Driver, finish_in_time
+from minikafka_client.blocking.transaction import ThreadTransactions
 from minikafka_client.blocking.undelivered import QueuedRecord, UndeliveredReporter
 from minikafka_client.errors import (
     BufferFull,
@@ -34,7 +32,6 @@ from minikafka_client.producer.record import (
     check_timestamp,
     check_topic,
 )
-from minikafka_client.producer.transaction_manager import TransactionManager
 
 _ALLOWANCE_BYTES: Final = 256 << 10
 """How much the threads may queue before one of them waits for the loop thread to catch up."""
@@ -52,8 +49,8 @@ class Outbox(Driver[Producer[Any, Any]]):
         undelivered: UndeliveredReporter | None = None,
     ) -> None:
         super().__init__(client)
-        self.was_commit_interrupted = False
-        self._undelivered = undelivered
+        self.transactions = ThreadTransactions(self)
+        self.undelivered = undelivered
         self.serializer, client._serializer = client._serializer, None
         config = client._producer_config
         self._is_transactional = config.transactional_id is not None
@@ -129,53 +126,26 @@ class Outbox(Driver[Producer[Any, Any]]):
             self.call(partial(self._prepare_serializers, topic))
         self._topics.add(topic)
 
-    def call_as_thread(self, function: Callable[[], Any]) -> Any:
-        """Make a call in the task that owns the calling thread's transactions."""
-        self.register()
-        return self.caller_task().call(partial(self.perform, function))
-
-    def caller_task(self) -> CallerTask:
-        self.process.thread.check_may_block()
-        local = self._local
-        if not hasattr(local, "task"):
-            local.task, local.marker = CallerTask(self.process.thread), _Marker()
-            weakref.finalize(local.marker, local.task.end).atexit = False
-        task: CallerTask = local.task
-        return task
-
     def begin_close(self, *timeout_ms: float | None) -> Callable[[], object]:
-        return partial(self._then_report, super().begin_close(*timeout_ms))
+        return partial(then_report, self, super().begin_close(*timeout_ms))
 
     def begin_exit(self) -> Callable[[], object]:
         if self._is_transactional or self.is_closed:
             return self.begin_close()
         limit_ms = self.client._config.close_timeout_ms
         flushing = self.process.thread.submit(partial(self._flush_or_close, limit_ms))
-        return partial(self._then_report, partial(finish_in_time, flushing, limit_ms))
-
-    def flush(self, timeout_ms: float | None) -> None:
-        self._then_report(partial(self.call, partial(self.client.flush, timeout_ms)))
-
-    def _then_report(self, wait: Callable[[], object]) -> None:
-        wait()
-        reporter = self._undelivered
-        if reporter is not None and not reporter.catch_up(self.client._config.close_timeout_ms):
-            raise Timeout("a call of on_undelivered has not returned within close_timeout_ms")
-
-    @property
-    def _local(self) -> Any:
-        # It is created late, because gevent may patch `threading` after the producer is created.
-        return vars(self).setdefault("_locals", threading.local())
+        return partial(then_report, self, partial(finish_in_time, flushing, limit_ms))
 
     def _wait_for_space(self) -> None:
         if self.is_closed:
             raise Closed("the producer is closed")
         self.register()
-        if self._undelivered is not None:
-            self._undelivered.start()
+        if self.undelivered is not None:
+            self.undelivered.start()
         if not (thread := self.process.thread).is_current:
             thread.check_may_block()
-            self._wait_for_reporter()
+            if self.undelivered is not None:
+                self.undelivered.make_room(self._buffer_bytes, self._max_block_ms)
             finish_in_time(
                 thread.submit(partial(self.perform, self._until_space)), self._max_block_ms
             )
@@ -185,24 +155,15 @@ class Outbox(Driver[Producer[Any, Any]]):
         if not self._renew_allowance():
             raise BufferFull("the buffer is full, and a callback cannot wait for space")
 
-    def _wait_for_reporter(self) -> None:
-        reporter = self._undelivered
-        if reporter is not None and not reporter.make_room(self._buffer_bytes, self._max_block_ms):
-            raise BufferFull("buffer_bytes of failed records are waiting for on_undelivered")
-
     # --- in the loop thread
-
-    @property
-    def transactions(self) -> TransactionManager:
-        return self.client._open().require_transactions()
 
     async def shut_down(self, *timeout_ms: float | None) -> None:
         try:
             await super().shut_down(*timeout_ms)
         finally:
-            if self._undelivered is not None:
+            if self.undelivered is not None:
                 await yield_to_loop()  # The reporter learns of the last failures in callbacks.
-                self._undelivered.end()
+                self.undelivered.end()
 
     async def start_implicitly(self) -> None:
         if self._is_transactional or self._starting.locked():
@@ -261,8 +222,8 @@ class Outbox(Driver[Producer[Any, Any]]):
                     delivery = self._reject(record, error)
                 if observer is not None:
                     observer(delivery)
-                if self._undelivered is not None:
-                    self._undelivered.watch(record, size, delivery)
+                if self.undelivered is not None:
+                    self.undelivered.watch(record, size, delivery)
 
     def _reject(self, record: QueuedRecord, error: Exception) -> Delivery:
         pipeline, (topic, *_, partition, _) = self.client._pipeline, record
@@ -275,8 +236,11 @@ class Outbox(Driver[Producer[Any, Any]]):
         return result.delivery(0)
 
 
-class _Marker:
-    """An object that is finalized when its thread ends."""
+def then_report(outbox: Outbox, wait: Callable[[], object]) -> None:
+    """Call `wait`, and then wait until `on_undelivered` has received the records that failed."""
+    wait()
+    if outbox.undelivered is not None:
+        outbox.undelivered.catch_up(outbox.client._config.close_timeout_ms)
 
 
 def _report(future: Future[RecordMetadata], delivery: Delivery, _: object = None) -> None:

@@ -14,8 +14,8 @@ from minikafka_client.blocking.client import (
     options_for,
 )
 from minikafka_client.blocking.consumer import Consumer
-from minikafka_client.blocking.outbox import Outbox
-from minikafka_client.blocking.transaction import TransactionBlock, abort, begin, commit
+from minikafka_client.blocking.outbox import Outbox, then_report
+from minikafka_client.blocking.transaction import TransactionBlock
 from minikafka_client.blocking.undelivered import UndeliveredRecord, UndeliveredReporter
 from minikafka_client.config import ConnectionOptions, at_least
 from minikafka_client.errors import ConfigError
@@ -190,7 +190,8 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
     @warns_of_seconds
     def flush(self, timeout_ms: float | None = None) -> None:
         """Wait until all records are acknowledged or have failed, like the asyncio method."""
-        self._driver.flush(timeout_ms)
+        outbox = self._driver
+        then_report(outbox, partial(outbox.call, partial(outbox.client.flush, timeout_ms)))
 
     ready = forward(AsyncProducer.ready)
     partitions = forward(AsyncProducer.partitions)
@@ -221,30 +222,21 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         timeout_ms: float | None = None,
     ) -> None:
         """Add a consumer's offsets to the open transaction, like the asyncio producer's method."""
-        outbox, reader = self._driver, _blocking(consumer)._driver
-
-        def send() -> object:
-            reader.synchronize_fully()
-            return outbox.client.send_offsets(reader.client, offsets, timeout_ms=timeout_ms)
-
-        reader.ensure_started()
-        outbox.call_as_thread(send)
+        self._driver.transactions.send_offsets(_blocking(consumer)._driver, offsets, timeout_ms)
 
     def begin_transaction(self, timeout_ms: float | None = None) -> None:
         """Begin a transaction for the calling thread, like the asyncio producer's method."""
-        begin(self._driver, timeout_ms)
+        self._driver.transactions.begin(timeout_ms)
 
     @warns_of_seconds
     def commit_transaction(self, timeout_ms: float | None = None) -> None:
         """Flush and commit the open transaction, like the asyncio producer's method."""
-        outbox = self._driver
-        outbox.call_as_thread(partial(commit, outbox, timeout_ms))
+        self._driver.transactions.commit(timeout_ms)
 
     @warns_of_seconds
     def abort_transaction(self, timeout_ms: float | None = None) -> None:
         """Abort the open transaction, if any, like the asyncio producer's method."""
-        outbox = self._driver
-        outbox.call_as_thread(partial(abort, outbox, timeout_ms))
+        self._driver.transactions.abort(timeout_ms)
 
 
 def _blocking(consumer: object) -> Consumer[Any, Any]:

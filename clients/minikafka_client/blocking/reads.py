@@ -1,9 +1,10 @@
-"""The consuming thread's part of a `for` loop and of `poll`, which both take from offers."""
+"""The three ways in which a thread reads: batches, the lists of `poll`, and single records."""
 
 from __future__ import annotations
 
+import asyncio
 import threading
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from typing import Any
 
@@ -15,7 +16,23 @@ from minikafka_client.consumer.leases import Lease
 from minikafka_client.consumer.polling import Records
 from minikafka_client.consumer.reader import _deserialize
 from minikafka_client.errors import DeserializationError
-from minikafka_client.fetched import ConsumerRecord
+from minikafka_client.fetched import ConsumerRecord, FetchedBatch
+
+
+def read_batch(
+    driver: ConsumerDriver, function: Callable[[], Awaitable[FetchedBatch[Any, Any] | None]]
+) -> FetchedBatch[Any, Any] | None:
+    async def take() -> FetchedBatch[Any, Any] | None:
+        if (batch := await function()) is not None:
+            (driver.unreceived,) = driver.runtime.reader.leases.of(asyncio.current_task())
+        return batch
+
+    # A hook that ran during the read may have put the batch back or given up its partition.
+    while (batch := driver.read(take)) is not None:
+        lease, driver.unreceived = driver.unreceived, None
+        if lease is not None and lease.is_current:
+            break
+    return batch
 
 
 def poll(driver: ConsumerDriver, max_records: int, timeout_ms: float | None) -> Records:
@@ -53,7 +70,7 @@ def _take_list(
                 return offer.lease, offer.items.popleft()
             except IndexError:  # The offer is used up or withdrawn.
                 driver.unreceived = None
-        if (raw := driver.read(partial(driver.next_list, size, deadline))) is None:
+        if (raw := driver.read(partial(_next_list, driver, size, deadline))) is None:
             return None
         # A hook that ran during the read may have put the records back or given up a partition.
         lease = driver.unreceived
@@ -82,7 +99,9 @@ class RecordIterator(Iterator[ConsumerRecord[Any, Any]]):
                 or driver.process.is_replaced
             ):
                 self._offer = None
-                self._offer = self._consumer._driver.read(partial(driver.next_offer, self._offers))
+                self._offer = self._consumer._driver.read(
+                    partial(_next_offer, driver, self._offers)
+                )
                 if self._offer is None:
                     raise StopIteration
                 continue
@@ -98,3 +117,26 @@ class RecordIterator(Iterator[ConsumerRecord[Any, Any]]):
             except BaseException:  # After Ctrl-C, the record must be delivered again.
                 self._offer, driver.unreceived = None, offer.lease
                 raise
+
+
+# --- in the loop thread
+
+
+async def _next_offer(driver: ConsumerDriver, offers: Offers) -> Offer | None:
+    if (offer := await anext(offers, None)) is not None:
+        driver.open_offer.set(offer)
+    return offer
+
+
+async def _next_list(driver: ConsumerDriver, size: int, deadline: float | None) -> Records | None:
+    """Collect records for `poll`, or return an empty list after making an offer instead."""
+    runtime = driver.client._open
+    if (lease := await runtime.reader.lease_record_until(deadline)) is None:
+        runtime.reader.check_open()
+        return None
+    if (offer := Offer(runtime, lease, driver.offered_lists, size)).items:
+        driver.offered_lists = offer
+        driver.open_offer.set(offer)
+        return []
+    driver.unreceived = lease
+    return await runtime.poller.collect(lease, size)

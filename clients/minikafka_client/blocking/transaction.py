@@ -7,16 +7,110 @@ how far a transaction has come, and the interrupted thread only asks it to clean
 from __future__ import annotations
 
 import asyncio
+import threading
 import weakref
+from collections.abc import Callable, Mapping
 from contextlib import ContextDecorator, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from minikafka_client.blocking.client import BlockingClient
+from minikafka.runtime.loop_thread import CallerTask
+from minikafka_client.blocking.client import BlockingClient, Driver
 from minikafka_client.blocking.consumer_driver import ConsumerDriver
-from minikafka_client.blocking.outbox import Outbox
 from minikafka_client.errors import ClientError, TransactionAborted, TransactionStateError
+from minikafka_client.fetched import TopicPartition
+from minikafka_client.producer import Producer
 from minikafka_client.producer.transaction import Transaction
+from minikafka_client.producer.transaction_manager import TransactionManager
+
+
+class ThreadTransactions:
+    """Makes a producer's transactional calls, each in a task that represents the calling thread."""
+
+    def __init__(self, driver: Driver[Producer[Any, Any]]) -> None:
+        self.driver = driver
+        self._was_commit_interrupted = False
+
+    def call(self, function: Callable[[], object]) -> None:
+        self.driver.register()
+        self.caller_task().call(partial(self.driver.perform, function))
+
+    def caller_task(self) -> CallerTask:
+        thread = self.driver.process.thread
+        thread.check_may_block()
+        # It is created late, because gevent may patch `threading` after the producer is created.
+        local = vars(self).setdefault("_local", threading.local())
+        if not hasattr(local, "task"):
+            local.task, local.marker = CallerTask(thread), _Marker()
+            weakref.finalize(local.marker, local.task.end).atexit = False
+        task: CallerTask = local.task
+        return task
+
+    def begin(self, timeout_ms: float | None) -> None:
+        """Begin a transaction. If the call raises, it leaves none open."""
+        has_begun = False
+
+        async def attempt() -> None:
+            nonlocal has_begun
+            await self.driver.client.begin_transaction(timeout_ms)
+            has_begun, self._was_commit_interrupted = True, False
+
+        async def clean_up() -> None:
+            if has_begun and not self.driver.is_closed:
+                self.manager.abort_soon()
+
+        try:
+            self.call(attempt)
+        except BaseException:
+            self.caller_task().call(clean_up)
+            raise
+
+    def send_offsets(
+        self,
+        reader: ConsumerDriver,
+        offsets: Mapping[TopicPartition, int] | None,
+        timeout_ms: float | None,
+    ) -> None:
+        def send() -> object:
+            reader.synchronize_fully()
+            return self.driver.client.send_offsets(reader.client, offsets, timeout_ms=timeout_ms)
+
+        _ensure_started(reader)
+        self.call(send)
+
+    def commit(self, timeout_ms: float | None) -> None:
+        self.call(partial(self._commit, timeout_ms))
+
+    def abort(self, timeout_ms: float | None) -> None:
+        self.call(partial(self._abort, timeout_ms))
+
+    # --- in the loop thread
+
+    @property
+    def manager(self) -> TransactionManager:
+        return self.driver.client._open().require_transactions()
+
+    async def _commit(self, timeout_ms: float | None) -> None:
+        self._was_commit_interrupted = False
+        try:
+            await self.driver.client.commit_transaction(timeout_ms)
+        except asyncio.CancelledError:
+            self._was_commit_interrupted = True
+            raise
+
+    async def _abort(self, timeout_ms: float | None) -> None:
+        """Abort the transaction. If an interrupted commit has gone too far, wait for its end."""
+        try:
+            await self.driver.client.abort_transaction(timeout_ms)
+        except TransactionStateError:
+            if not self._was_commit_interrupted:
+                raise
+            with suppress(TransactionAborted):
+                await self._commit(timeout_ms)
+
+
+class _Marker:
+    """An object that is finalized when its thread ends."""
 
 
 class _WatchedExit:
@@ -40,12 +134,13 @@ class TransactionBlock(ContextDecorator):
 
     def __init__(
         self,
-        producer: BlockingClient[Outbox],
+        producer: BlockingClient[Any],
         consumer: BlockingClient[ConsumerDriver] | None,
         timeout_ms: float | None,
     ) -> None:
         self._clients = producer, consumer
-        self._outbox = producer._driver
+        self._calls: ThreadTransactions = producer._driver.transactions
+        self._producer = self._calls.driver
         self._consumer = None if consumer is None else consumer._driver
         self._timeout_ms = timeout_ms
         self._watch: object = None
@@ -58,8 +153,8 @@ class TransactionBlock(ContextDecorator):
         try:
             self._is_entered = True
             if self._consumer is not None:
-                self._consumer.ensure_started()
-            self._outbox.call_as_thread(self._begin)
+                _ensure_started(self._consumer)
+            self._calls.call(self._begin)
         except BaseException:
             self._abandon()
             raise
@@ -73,8 +168,8 @@ class TransactionBlock(ContextDecorator):
 
     def _exit(self, _kind: object, error: BaseException | None, _trace: object) -> None:
         try:
-            if error is None or not self._outbox.process.is_inherited:
-                self._outbox.call_as_thread(partial(self._end, error))
+            if error is None or not self._producer.process.is_inherited:
+                self._calls.call(partial(self._end, error))
             self._watch = None
         except BaseException:
             self._abandon()
@@ -82,8 +177,8 @@ class TransactionBlock(ContextDecorator):
 
     def _abandon(self, _: object = None) -> None:
         self._watch = None
-        if self._is_entered and not self._outbox.process.is_inherited:
-            self._outbox.caller_task().call(self._clean_up)
+        if self._is_entered and not self._producer.process.is_inherited:
+            self._calls.caller_task().call(self._clean_up)
 
     def _recreate_cm(self) -> TransactionBlock:
         """Give each call of a decorated function its own transaction."""
@@ -94,7 +189,7 @@ class TransactionBlock(ContextDecorator):
     async def _begin(self) -> None:
         self._has_tried = True
         reader = None if self._consumer is None else self._consumer.client
-        transaction = self._outbox.client.transaction(reader, timeout_ms=self._timeout_ms)
+        transaction = self._producer.client.transaction(reader, timeout_ms=self._timeout_ms)
         self._synchronize()
         await transaction.__aenter__()
         self._open = transaction
@@ -112,51 +207,16 @@ class TransactionBlock(ContextDecorator):
         if not self._has_tried and self._consumer is not None:
             self._synchronize()
             with suppress(ClientError):  # Another thread's transaction may use the consumer.
-                self._outbox.transactions.fail_reader_of(self._consumer.client)
+                self._calls.manager.fail_reader_of(self._consumer.client)
             with suppress(ClientError):
                 self._consumer.client.seek_to_committed()
 
     def _synchronize(self) -> None:
-        self._outbox.synchronize()
+        self._producer.synchronize()
         if self._consumer is not None:
             self._consumer.synchronize_fully()
 
 
-def begin(outbox: Outbox, timeout_ms: float | None) -> None:
-    """Begin a transaction. If the call raises, it leaves none open."""
-    has_begun = False
-
-    async def attempt() -> None:
-        nonlocal has_begun
-        await outbox.client.begin_transaction(timeout_ms)
-        has_begun, outbox.was_commit_interrupted = True, False
-
-    async def clean_up() -> None:
-        if has_begun and not outbox.is_closed:
-            outbox.transactions.abort_soon()
-
-    try:
-        outbox.call_as_thread(attempt)
-    except BaseException:
-        outbox.caller_task().call(clean_up)
-        raise
-
-
-async def commit(outbox: Outbox, timeout_ms: float | None) -> None:
-    outbox.was_commit_interrupted = False
-    try:
-        await outbox.client.commit_transaction(timeout_ms)
-    except asyncio.CancelledError:
-        outbox.was_commit_interrupted = True
-        raise
-
-
-async def abort(outbox: Outbox, timeout_ms: float | None) -> None:
-    """Abort the transaction. If an interrupted commit has gone too far, wait for its end."""
-    try:
-        await outbox.client.abort_transaction(timeout_ms)
-    except TransactionStateError:
-        if not outbox.was_commit_interrupted:
-            raise
-        with suppress(TransactionAborted):
-            await commit(outbox, timeout_ms)
+def _ensure_started(consumer: ConsumerDriver) -> None:
+    if not (consumer.is_started or consumer.is_closed):
+        consumer.call(consumer.start)

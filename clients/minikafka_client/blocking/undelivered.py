@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from minikafka.runtime.threads import Waiter, real_lock, start_thread
 from minikafka.runtime.unpatched import monotonic_s
-from minikafka_client.errors import ClientError
+from minikafka_client.errors import BufferFull, ClientError, Timeout
 from minikafka_client.producer import Delivery, HeadersLike
 from minikafka_client.producer.delivery import ProduceResult
 
@@ -75,18 +75,18 @@ class UndeliveredReporter:
             self._failed_bytes += size_bytes
             self._jobs.put((UndeliveredRecord(*record, error), size_bytes))
 
-    def catch_up(self, patience_ms: float) -> bool:
-        """Wait for the calls so far. Return False if one takes longer than `patience_ms`."""
+    def catch_up(self, patience_ms: float) -> None:
+        """Wait for the calls so far. Raise Timeout if one takes longer than `patience_ms`."""
         goal = self._failed_bytes
         while (reported := self._reported_bytes) < goal and not self._is_caller:
             if not self._wait_until_reported(reported + 1, patience_ms):
-                return False
-        return True
+                raise Timeout("a call of on_undelivered has not returned within close_timeout_ms")
 
-    def make_room(self, limit_bytes: int, timeout_ms: float) -> bool:
-        """Wait until at most `limit_bytes` are unreported. Return False after `timeout_ms`."""
+    def make_room(self, limit_bytes: int, timeout_ms: float) -> None:
+        """Wait until at most `limit_bytes` are unreported. Raise BufferFull after `timeout_ms`."""
         goal = self._failed_bytes - limit_bytes
-        return self._is_caller or self._wait_until_reported(goal, timeout_ms)
+        if not (self._is_caller or self._wait_until_reported(goal, timeout_ms)):
+            raise BufferFull("buffer_bytes of failed records are waiting for on_undelivered")
 
     def end(self) -> None:
         """Let the thread end after the calls so far."""
