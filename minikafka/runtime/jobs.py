@@ -5,12 +5,14 @@ Only `runtime` advances a `Steps` generator. Other code calls one with `yield fr
     start_eagerly   runs it up to its first pause, and returns its result or a `Job`
     Job             continues it in the background, shares it among callers, or cancels it
     while_valid     abandons it if a condition no longer holds after a pause
+    observing       calls a function after each pause
     restarting      starts it over if its input has changed during a pause
 
 Abandoned work is closed at once, so its `finally` blocks do not wait for the garbage collector.
 """
 
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from typing import Generic, Protocol, TypeAlias
 
@@ -112,6 +114,14 @@ def while_valid(steps: Steps[ResultT], is_valid: Callable[[], bool]) -> Steps[Re
     finally:
         steps.close()
     return None
+
+
+def observing(steps: Steps[object], after_pause: Callable[[], None]) -> Steps[None]:
+    """Run `steps`, and call `after_pause` whenever they continue."""
+    with closing(steps):
+        for wait in steps:
+            yield wait
+            after_pause()
 
 
 class Versioned(Protocol):

@@ -8,15 +8,17 @@ A generator that is about to read data outside the page cache yields a `Wait` in
 when a thread has loaded the data (ADR 66). A writer that outruns the disk waits in the same way.
 
 Clients have the same budget: a connection that has used up its slice waits in `Turns`.
+
+This module runs such work to its end, and `jobs` starts, checks, shares and cancels it.
 """
 
 import asyncio
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from math import inf
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, Protocol, TypeAlias, TypeVar
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.tasks import let_loop_poll
@@ -132,36 +134,55 @@ def run_in_slices(steps: Steps[None]) -> None:
             return
 
 
-async def result_in_slices(steps: Steps[ResultT]) -> ResultT:
-    """Run the generator `steps`, yielding to the event loop after each slice, and return the
-    generator's result.
-    """
-    results: list[ResultT] = []
+async def in_slices(steps: Steps[ResultT]) -> ResultT:
+    """Run `steps` in the calling task, yielding to the event loop after each slice, and return
+    their result.
 
-    def keep_result() -> Steps[None]:
-        results.append((yield from steps))
-
-    await in_slices(keep_result())
-    return results[0]
-
-
-async def in_slices(steps: Iterator[Wait | None]) -> None:
-    """Run the generator `steps` in the calling task, yielding to the event loop after each slice.
-
-    Exceptions from the generator propagate to the caller, and cancelling the task stops the work.
-    This function also yields at the end, so that consecutive calls do not block the event loop for
+    Exceptions from the generator propagate to the caller, and cancelling the task closes it. This
+    function also yields at the end, so that consecutive calls do not block the event loop for
     longer.
     """
-    time_ns, slice_ns = WALL_TIME_NS.get(), SLICE_NS.get()
-    began_ns = time_ns()
-    for wait in steps:
-        if wait is not None and slice_ns != inf:
-            await wait()
-            began_ns = time_ns()
-        elif abs(time_ns() - began_ns) >= slice_ns:
-            await let_loop_poll()
-            began_ns = time_ns()
+    began_ns = slice_clock_ns()
+    try:
+        while True:
+            if (wait := next(steps)) is not None and SLICE_NS.get() != inf:
+                await wait()
+                began_ns = slice_clock_ns()
+            elif is_slice_over(began_ns):
+                await let_loop_poll()
+                began_ns = slice_clock_ns()
+    except StopIteration as end:
+        result: ResultT = end.value
+    finally:
+        steps.close()
     await let_loop_poll()
+    return result
+
+
+class Pace(Protocol):
+    """Limits the speed of background work, such as compaction, in place of fixed time slices."""
+
+    def is_over(self, moved_bytes: int) -> bool:
+        """Record that a step has read or written `moved_bytes`, and return whether to pause."""
+
+    async def rest(self) -> None:
+        """Pause so that other work can run."""
+
+
+async def at_pace(steps: Steps[None], pace: Pace, check: Callable[[], None] = lambda: None) -> None:
+    """Run `steps` in the calling task. They may also yield how many bytes they read or wrote.
+
+    `check` is called after each pause, and abandons the work by raising an exception.
+    """
+    with closing(steps):
+        for step in steps:
+            if callable(step):
+                await step()
+            elif pace.is_over(step or 0):
+                await pace.rest()
+            else:
+                continue
+            check()
 
 
 def run_to_completion(steps: Steps[ResultT]) -> ResultT:

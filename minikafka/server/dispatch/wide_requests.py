@@ -19,7 +19,7 @@ from minikafka.protocol.apis import ApiKey, request_class
 from minikafka.protocol.codec import decode_in_steps
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, TooManyElements
 from minikafka.runtime.garbage import GarbageBound
-from minikafka.runtime.slices import Steps, in_slices, result_in_slices
+from minikafka.runtime.slices import Steps, in_slices
 from minikafka.server.dispatch.context import ControllerContext, NodeContext
 from minikafka.server.dispatch.handlers import Api, Result, respond
 from minikafka.server.dispatch.merged_response import MergedResponse
@@ -135,7 +135,7 @@ class WideRequests:
         self, api: Api, context: NodeContext, body: memoryview, limit: int
     ) -> None:
         steps = decode_in_steps(request_class(api.key), context.version, body, 0, limit)
-        request, count = await result_in_slices(steps)
+        request, count = await in_slices(steps)
         started: list[asyncio.Task[None]] = []
 
         def start(context: NodeContext, request: Message) -> None:

@@ -22,10 +22,11 @@ from minikafka.protocol.messages.list_offsets import (
     ListOffsetsResponse,
     ListOffsetsTopic,
 )
+from minikafka.runtime.slices import Steps
 from minikafka.server.replication.loop_time import loop_time_ms
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Mapping
     from uuid import UUID
 
     from minikafka.server.broker_services.node_services import BrokerServices
@@ -124,7 +125,7 @@ class PartitionOffsets:
         history = self._histories.get((topic, index))
         return history if history is not None and history.is_current else None
 
-    def request_offsets(self, wanted: Mapping[str, set[int]]) -> Iterator[None]:
+    def request_offsets(self, wanted: Mapping[str, set[int]]) -> Steps[None]:
         """Start fetching the offsets of the `wanted` partitions from their leaders, and forget the
         recorded offsets of all other partitions.
 

@@ -16,7 +16,8 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import KafkaError
-from minikafka.runtime.slices import Wait, in_slices
+from minikafka.runtime.jobs import Job
+from minikafka.runtime.slices import in_slices
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
 from minikafka.server.metadata.directory_ids import is_real_directory
@@ -34,7 +35,7 @@ from minikafka.server.replication.storage.maintenance import Maintenance
 from minikafka.wording import counted
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable
     from random import Random
     from uuid import UUID
 
@@ -84,7 +85,7 @@ class LogDirectories:
         self._directories: list[LogDirectory] = []
         self._unformatted: dict[str, MetaProperties] = {}
         self._loading: ReplicaManager | None = None
-        self._loading_steps: Iterator[Wait | None] = iter(())
+        self._loading_job: Job[None]  # This is set together with `_loading`.
         self._replicas: ReplicaManager | None = None
         self._maintenance: Maintenance | None = None
         self._cleaner: LogCleaner | None = None
@@ -172,9 +173,9 @@ class LogDirectories:
             random=self._random,
             on_offline=self._directory_offline,
         )
-        self._loading_steps = self._loading.recover_logs()
+        self._loading_job = Job(self._loading.recover_logs())
         try:
-            await in_slices(self._loading_steps)
+            await in_slices(self._loading_job.join())
         except Exception:
             self._loading = None  # Unlike a cancelled load, this one cannot be continued.
             raise
@@ -245,11 +246,13 @@ class LogDirectories:
             # Loading has removed the markers. Finishing it is quick, and keeps the controller from
             # assuming at the next start that this broker may have lost data.
             try:
-                await in_slices(self._loading_steps)
+                await in_slices(self._loading_job.join())
                 loading.load()
                 self._replicas = loading
             except (KafkaError, LogDirectoryError, OSError) as error:
                 _LOG.error("the logs were not closed cleanly: %s", error)
+        elif loading is not None:
+            self._loading_job.cancel()
         replicas, self._replicas = self._replicas, None
         if replicas is not None:
             await replicas.close(broker_epoch)

@@ -16,7 +16,7 @@ from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import alter_configs as replacing
 from minikafka.protocol.messages import incremental_alter_configs as incremental
-from minikafka.runtime.slices import result_in_slices
+from minikafka.runtime.slices import in_slices
 from minikafka.server.api.admin.dynamic_broker_config import (
     check_node,
     validate_broker_config_change,
@@ -114,7 +114,7 @@ async def _alter(
     def check(resource: Any) -> None:
         _check(context, resource, operations(resource), repeated, with_loggers=with_loggers)
 
-    refused: list[KafkaError | None] = await result_in_slices(
+    refused: list[KafkaError | None] = await in_slices(
         per_item_in_steps(request.resources, check, lambda _, error: error)
     )
     forwarded = [

@@ -36,6 +36,7 @@ from minikafka.protocol.messages.metadata import (
 )
 from minikafka.protocol.topic_names import INTERNAL_TOPICS, illegal_name_reason
 from minikafka.protocol.types import ZERO_UUID, EncodedArray
+from minikafka.runtime.jobs import start_eagerly
 from minikafka.runtime.slices import Steps
 from minikafka.server.api.authorized_operations import cluster_operations
 from minikafka.server.api.discovery.listener_view import ListenerView, alive_controller_id
@@ -91,12 +92,11 @@ def metadata(
     topics, answers = TopicMetadata(context, with_operations), _topics(context, request)
     _create_missing(context, request, answers)
     steps = topics.prepare(each for each in answers if isinstance(each, TopicImage))
-    if not next(steps, False):
+    if (preparing := start_eagerly(steps)) is None:
         return _response(context, request, topics.view, topics.encode(answers))
 
     def respond_when_prepared() -> Steps[MetadataResponse]:
-        for _ in steps:
-            yield
+        yield from preparing.join()
         # The response must be a consistent snapshot, so anything that changed while this handler
         # yielded is encoded again now.
         current = TopicMetadata(context, with_operations)

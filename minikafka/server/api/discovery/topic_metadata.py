@@ -8,7 +8,7 @@ they share its encoded bytes too.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from functools import lru_cache
 from struct import Struct
 from typing import NamedTuple
@@ -23,6 +23,7 @@ from minikafka.protocol.messages.metadata import (
 )
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.types import EncodedArray
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.api.discovery.listener_view import NO_LEADER, ListenerView
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.metadata.image import PartitionImage, TopicImage
@@ -97,8 +98,7 @@ class TopicMetadata:
                 )
             else:
                 if not self._is_known(answer):
-                    for _ in self.prepare([answer]):
-                        pass
+                    run_to_completion(self.prepare([answer]))
                 data, is_visible = self._known[answer.name][1], True
             if self._with_operations and is_visible:
                 data = self._put_operations(data, answer.name or "")
@@ -121,11 +121,11 @@ class TopicMetadata:
         end = len(topic) - (self._context.version >= _VERSION_OF_TAGS)
         return topic[: end - 4] + operations.to_bytes(4) + topic[end:]
 
-    def prepare(self, topics: Iterable[TopicImage]) -> Iterator[bool]:
+    def prepare(self, topics: Iterable[TopicImage]) -> Steps[None]:
         """Encode the Metadata response entry of each topic that is not cached or has changed since
         it was cached, and cache the result.
 
-        The generator yields True whenever the caller should let other requests run. It stops early
+        The generator yields whenever the caller should let other requests run. It stops early
         if a broker's registration changed while the generator was suspended.
         """
         work, last = 0, None
@@ -146,7 +146,7 @@ class TopicMetadata:
                 work += 1
                 if work >= _WORK_PER_STEP:
                     work = 0
-                    yield True
+                    yield
                     if self.view.fingerprint() != self._variant[1]:
                         return
             answer = MetadataResponseTopic(

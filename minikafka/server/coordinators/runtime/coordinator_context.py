@@ -20,7 +20,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, Unen
 from minikafka.records.batch import read_header
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.descriptors import lacks_descriptors
-from minikafka.runtime.slices import Steps, after_catching_up
+from minikafka.runtime.slices import Steps, after_catching_up, run_to_completion
 from minikafka.server.coordinators.decision import MAX_TOMBSTONES_PER_STEP, CurrentTime, Decision
 from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
 from minikafka.server.coordinators.runtime.interfaces import CoordinatorShard
@@ -167,7 +167,7 @@ class CoordinatorContext(Generic[ShardT]):
             self._late_markers.clear()
             self._shard.on_loaded(self.now())
             self._schedule_timer()
-            self._remove_deleted_topics_now()
+            run_to_completion(self.remove_deleted_topics())
         return loaded
 
     # -- operations -------------------------------------------------------------------------------
@@ -238,7 +238,7 @@ class CoordinatorContext(Generic[ShardT]):
         if not self._broker.image.topics.keys().isdisjoint(self._deleted_topics):
             # A deleted topic was recreated. Remove the old topic's data before anything is
             # committed for the new one.
-            self._remove_deleted_topics_now()
+            run_to_completion(self.remove_deleted_topics())
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
         """Remember that the named topics were deleted, so that `remove_deleted_topics` can remove
@@ -258,10 +258,6 @@ class CoordinatorContext(Generic[ShardT]):
             if len(decision.records) < MAX_TOMBSTONES_PER_STEP:
                 self._deleted_topics.clear()
             yield
-
-    def _remove_deleted_topics_now(self) -> None:
-        for _ in self.remove_deleted_topics():
-            pass
 
     def _apply(self, decision: Decision, now: CurrentTime) -> bool:
         """Append a coordinator operation's records to the log, and apply them to the coordinator's

@@ -7,11 +7,12 @@ remains, the marker is treated like a tombstone: it gets a delete horizon and is
 time (KIP-534).
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from heapq import heappop, heappush
 
 from minikafka.protocol.types import Buffer
 from minikafka.records.batch import BatchHeader
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.transaction_index import AbortedEntries, AbortedTransaction
 
@@ -32,7 +33,7 @@ class CleanedTransactionMetadata:
         self._committed: set[int] = set()
         self.transaction_index = AbortedEntries()
 
-    def add_aborted(self, aborted: Iterable[AbortedTransaction]) -> Iterator[None]:
+    def add_aborted(self, aborted: Iterable[AbortedTransaction]) -> Steps[None]:
         """Register the aborted transactions that overlap the offsets that compaction will read
         next.
 

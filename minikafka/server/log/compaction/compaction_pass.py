@@ -23,16 +23,15 @@ offset. A marker that is retained is never emptied (see `empty_markers`).
 
 import struct
 from collections import deque
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from itertools import pairwise
-from typing import Protocol
 
 from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader, read_header
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.varint import MalformedRecordError
 from minikafka.runtime.disk import Disk
-from minikafka.runtime.slices import Steps, Wait
+from minikafka.runtime.slices import Pace, Steps, at_pace
 from minikafka.server.log.compaction.batch_filter import (
     Retained,
     empty_batch,
@@ -62,8 +61,6 @@ Renaming the files of more segments would block the event loop for over 1 ms.
 Group = list[tuple[Segment, int]]
 """The segments to merge into one, each paired with the base offset of the following segment."""
 
-Work = Iterator[int | Wait | None]
-
 BYTES_PER_STEP = 1 << 16
 _MALFORMED = (CorruptRecordError, MalformedRecordError, IndexError, struct.error)
 """The exceptions that indicate that a batch's records do not match its header."""
@@ -72,20 +69,6 @@ _NOTHING_KNOWN = LiveOffsets(0, -1)
 
 class _NotCompactedError(Exception):
     """The log's cleaner offset is too high. Version 0.4.0 could leave that of an earlier log."""
-
-
-class Pace(Protocol):
-    """Limits the speed of a compaction pass."""
-
-    def is_over(self, moved_bytes: int) -> bool:
-        """Record that a compaction step read or wrote `moved_bytes`. Return whether compaction
-        should pause.
-        """
-        ...
-
-    async def rest(self) -> None:
-        """Pause the compaction pass so that other work can run."""
-        ...
 
 
 async def compact(
@@ -102,19 +85,12 @@ async def compact(
     """
     log, work = job.log, Compaction(disk, job, span, offsets, wall_ms)
 
-    async def walk(steps: Work) -> None:
+    async def walk(steps: Steps[None]) -> None:
         job.oldest_in_use = None
         job.check()
-        for step in steps:
-            if callable(step):
-                await step()
-            elif pace.is_over(step or 0):
-                await pace.rest()
-            else:
-                continue
-            job.check()
+        await at_pace(steps, pace, job.check)
 
-    async def finish(phase: Callable[[], Work]) -> None:
+    async def finish(phase: Callable[[], Steps[None]]) -> None:
         while True:
             with suppress(OvertakenError):  # The phase continues with the segments that are left.
                 return await walk(phase())
@@ -171,7 +147,7 @@ class Compaction:
 
     # -- reading the dirty part -------------------------------------------------------------------
 
-    def build_offset_map(self) -> Work:
+    def build_offset_map(self) -> Steps[None]:
         """Read the uncompacted part of the log and record the newest offset of each key in the
         offset map.
 
@@ -196,31 +172,19 @@ class Compaction:
                     transactions.on_control_batch_read(header, batch)
                 elif not transactions.on_batch_read(header):
                     try:
-                        yield from self._put_keys(header, batch)
+                        limit = log.settings.max_decompressed_message_bytes
+                        data, at = records_of(header, batch, limit)
+                        yield from offsets.put_records(data, at, record_offsets(header))
                     except _MALFORMED as fault:
                         raise segment.corrupt(NoBatchError(position, str(fault))) from fault
-                    if offsets.is_full and offsets.latest_offset >= 0:
+                    if offsets.refuses_keys:
                         # Some keys of this batch may be missing from the map, so the batch is kept
                         # unchanged.
                         return
                 offsets.latest_offset = header.last_offset
             offsets.latest_offset = next_offset - 1
 
-    def _put_keys(self, header: BatchHeader, batch: bytes) -> Iterator[int]:
-        """Add the record keys of a batch to compaction's key-to-offset map, stopping when the map
-        is full.
-
-        The first batch of a compaction pass is always added completely, so that the pass makes
-        progress.
-        """
-        offsets = self._offsets
-        data, at = records_of(header, batch, self._log.settings.max_decompressed_message_bytes)
-        for _ in offsets.put_records(data, at, record_offsets(header)):
-            if offsets.is_full and offsets.latest_offset >= 0:
-                return
-            yield 0
-
-    def find_live_offsets(self) -> Iterator[int]:
+    def find_live_offsets(self) -> Steps[None]:
         """Mark the offset of the newest record for each key, so that compaction can drop batches
         that have no such record without decoding them.
         """
@@ -232,7 +196,7 @@ class Compaction:
 
     # -- rewriting segments -----------------------------------------------------------------------
 
-    def form_groups(self) -> Work:
+    def form_groups(self) -> Steps[None]:
         """Set `groups` to the groups of adjacent segments that this compaction pass rewrites. Each
         group is merged into one segment.
         """
@@ -240,7 +204,7 @@ class Compaction:
         segments = self._use_between(0, end)
         self.groups = deque((yield from group_segments(segments, self._log.settings)))
 
-    def rewrite(self, group: Group) -> Work:
+    def rewrite(self, group: Group) -> Steps[None]:
         """Compact a group of segments into one new segment, and store the new segment in
         `self.cleaned`.
 
@@ -303,7 +267,7 @@ class Compaction:
 
     def _retain(
         self, segment: Segment, position: int, header: BatchHeader
-    ) -> Generator[int, None, Retained | None]:
+    ) -> Steps[Retained | None]:
         """Compact one record batch. Return (largest timestamp, encoded batch) for the records that
         remain, or None if none remain.
         """
@@ -386,9 +350,7 @@ class Compaction:
         return segments
 
 
-def _placeholder(
-    segment: Segment, position: int, header: BatchHeader
-) -> Generator[int, None, Retained]:
+def _placeholder(segment: Segment, position: int, header: BatchHeader) -> Steps[Retained]:
     """Return what remains of a batch that is needed only for its offsets or its producer."""
     if not header.is_control:
         return NO_TIMESTAMP, empty_batch(header)
@@ -447,7 +409,7 @@ class CleanedSegmentWriter:
         self._index_interval_bytes = index_interval_bytes
         self._pending = bytearray()
 
-    def add(self, last_offset: int, timestamp: int, batch: bytes) -> Work:
+    def add(self, last_offset: int, timestamp: int, batch: bytes) -> Steps[None]:
         """Buffer a record batch for the compacted segment. `timestamp` is the largest timestamp in
         the batch.
 

@@ -19,6 +19,7 @@ from struct import Struct
 
 from minikafka.records.boundaries import FIRST_OF_LENGTH
 from minikafka.records.varint import MalformedRecordError, read_varint
+from minikafka.runtime.slices import Steps
 from minikafka.server.log.compaction.packed_offsets import PACKED_ENTRY_BYTES, PackedOffsets
 
 ENTRY_BYTES = PACKED_ENTRY_BYTES
@@ -80,11 +81,16 @@ class OffsetMap:
             return self._packed.get(key, NO_OFFSET)
         return self._shards[hash(key) & _MASK].get(key, NO_OFFSET)
 
-    def put_records(self, data: bytes, at: int, offsets: range) -> Iterator[None]:
+    @property
+    def refuses_keys(self) -> bool:
+        """Whether the map is full. The first batch is always accepted, so that a pass advances."""
+        return self.is_full and self.latest_offset >= 0
+
+    def put_records(self, data: bytes, at: int, offsets: range) -> Steps[None]:
         """Add the key and offset of each record in a batch to the map.
 
         The records start at position `at` of the uncompressed `data`, and `offsets` gives their
-        offsets. This generator yields after every 100 records, and the caller may stop there.
+        offsets. This generator yields after every 100 records, and stops once the map is full.
         Raises `MalformedRecordError`, `IndexError` or `struct.error` for malformed records.
         """
         while offsets:
@@ -92,15 +98,16 @@ class OffsetMap:
             at = self._put_each(data, at, offsets[:count])
             self._size_bound += count
             offsets = offsets[count:]
+            if self.refuses_keys:
+                return
             yield
             if len(self._recent) >= RECENT_KEYS_MAX:
                 yield from self._spread_recent()
 
-    def _spread_recent(self) -> Iterator[None]:
+    def _spread_recent(self) -> Steps[None]:
         recent, shards = self._recent, self._shards
         shard_bytes = (self._older_count() + len(recent)) * _SHARD_ENTRY_BYTES
         if self._packed is None and shard_bytes > self.capacity * ENTRY_BYTES:
-            # The map is not full, or the caller would have stopped, so packing runs to its end.
             self._packed = PackedOffsets(self.capacity)
             yield from _pack(shards, self._packed)
         if self._packed is not None:
@@ -159,7 +166,7 @@ class OffsetMap:
         while part := list(islice(offsets, _ENTRIES_PER_STEP)):
             yield part
 
-    def clear(self) -> Iterator[None]:
+    def clear(self) -> Steps[None]:
         """Remove all keys from the offset map, yielding regularly so that the caller can let other
         tasks run.
         """
@@ -173,7 +180,7 @@ class OffsetMap:
             yield from packed.free()
 
 
-def _pack(tables: Iterable[dict[bytes, int]], packed: PackedOffsets) -> Iterator[None]:
+def _pack(tables: Iterable[dict[bytes, int]], packed: PackedOffsets) -> Steps[None]:
     """Move all entries of `tables` to `packed`, in steps that do not depend on the hash seed."""
     moved = 0
     for table in tables:

@@ -4,6 +4,8 @@ from _blake2 import blake2b
 from collections.abc import Iterator
 from struct import Struct
 
+from minikafka.runtime.slices import Steps
+
 PACKED_ENTRY_BYTES = 24
 """The memory used by one key, including its share of the bucket's overhead."""
 
@@ -42,7 +44,7 @@ class PackedOffsets:
     def values(self) -> Iterator[int]:
         return (offset for bucket in self._buckets for _, offset in _ENTRY.iter_unpack(bucket))
 
-    def free(self) -> Iterator[None]:
+    def free(self) -> Steps[None]:
         """Release the table's memory in steps. The table cannot be used afterwards."""
         while self._buckets:
             del self._buckets[-1000:]

@@ -17,7 +17,8 @@ from uuid import UUID
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk, Lock
-from minikafka.runtime.slices import Steps, result_in_slices, run_to_completion
+from minikafka.runtime.jobs import while_valid
+from minikafka.runtime.slices import Steps, in_slices, run_to_completion
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints, LogOffsets
 from minikafka.server.log.directories.partition_directories import (
@@ -40,7 +41,6 @@ from minikafka.server.log.formats.checkpoints import (
     encode_clean_shutdown,
 )
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.settings.topic import TopicSettings
 
 _LOG = logging.getLogger("minikafka.log")
@@ -298,7 +298,8 @@ class LogDirectory:
         the log has been appended to or closed.
         """
         log = self.logs[topic, partition]
-        producers = await result_in_slices(_prepare_truncation(log, offset, is_wanted))
+        preparing = log.reader.consistently(lambda: log.producers_after_truncation(offset))
+        producers = await in_slices(while_valid(preparing, is_wanted))
         if not is_wanted():
             return
         async with self.checkpoints.lowered((topic, partition), _truncation_limits(log, offset)):
@@ -446,17 +447,3 @@ def _truncation_limits(log: PartitionLog, offset: int) -> LogOffsets:
         high_watermark=min(offset, batch_start),
         first_dirty=min(offset, segment.base_offset),
     )
-
-
-def _prepare_truncation(
-    log: PartitionLog, offset: int, is_wanted: Callable[[], bool]
-) -> Steps[ProducerStates | None]:
-    """Return the log's producer state after a truncation, or None if that is no longer wanted."""
-    steps = log.reader.consistently(lambda: log.producers_after_truncation(offset))
-    while is_wanted():
-        try:
-            yield next(steps)
-        except StopIteration as end:
-            producers: ProducerStates = end.value
-            return producers
-    return None

@@ -20,6 +20,7 @@ from struct import error as StructError
 
 from minikafka.records.crc import crc32c
 from minikafka.runtime.disk import Disk
+from minikafka.runtime.jobs import Job, start_eagerly
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.producers.entry import NO_OFFSET, NO_SEQUENCE, CachedBatch, ProducerState
 from minikafka.server.log.producers.state import PRODUCERS_PER_STEP, ProducerStates
@@ -119,7 +120,7 @@ class ProducerSnapshots:
         self._directory = directory
         self.offsets = sorted(offsets)
         # Maps the offset of each snapshot that `begin` could not complete to the remaining work.
-        self._unfinished: dict[int, Steps[None]] = {}
+        self._unfinished: dict[int, Job[None]] = {}
 
     def path(self, offset: int) -> str:
         return f"{self._directory}/{offset:020d}{SUFFIX}"
@@ -145,9 +146,9 @@ class ProducerSnapshots:
             if len(self._unfinished) > 1:
                 # Segments roll faster than their snapshots are written. Skipping a snapshot bounds
                 # the memory, and only makes a replay start at the previous one.
-                self._unfinished.popitem()[1].close()
-            self._unfinished[offset] = self.write(offset, producers)
-            self._step(offset)
+                self._unfinished.popitem()[1].cancel()
+            if (rest := start_eagerly(self._complete(offset, producers))) is not None:
+                self._unfinished[offset] = rest
         return self.path(offset)
 
     @property
@@ -156,24 +157,19 @@ class ProducerSnapshots:
 
     def finish(self) -> Steps[None]:
         """Complete the snapshots that have been started so far."""
-        for offset in list(self._unfinished):
-            while offset in self._unfinished:
-                self._step(offset)
-                yield
+        for job in list(self._unfinished.values()):
+            yield from job.join()
 
-    def _step(self, offset: int) -> None:
+    def _complete(self, offset: int, producers: ProducerStates) -> Steps[None]:
         try:
-            next(self._unfinished[offset])
-        except StopIteration:
-            del self._unfinished[offset]
-        except OSError:
-            del self._unfinished[offset]
-            raise
+            yield from self.write(offset, producers)
+        finally:
+            self._unfinished.pop(offset, None)
 
     def cancel_above(self, offset: int) -> None:
         """Give up the unfinished snapshots above `offset`."""
         for found in [found for found in self._unfinished if found > offset]:
-            self._unfinished.pop(found).close()
+            self._unfinished.pop(found).cancel()
 
     def newest(self, limit: int) -> int:
         """Return the offset of the newest snapshot at or below `limit`, or -1 if there is none."""

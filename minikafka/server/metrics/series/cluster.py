@@ -11,12 +11,11 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
+from minikafka.runtime.slices import Steps
 from minikafka.server.metadata.image import NO_LEADER
 from minikafka.server.metrics.exposition import label
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from minikafka.server.metadata.delta import MetadataDelta
     from minikafka.server.metadata.image import MetadataImage, PartitionImage
     from minikafka.server.metrics.exposition import Exposition
@@ -52,7 +51,7 @@ class ClusterSeries:
         elif now.leader not in (before.leader, NO_LEADER) and now.leader_recovery_state:
             self._unclean_elections += self._quorum.is_leader
 
-    def write(self, out: Exposition) -> Iterator[None]:
+    def write(self, out: Exposition) -> Steps[None]:
         """Write the cluster metrics. The metrics about partitions are omitted until the node has
         caught up with the metadata log.
         """
@@ -72,7 +71,7 @@ class ClusterSeries:
 
     def _write_partitions(
         self, out: Exposition, counts: Counter[str], is_first: bool
-    ) -> Iterator[None]:
+    ) -> Steps[None]:
         node_id, prefix = self._settings.node_id, "kafka_topic_partition_"
         partitions = out.gauge("kafka_topic_partitions", "Number of partitions in the topic.")
         leader = out.gauge(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from minikafka.runtime.slices import Steps
 from minikafka.server.metrics.exposition import label
 from minikafka.server.replication.loop_time import loop_time_ms
 
@@ -46,7 +47,7 @@ class GroupSeries:
                     if offsets := state.valid_offsets(group_id, topic):
                         yield group_id, topic, offsets
 
-    def write_members(self, out: Exposition) -> Iterator[None]:
+    def write_members(self, out: Exposition) -> Steps[None]:
         members = out.gauge("kafka_consumergroup_members", "Number of members in the group.")
         for state in self._states():
             for group_id in [
@@ -58,7 +59,7 @@ class GroupSeries:
                     members.add(len(group.members), label("consumergroup", group_id))
                 yield
 
-    def find_consumed(self, image: MetadataImage, consumed: dict[str, set[int]]) -> Iterator[None]:
+    def find_consumed(self, image: MetadataImage, consumed: dict[str, set[int]]) -> Steps[None]:
         """Add the partitions of every topic that has a committed offset to `consumed`."""
         names = set()
         for _, name, _ in self._offsets():
@@ -71,7 +72,7 @@ class GroupSeries:
 
     def write_offsets(
         self, out: Exposition, starts: PartitionOffsets, ends: PartitionOffsets
-    ) -> Iterator[None]:
+    ) -> Steps[None]:
         """Write each group's committed offsets and lag, per partition and summed per topic."""
         current = out.gauge(
             "kafka_consumergroup_current_offset", "The group's committed offset for the partition."
@@ -133,7 +134,7 @@ class GroupSeries:
         consumed: Mapping[str, set[int]],
         starts: PartitionOffsets,
         ends: PartitionOffsets,
-    ) -> Iterator[None]:
+    ) -> Steps[None]:
         """Write how many records the lag omits, if any. The lag itself is kafka_exporter's."""
         omitted = out.gauge(
             "minikafka_consumergroup_records_without_commit",

@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING
 from minikafka import __version__
 from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.process_usage import open_descriptors, process_usage, thread_cpu_s
+from minikafka.runtime.slices import Steps
 from minikafka.server.metrics.exposition import label
 from minikafka.server.metrics.recent import RecentIncrease
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Sequence
 
     from minikafka.server.metrics.exposition import Exposition
     from minikafka.server.metrics.status import Phase
@@ -57,7 +58,7 @@ def write_process(
             )
 
 
-def write_descriptors(out: Exposition) -> Iterator[None]:
+def write_descriptors(out: Exposition) -> Steps[None]:
     """Write the number of open file descriptors.
 
     The metric is omitted if the descriptors cannot be listed. This can happen because listing them
@@ -73,7 +74,7 @@ def write_descriptors(out: Exposition) -> Iterator[None]:
     out.gauge("process_open_fds", "Number of open file descriptors.").add(count)
 
 
-def write_connections(out: Exposition, servers: Sequence[Listeners]) -> Iterator[None]:
+def write_connections(out: Exposition, servers: Sequence[Listeners]) -> Steps[None]:
     """Write the number of connections to each listener. Kafka reports this metric per network
     processor, so the single event loop is reported as processor 0.
     """

@@ -6,18 +6,17 @@ from collections import Counter
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from minikafka.runtime.slices import Steps
 from minikafka.server.metrics.exposition import label
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from minikafka.runtime.disk import Disk
     from minikafka.server.broker_services.node_services import BrokerServices
     from minikafka.server.metrics.exposition import Exposition
     from minikafka.server.settings.broker import BrokerSettings
 
 
-def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
+def write_replicas(out: Exposition, services: BrokerServices) -> Steps[None]:
     """Write log metrics for every replica on this broker, and ISR metrics for the partitions that
     this broker leads.
     """

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.runtime.clock import real_time_s
+from minikafka.runtime.slices import Steps
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Sequence
 
     from minikafka.server.dispatch.dispatcher import BrokerDispatcher
     from minikafka.server.dispatch.handlers import Api
@@ -76,7 +77,7 @@ class RequestTimes:
         handle(api, context, request)
         timed.handled_s = real_time_s()
 
-    def write(self, out: Exposition) -> Iterator[None]:
+    def write(self, out: Exposition) -> Steps[None]:
         """Write the quantiles of the request latencies of the last five minutes, in milliseconds. A
         quantile is written as 0 if there are no samples.
         """

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from minikafka.runtime.slices import Steps
 from minikafka.server.metrics.exposition import label
 
 if TYPE_CHECKING:
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from minikafka.server.metrics.partition_offsets import PartitionOffsets
 
 
-def find_shared(services: BrokerServices, shared: dict[str, set[int]]) -> Iterator[None]:
+def find_shared(services: BrokerServices, shared: dict[str, set[int]]) -> Steps[None]:
     """Collect the share partitions whose state this broker stores into `shared`, a mapping from
     topic name to partition indexes.
     """
@@ -30,7 +31,7 @@ def find_shared(services: BrokerServices, shared: dict[str, set[int]]) -> Iterat
 
 def write_backlog(
     out: Exposition, services: BrokerServices, starts: PartitionOffsets, ends: PartitionOffsets
-) -> Iterator[None]:
+) -> Steps[None]:
     """Write the start offset and lag of each share partition, as in DescribeShareGroupOffsets.
 
     A partition is omitted until a member of the group has fetched from it.

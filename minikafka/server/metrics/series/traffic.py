@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from minikafka.runtime.slices import Steps
 from minikafka.server.metrics.exposition import label
 from minikafka.server.replication.topic_traffic import TopicTraffic
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from uuid import UUID
 
     from minikafka.server.metadata.delta import MetadataDelta
@@ -68,7 +68,7 @@ class BrokerTraffic:
                 for field in self._of_deleted:
                     self._of_deleted[field] += getattr(traffic, field)
 
-    def write(self, out: Exposition) -> Iterator[None]:
+    def write(self, out: Exposition) -> Steps[None]:
         """Write the broker's produce and fetch counters for each topic. As in Kafka, also write
         each counter's total without the `topic` label.
         """

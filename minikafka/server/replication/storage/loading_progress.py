@@ -1,9 +1,9 @@
 """Logs the progress of loading and recovering a broker's partition logs at startup."""
 
 import logging
-from itertools import chain
 
 from minikafka.runtime.clock import WallClock
+from minikafka.runtime.jobs import observing
 from minikafka.runtime.slices import Steps
 from minikafka.wording import counted
 
@@ -31,13 +31,14 @@ class LoadingProgress:
     def follow(self, path: str, opening: Steps[object]) -> Steps[None]:
         """Run the steps that open the next log, and report whenever a report is due."""
         self._number += 1
-        for wait in chain(opening, [None]):
-            if abs(self._now_ms() - self._reported_ms) >= REPORT_INTERVAL_MS:
-                self._reported_ms, self._has_reported = self._now_ms(), True
-                _LOG.info(
-                    "%s log %d of %d: %s", self._activity, self._number, self._log_count, path
-                )
-            yield wait
+        yield from observing(opening, lambda: self._report_if_due(path))
+        self._report_if_due(path)
+        yield
+
+    def _report_if_due(self, path: str) -> None:
+        if abs(self._now_ms() - self._reported_ms) >= REPORT_INTERVAL_MS:
+            self._reported_ms, self._has_reported = self._now_ms(), True
+            _LOG.info("%s log %d of %d: %s", self._activity, self._number, self._log_count, path)
 
     def finish(self) -> None:
         if self._has_reported:

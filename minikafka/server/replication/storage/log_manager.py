@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import logging
 from errno import EIO
+from functools import partial
+from operator import contains
 from typing import TYPE_CHECKING
 
 from minikafka.runtime.entropy import random_uuid
+from minikafka.runtime.jobs import while_valid
 from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.server.metadata.directory_ids import LOST, is_real_directory
 from minikafka.server.metadata.topic_image import NO_LEADER
@@ -115,10 +118,8 @@ class LogManager:
             if key not in errors:
                 continue
             try:
-                for wait in self._open(key, configs.of(key[0])):
-                    yield wait
-                    if key not in errors:
-                        break
+                opening = self._open(key, configs.of(key[0]))
+                yield from while_valid(opening, partial(contains, errors, key))
             except OSError as error:
                 errors[key] = error
             except CorruptLogError as error:  # This would have been fatal at startup.

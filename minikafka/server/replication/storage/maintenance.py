@@ -13,6 +13,7 @@ from contextlib import suppress
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.runtime.clock import AgeClock, WallClock
+from minikafka.runtime.jobs import while_valid
 from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.runtime.tasks import Scope, yield_to_loop
 from minikafka.server.log.directories.directory import LogDirectory
@@ -223,13 +224,11 @@ class Maintenance:
 
         def once() -> Steps[None]:
             try:
-                for wait in work():
-                    yield wait
-                    if self._is_stopped:
-                        return
+                yield from while_valid(work(), lambda: not self._is_stopped)
             except Exception as error:
                 logger.error("%s failed", name, exc_info=error)
-            self._age_clock.call_later(interval_ms, run)
+            if not self._is_stopped:
+                self._age_clock.call_later(interval_ms, run)
 
         def run() -> None:
             run_in_slices(once())

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.channel.backoff import Backoff
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.runtime.slices import result_in_slices
+from minikafka.runtime.slices import in_slices
 from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.broker_services.share.dead_letters.originals import Originals
 from minikafka.server.broker_services.share.dead_letters.topics import DeadLetterTopics
@@ -177,9 +177,7 @@ class DeadLetterWriter:
         copy_of = Originals(replica, limits.max_bytes).copy_of if copies else None
         wall_ms = self._parts.wall_clock.now_ms()
         try:
-            return await result_in_slices(
-                build_dead_letters(source, failed, copy_of, limits, wall_ms)
-            )
+            return await in_slices(build_dead_letters(source, failed, copy_of, limits, wall_ms))
         except OSError as error:
             self._parts.replicas.storage_failed(replica, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
