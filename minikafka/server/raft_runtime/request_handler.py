@@ -20,7 +20,7 @@ from minikafka.protocol.messages.fetch_snapshot import (
 )
 from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.slices import in_slices
-from minikafka.server.log.reading.log_reader import ReadRequest
+from minikafka.server.log.reading.requests import ReadRequest
 from minikafka.server.raft_core.effects import RecordsResponse, SnapshotResponse
 from minikafka.server.raft_core.events import RequestReceived
 from minikafka.server.raft_core.fetch_messages import is_for_metadata

@@ -11,10 +11,12 @@ that one cold partition does not delay the replication of the others.
 
 from __future__ import annotations
 
+from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.replication.fetched_partitions import CONSUMER
+from minikafka.server.replication.pending_read import ReadState
 from minikafka.server.replication.reading import PartitionRead, without_records
 
 if TYPE_CHECKING:
@@ -37,6 +39,15 @@ UNRESOLVED = (
 
 _OVERTIME_MS = 20_000
 """How long a fetch waits for pending reads after `max.wait.ms`. Clients time out after 30 s."""
+
+
+class _Wait(Enum):
+    """What a fetch has to wait for before it can respond."""
+
+    FOR_RECORDS = auto()
+    """The partitions have less than `min.bytes`. This wait ends after `max.wait.ms`."""
+    FOR_READS = auto()
+    """Reads are running in the background. This wait can go into overtime."""
 
 
 class DelayedFetch:
@@ -85,10 +96,10 @@ class DelayedFetch:
         it to the purgatory and return True.
         """
         partitions, params = self._partitions, self._params
-        reads, size, is_enough = self._read()
+        reads, size, wait = self._read()
         self._is_first_try = False
         wait_ms = _OVERTIME_MS if self._is_overdue else params.max_wait_ms
-        if is_enough or not partitions.entries:
+        if wait is None or not partitions.entries:
             self._finish(reads)
             return False
         if size:
@@ -106,8 +117,8 @@ class DelayedFetch:
         """Read the partitions of a waiting fetch again, and complete the fetch if there is now
         enough data or a partition has an error.
         """
-        reads, size, is_enough = self._read()
-        if is_enough:
+        reads, size, wait = self._read()
+        if wait is None:
             self.cancel()
             self._finish(reads)
         elif size:
@@ -115,8 +126,8 @@ class DelayedFetch:
 
     def expire(self) -> None:
         """Complete the fetch with the available data, because `max.wait.ms` has elapsed."""
-        reads = self._read()[0]
-        if self._awaited and not self._is_overdue:
+        reads, _, wait = self._read()
+        if wait is _Wait.FOR_READS and not self._is_overdue:
             self._is_overdue = True
             _release(reads)
             self._purgatory.park(self, _OVERTIME_MS)
@@ -139,16 +150,16 @@ class DelayedFetch:
             self._reader.replicas.follower_fetch_waits.remove(replica_id, self)
         self._partitions.end_wait(self)
 
-    def _read(self) -> tuple[_Reads, int, bool]:
+    def _read(self) -> tuple[_Reads, int, _Wait | None]:
         """Read the partitions of a Fetch request. Return (results per partition, total bytes,
-        whether to respond without waiting).
+        what to wait for). The last item is None if the fetch should respond now.
         """
         partitions, params, is_incremental = self._partitions, self._params, self._is_incremental
         reads: _Reads = []
         unresolved: _Reads = []
         paused: list[PendingRead] = []
         size = 0
-        is_enough = False
+        is_urgent = self._is_overdue  # An urgent fetch does not wait for `min.bytes`.
         for fetch in partitions.to_read(is_incremental):
             if size and size >= params.max_bytes and is_incremental and not self._is_first_try:
                 break  # The remaining partitions stay dirty and come first in the next response.
@@ -159,31 +170,31 @@ class DelayedFetch:
                 fetch.has_read_all = False
                 is_unresolved = error.code in UNRESOLVED
                 (unresolved if is_unresolved else reads).append((fetch, error))
-                is_enough = is_enough or not is_unresolved or known is not None
+                is_urgent |= not is_unresolved or known is not None
             else:
-                if read is not None:
+                if isinstance(read, PartitionRead):
                     size += read.size
-                    is_enough = is_enough or read.is_redirect
+                    is_urgent |= read.is_redirect
                     reads.append((fetch, read))
-                elif not is_incremental or partitions.has_news(fetch):
-                    reads.append((fetch, None))
-                if read is None and not fetch.has_read_all:
-                    if fetch.pending is not None and not fetch.pending.is_done:
-                        paused.append(fetch.pending)
-                    # Waiting is pointless if this partition's next batch does not fit into the
-                    # response.
-                    is_enough = is_enough or size > max(0, params.max_bytes - fetch.max_bytes)
+                else:
+                    if not is_incremental or partitions.has_news(fetch):
+                        reads.append((fetch, None))
+                    if read is not None:
+                        paused.append(read)
+                    if not fetch.has_read_all:  # Its next batch may not fit into this response.
+                        is_urgent |= size > max(0, params.max_bytes - fetch.max_bytes)
             if fetch.partition is not known:
                 partitions.watch(fetch)
         if unresolved:
-            is_enough = is_enough or len(unresolved) == len(partitions.entries)
+            is_urgent |= len(unresolved) == len(partitions.entries)
             reads += unresolved  # Kafka also lists these partitions last.
         self._awaited = self._proceed(paused) if paused else None
-        is_enough = is_enough or size >= params.min_bytes or self._is_overdue
-        return reads, size, is_enough and not self._awaited
+        if self._awaited:
+            return reads, size, _Wait.FOR_READS
+        return reads, size, None if is_urgent or size >= params.min_bytes else _Wait.FOR_RECORDS
 
     def _proceed(self, paused: list[PendingRead]) -> list[PendingRead] | None:
-        """Continue as many paused reads as could fill the response. Return those that the response
+        """Start as many pending reads as could fill the response. Return those that the response
         has to wait for.
         """
         running, size = [], 0
@@ -199,7 +210,7 @@ class DelayedFetch:
 
     def _read_finished(self) -> None:
         awaited = self._awaited
-        while awaited and awaited[-1].is_done:
+        while awaited and awaited[-1].state is not ReadState.RUNNING:
             awaited.pop()
         if not awaited:
             self._purgatory.try_soon(self)

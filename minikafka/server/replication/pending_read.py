@@ -1,131 +1,112 @@
 """Lets a fetch wait for a read that cannot finish at once, because its data is cold or unverified.
 
-Such a read continues in the background (ADR 66). The fetch then runs again with all of its checks,
-and uses the read's result if the log has not changed. Repeating the read instead might never
-succeed, because its pages or its index may be evicted again.
+Such a read runs in the background (ADR 66). The fetch then runs again with all of its checks, and
+uses the read's result if the log has not changed. Repeating the read instead might never succeed,
+because its pages or its index may be evicted again.
 """
 
 from collections.abc import Callable
-from functools import partial
+from enum import Enum, auto
 
-from minikafka.runtime.slices import Steps, Turns, Wait, is_slice_over, slice_clock_ns
+from minikafka.runtime.jobs import Job, start_eagerly, while_valid
+from minikafka.runtime.slices import Steps, Turns
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.reading.log_reader import BatchRange, ReadRequest
+from minikafka.server.log.reading.requests import BatchRange, NoBatches, ReadOutcome, ReadRequest
+
+
+class ReadState(Enum):
+    WAITING = auto()
+    """The read has not started and holds nothing. A wide fetch starts only some of its reads."""
+    RUNNING = auto()
+    DONE = auto()
+    """The read has a result or an error."""
+    STALE = auto()
+    """Segments were truncated, deleted, replaced or closed, or the fetch wants something else. The
+    read stops at its next pause and wakes the fetch, which starts a new one.
+    """
 
 
 class PendingRead:
-    """A read that has paused. It holds no file open, so it can be abandoned at any time."""
+    """A read that has to run in the background."""
 
-    __slots__ = (
-        "_log",
-        "_on_done",
-        "_outcome",
-        "_steps",
-        "_truncation_count",
-        "_version",
-        "_wait",
-        "is_done",
-        "request",
-    )
+    __slots__ = ("_log", "_on_end", "_outcome", "_state", "_version", "request")
 
-    def __init__(
-        self,
-        log: PartitionLog,
-        request: ReadRequest,
-        steps: Steps[BatchRange | None],
-        wait: Wait | None,
-    ) -> None:
+    def __init__(self, log: PartitionLog, request: ReadRequest) -> None:
         self._log = log
-        self._steps = steps
-        self._wait = wait
-        self._on_done: Callable[[], None] | None = None
-        self._outcome: BatchRange | Exception | None = None
-        self._truncation_count = log.segments.truncation_count
-        self._version = -1
+        self._version = log.segments.version
+        self._state = ReadState.WAITING
+        self._on_end: Callable[[], None] | None = None
+        self._outcome: ReadOutcome | Exception | None = None
         self.request = request
-        self.is_done = False
 
-    def proceed(self, turns: Turns, on_done: Callable[[], None]) -> None:
-        """Continue the read in `turns`, unless it is running. `on_done` replaces earlier ones."""
-        if self._on_done is None:
-            turns.add(partial(_run_slice, turns, self._finish()))
-        self._on_done = on_done
+    @property
+    def state(self) -> ReadState:
+        return self._state if self._version == self._log.segments.version else ReadState.STALE
 
-    def _finish(self) -> Steps[None]:
-        yield self._wait
+    def proceed(self, turns: Turns, on_end: Callable[[], None]) -> None:
+        """Start the read in `turns`, unless it is running. `on_end` replaces earlier callbacks."""
+        self._on_end = on_end
+        if self._state is ReadState.WAITING:
+            self._state = ReadState.RUNNING
+            steps = while_valid(self._read(), lambda: self.state is ReadState.RUNNING)
+            Job(steps).run(turns.add, self._wake_fetch)
+
+    def _read(self) -> Steps[None]:
         try:
-            self._outcome = yield from self._steps
+            self._outcome = yield from self._log.reader.locate_once(self.request)
         except Exception as error:  # noqa: BLE001  # `result` raises it in the waiting fetch.
             self._outcome = error
-        self.is_done, self._version = True, self._log.segments.version
-        on_done, self._on_done = self._on_done, None
-        assert on_done is not None, "a read runs only after `proceed`"
-        on_done()
+        self._state = ReadState.DONE
+
+    def _wake_fetch(self) -> None:
+        on_end, self._on_end = self._on_end, None
+        assert on_end is not None, "a read runs only after `proceed`"
+        on_end()
+
+    def abandon(self) -> None:
+        self._state, self._outcome = ReadState.STALE, None
 
     def serves(self, log: PartitionLog, request: ReadRequest) -> bool:
         """Return whether this read is still running for `request`, or has a valid result for it."""
         own, found = self.request, self._outcome
         if (
-            log is not self._log
-            # After a truncation, the read's `max_offset` no longer describes this log.
-            or log.segments.truncation_count != self._truncation_count
-            or (request.offset, request.with_aborted) != (own.offset, own.with_aborted)
+            self.state in (ReadState.WAITING, ReadState.STALE)
+            or (log, request.offset, request.with_aborted)
+            != (self._log, own.offset, own.with_aborted)
             or request.max_offset < own.max_offset
         ):
             return False
-        if not self.is_done:
-            return self._on_done is not None
-        if self._version != log.segments.version:
-            return False
-        if found is None:
-            return request.max_bytes <= own.max_bytes and (
-                request.min_one_batch <= own.min_one_batch
-                and (request.max_offset == own.max_offset or not request.min_one_batch)
-            )
+        if found is NoBatches.TOO_LARGE:
+            return not request.admits(own.max_bytes + 1)
         # Records that have become readable since then matter only if the fetch waits for more.
-        return (
-            request.max_offset == own.max_offset
-            or isinstance(found, Exception)
-            or found.size >= request.min_bytes
-            or not found.reaches_end
+        wants_more = found is NoBatches.AT_END or (
+            isinstance(found, BatchRange) and found.reaches_end and found.size < request.min_bytes
         )
+        return not (wants_more and request.max_offset > own.max_offset)
 
-    def result(self, request: ReadRequest) -> BatchRange | None:
-        """Return the batches that were read, within the size limit of `request`."""
+    def result(self, request: ReadRequest) -> ReadOutcome:
+        """Return the outcome of a read that is done, within the size limit of `request`."""
         self._log.reader.check_range(request.offset)
         found = self._outcome
+        assert found is not None, "the read must be done"
         if isinstance(found, Exception):
             raise found
-        if found is None or (found.first_size > request.max_bytes and not request.min_one_batch):
-            return None
-        return found._replace(size=min(found.size, max(request.max_bytes, found.first_size)))
-
-
-def _run_slice(turns: Turns, steps: Steps[None]) -> None:
-    """Run `steps` for one time slice. The reads of a wide fetch take turns instead of adding up."""
-    began_ns, again = slice_clock_ns(), partial(_run_slice, turns, steps)
-    for wait in steps:
-        if wait is not None:
-            wait().add_done_callback(lambda _: turns.add(again))
-            return
-        if is_slice_over(began_ns):
-            turns.add(again)
-            return
+        return found.limited_to(request) if isinstance(found, BatchRange) else found
 
 
 def read_or_pause(
     log: PartitionLog, request: ReadRequest, pending: PendingRead | None
-) -> tuple[BatchRange | None, PendingRead | None]:
-    """Read from `log` without blocking. Return the batches, if any, and the pending read, if any.
+) -> ReadOutcome | PendingRead:
+    """Read from `log` without blocking, or return the read that the caller must let `proceed`.
 
-    The caller passes the pending read to its next call for the same partition. If that read is not
-    done, the caller must let it `proceed`.
+    The caller passes that read as `pending` until it has sent the result.
     """
-    if pending is not None and pending.serves(log, request):
-        return pending.result(request) if pending.is_done else None, pending
-    steps = log.reader.locate(request)
-    try:
-        wait = next(steps)
-    except StopIteration as end:
-        return end.value, None
-    return None, PendingRead(log, request, steps, wait)
+    if pending is not None:
+        if pending.serves(log, request):
+            return pending.result(request) if pending.state is ReadState.DONE else pending
+        pending.abandon()
+    outcome = start_eagerly(log.reader.locate_once(request))
+    if isinstance(outcome, Job):
+        outcome.cancel()  # The caller may never proceed, and the first step is cheap to repeat.
+        return PendingRead(log, request)
+    return outcome

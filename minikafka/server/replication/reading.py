@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Final
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.disk import FileRegion
-from minikafka.server.log.reading.log_reader import ReadRequest
+from minikafka.server.log.reading.requests import NoBatches, ReadRequest
 from minikafka.server.replication.fetched_partitions import CONSUMER
 from minikafka.server.replication.leader.follower_state import UNKNOWN
 from minikafka.server.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
 from minikafka.server.replication.partition import NO_EPOCH, Partition
-from minikafka.server.replication.pending_read import read_or_pause
+from minikafka.server.replication.pending_read import PendingRead, read_or_pause
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
@@ -103,10 +103,10 @@ class PartitionReader:
 
     def read(
         self, fetch: PartitionFetch, params: FetchParams, answer_bytes: int, is_first_try: bool
-    ) -> PartitionRead | None:
+    ) -> PartitionRead | PendingRead | None:
         """Read one partition for a response that already has `answer_bytes` of records.
 
-        Return None if there is nothing new, or if `fetch.pending` has to finish first.
+        Return None if there is nothing new, or the `PendingRead` that has to finish first.
         Raises `KafkaError` with one of these codes:
 
         - Unknown partition: `UNKNOWN_TOPIC_OR_PARTITION`, `UNKNOWN_TOPIC_ID`,
@@ -167,7 +167,7 @@ class PartitionReader:
         params: FetchParams,
         answer_bytes: int,
         is_first_try: bool,
-    ) -> PartitionRead | None:
+    ) -> PartitionRead | PendingRead | None:
         """Serve a follower's fetch of one partition: record the follower's progress, and read up to
         the leader's log end offset.
 
@@ -224,7 +224,7 @@ class PartitionReader:
         params: FetchParams,
         bound: int,
         answer_bytes: int,
-    ) -> PartitionRead | None:
+    ) -> PartitionRead | PendingRead | None:
         """Read a partition's records from the fetch offset up to the offset `bound`, within the
         size limits of the Fetch request.
 
@@ -254,15 +254,17 @@ class PartitionReader:
                     with_aborted,
                     skips_empty=params.replica_id == CONSUMER,
                 )
-                found, fetch.pending = read_or_pause(log, request, fetch.pending)
-                if found is not None:
-                    records, aborted = found.for_fetch(), found.aborted
+                found = read_or_pause(log, request, fetch.pending)
+                if isinstance(found, NoBatches):
+                    fetch.has_read_all = offset >= bound
+                    return None
+                if isinstance(found, PendingRead):
+                    fetch.has_read_all, fetch.pending = False, found
+                    return found
+                records, aborted = found.for_fetch(), found.aborted
         except OSError as error:
             self.replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
-        if records is None:
-            fetch.has_read_all = offset >= bound
-            return None
         size = len(records) if isinstance(records, bytes) else records.size
         high_watermark = partition.high_watermark
         stable = log.last_stable_offset(high_watermark)

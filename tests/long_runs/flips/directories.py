@@ -3,7 +3,7 @@
 from random import Random
 from typing import Any
 
-from unit.log.making import settings
+from unit.log.making import record_at, settings
 
 from long_runs.crashes.world import NOW_MS, ROOT, World
 from minikafka.server.log.directories.directory import LogDirectory
@@ -95,6 +95,6 @@ def answers(log: PartitionLog) -> dict[str, Any]:
         "stable": log.last_stable_offset(end),
         "epochs": [log.end_offset_for_epoch(epoch) for epoch in range(12)],
         "producers": producers,
-        "times": [log.reader.lookup_timestamp(NOW_MS + ms, end) for ms in range(0, 1000, 125)],
-        "latest": log.reader.max_timestamp_entry(),
+        "times": [record_at(log, NOW_MS + ms) for ms in range(0, 1000, 125)],
+        "latest": record_at(log, None),
     }

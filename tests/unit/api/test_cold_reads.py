@@ -19,7 +19,7 @@ from minikafka.protocol.records.metadata.partition_change_record import Partitio
 from minikafka.records.batch import walk
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.slices import slices_of
-from minikafka.server.log.reading.log_reader import ReadRequest
+from minikafka.server.log.reading.requests import ReadRequest
 from minikafka.server.network import response_sender
 from minikafka.server.network.region_sender import WriteSender
 from minikafka.server.replication.pending_read import read_or_pause
@@ -143,10 +143,10 @@ async def test_outcome_of_a_read_in_a_truncated_log_is_not_reused(
     cold: ColdBroker, end_offset: int
 ) -> None:
     log, request = cold.log(), ReadRequest(10, 1 << 20, 100, True)
-    _, pending = read_or_pause(log, request, None)
-    pending.proceed(cold.cluster.services.purgatory.reads, lambda: None)
+    pending, woken = read_or_pause(log, request, None), asyncio.Event()
+    pending.proceed(cold.cluster.services.purgatory.reads, woken.set)
     log.truncate_to(end_offset)
-    await eventually(lambda: pending.is_done)
+    await eventually(woken.is_set)
     for _ in range(end_offset, 100):
         cold.cluster.append("t", NOW_MS, value=b"new")
     assert not pending.serves(log, request)

@@ -9,6 +9,7 @@ from typing import Any
 from minikafka.records.batch import BatchHeader, read_header
 from minikafka.records.builder import build_batch
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.topic import TopicSettings
@@ -138,3 +139,8 @@ def headers(data: bytes) -> list[BatchHeader]:
         found.append(read_header(data, position))
         position += found[-1].size_bytes
     return found
+
+
+def record_at(log: PartitionLog, timestamp: int | None) -> Any:
+    """Return the first record at or after `timestamp`, or the latest record for None."""
+    return run_to_completion(log.reader.search_by_time(timestamp))

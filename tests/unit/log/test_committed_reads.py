@@ -9,7 +9,7 @@ from unit.log.compaction_world import PATH, RETENTION_MS, World
 from unit.log.making import NOW_MS, append, batch, headers, marker, stored
 
 from minikafka.runtime.slices import run_to_completion
-from minikafka.server.log.reading.log_reader import ReadRequest
+from minikafka.server.log.reading.requests import ReadRequest
 
 FIRST = f"{PATH}/{0:020d}"
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from unit.log.compacting import NeverPausing, clean, end_transaction, put, records, shape, texts
-from unit.log.making import NOW_MS, append, batch, headers, open_log, stored
+from unit.log.making import NOW_MS, append, batch, headers, open_log, record_at, stored
 
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import build_batch
@@ -89,7 +89,7 @@ async def test_timestamps_are_kept_and_the_maximum_is_recomputed(bench: Bench) -
     assert first.max_timestamp == NOW_MS + 1
     stamps = [record.timestamp for record in records(stored(bench.log))]
     assert stamps == [NOW_MS, NOW_MS + 1, NOW_MS - 500]
-    assert bench.log.reader.max_timestamp_entry() == (1, NOW_MS + 1, 0)
+    assert record_at(bench.log, None) == (1, NOW_MS + 1, 0)
 
 
 async def test_log_append_time_is_kept_for_all_records(bench: Bench) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
+from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, record_at, stored
 
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.partition_log import PartitionLog
@@ -50,13 +50,13 @@ def operations(log: PartitionLog) -> list[Callable[[], object]]:
     """Return log operations that must each either succeed completely or have no effect."""
     later = NOW_MS + 5000
     return [
-        lambda: log.reader.lookup_timestamp(NOW_MS, 99),
+        lambda: record_at(log, NOW_MS),
         lambda: append(log, batch(producer=(2, 0, 0), transactional=True), 1),
         lambda: append(log, marker(2, 0, committed=False), 1),
         lambda: append(log, batch(timestamp=later), 1),
         lambda: append(log, batch(timestamp=later + 5000), 2),
         lambda: log.reader.aborted_transactions(0, 99),
-        lambda: log.reader.max_timestamp_entry(),
+        lambda: record_at(log, None),
     ]
 
 

@@ -7,7 +7,7 @@ import zlib
 from pathlib import Path
 
 import pytest
-from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
+from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, record_at, stored
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.records.batch import read_header
@@ -37,7 +37,7 @@ def state(log: PartitionLog) -> dict[str, object]:
         "epochs": log.leader_epochs.entries(),
         "producers": producers,
         "largest": log.segments.largest_timestamp(),
-        "latest": log.reader.max_timestamp_entry(),
+        "latest": record_at(log, None),
         "stable": log.last_stable_offset(log.log_end_offset),
         "aborted": log.reader.aborted_transactions(0, log.log_end_offset),
     }
@@ -82,7 +82,7 @@ def test_appends_continue_after_a_clean_shutdown(directory: Path) -> None:
     log.close()
     again = open_log(directory, clean=True, **SMALL)
     assert again.log_end_offset == 40
-    assert again.reader.max_timestamp_entry() is not None
+    assert record_at(again, None) is not None
     assert len(headers(stored(again))) == 8
 
 

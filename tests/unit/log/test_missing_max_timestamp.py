@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from unit.log.making import append, open_log, stored
+from unit.log.making import append, open_log, record_at, stored
 from unit.records.raw import WALL_MS, batch, gzipped, record
 
 from minikafka.records.batch import BatchHeader, read_header
@@ -75,9 +75,9 @@ def test_lookup_and_retention_use_the_computed_timestamp(tmp_path: Path, left_ou
 
 def assert_timestamps_are_used(log: PartitionLog) -> None:
     assert log.delete_old_segments(WALL_MS + HOUR_MS, 3) == 0
-    found = [log.reader.lookup_timestamp(WALL_MS + ms, 3) for ms in (-HOUR_MS, 6, 11)]
+    found = [record_at(log, WALL_MS + ms) for ms in (-HOUR_MS, 6, 11)]
     assert [entry and entry.offset for entry in found] == [0, 2, None]
-    latest = log.reader.max_timestamp_entry()
+    latest = record_at(log, None)
     assert latest is not None
     assert (latest.offset, latest.timestamp) == (2, WALL_MS + 10)
     assert read_header(log.segments.active.file.pread(61, 0)).max_timestamp == WALL_MS + 10
@@ -99,7 +99,7 @@ def test_logs_from_version_0_1_0_use_the_base_timestamp(
     follower.append_replicated(stored(older), WALL_MS)
     reopened = open_log(tmp_path / "t-0", clean=clean, retention_ms=HOUR_MS)
     for log in (follower, reopened):
-        found = log.reader.lookup_timestamp(WALL_MS - HOUR_MS, 9)
+        found = record_at(log, WALL_MS - HOUR_MS)
         assert found is not None
         assert (found.offset, found.timestamp) == (0, WALL_MS)
         assert log.delete_old_segments(WALL_MS + HOUR_MS, 9) == 0

@@ -6,7 +6,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
+from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, record_at, stored
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import ATTRIBUTES_AT, has_valid_crc, read_header, rewrite_crc
@@ -376,14 +376,14 @@ def test_records_are_found_by_time(tmp_path: Path) -> None:
         append(log, batch(5, size=50, timestamp=NOW_MS + 100 * n, step_ms=10), epoch=3)
     assert len(log.segments.base_offsets) > 2
     for n, found in ((0, 0), (1, 1), (10, 1), (41, 5), (100, 5), (1925, 98), (1940, 99)):
-        entry = log.reader.lookup_timestamp(NOW_MS + n, 100)
+        entry = record_at(log, NOW_MS + n)
         assert entry is not None
         assert (entry.offset, entry.leader_epoch) == (found, 3), n
         assert entry.timestamp >= NOW_MS + n
-    assert log.reader.lookup_timestamp(NOW_MS + 1941, 100) is None
-    assert log.reader.lookup_timestamp(NOW_MS + 1940, 99) is None
+    assert record_at(log, NOW_MS + 1941) is None
+    assert record_at(log, NOW_MS + 1940).offset == 99
     log.advance_log_start(8)
-    entry = log.reader.lookup_timestamp(0, 100)
+    entry = record_at(log, 0)
     assert entry is not None
     assert entry.offset == 8
 
@@ -396,19 +396,19 @@ def test_a_batch_of_compressed_garbage_is_found_by_its_header(tmp_path: Path) ->
     rewrite_crc(garbage)
     append(log, memoryview(garbage))
     append(log, batch(2, timestamp=NOW_MS + 50))
-    found = [log.reader.lookup_timestamp(NOW_MS, 7), log.reader.lookup_timestamp(NOW_MS + 10, 7)]
+    found = [record_at(log, NOW_MS), record_at(log, NOW_MS + 10)]
     assert [entry and entry.offset for entry in found] == [0, 2]
-    latest = log.reader.max_timestamp_entry()
+    latest = record_at(log, None)
     assert latest is not None
     assert (latest.offset, latest.timestamp) == (2, NOW_MS + 102)
 
 
 def test_the_latest_record_is_the_first_with_the_largest_timestamp(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0", segment_bytes=600)
-    assert log.reader.max_timestamp_entry() is None
+    assert record_at(log, None) is None
     for ts in (5, 90, 7, 90, 3, 1):
         append(log, batch(3, size=50, timestamp=NOW_MS + ts, step_ms=-1))
-    entry = log.reader.max_timestamp_entry()
+    entry = record_at(log, None)
     assert entry is not None
     assert (entry.offset, entry.timestamp) == (3, NOW_MS + 90)
     assert log.segments.largest_timestamp() == NOW_MS + 90

@@ -13,7 +13,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.transaction_index import ENTRY_BYTES
-from minikafka.server.log.reading.log_reader import ReadRequest
+from minikafka.server.log.reading.requests import ReadRequest
 from minikafka.server.log.segments import segment as segment_module
 from minikafka.server.log.segments.retention import load_ages
 from minikafka.sim.disk import SimDisk

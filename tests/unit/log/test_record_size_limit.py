@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from unit.log.making import append, open_log
+from unit.log.making import append, open_log, record_at
 from unit.records.raw import WALL_MS
 
 from minikafka.records.builder import build_batch
@@ -15,11 +15,11 @@ def test_lookup_fails_only_if_it_reaches_the_oversized_record(tmp_path: Path) ->
     log = open_log(tmp_path / "t-0", max_decompressed_message_bytes=1000)
     records = [(WALL_MS + n, None, bytes(size), ()) for n, size in enumerate((1, 5000, 1))]
     append(log, memoryview(bytearray(build_batch(records, codec=Codec.GZIP))))
-    found = log.reader.lookup_timestamp(WALL_MS, 3)
+    found = record_at(log, WALL_MS)
     assert found is not None
     assert found.offset == 0
     for timestamp in (WALL_MS + 1, WALL_MS + 2):
         with pytest.raises(OversizedRecordError):
-            log.reader.lookup_timestamp(timestamp, 3)
+            record_at(log, timestamp)
     with pytest.raises(OversizedRecordError):
-        log.reader.max_timestamp_entry()
+        record_at(log, None)

@@ -4,7 +4,16 @@ import asyncio
 import uuid
 
 import pytest
-from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, settings, stored
+from unit.log.making import (
+    EXPIRATION_MS,
+    NOW_MS,
+    append,
+    batch,
+    marker,
+    record_at,
+    settings,
+    stored,
+)
 
 from minikafka.runtime.slices import run_to_completion, slices_of
 from minikafka.server.log.directories.directory import LogDirectory
@@ -90,7 +99,7 @@ class Node:
             {key: entry.last_sequence for key, entry in log.producers.entries.items()},
             log.reader.aborted_transactions(0, 2**62),
             (active.index.encode(), active.first_timestamp, active.largest),
-            [log.reader.lookup_timestamp(NOW_MS + at, 2**62) for at in range(0, COUNT, 300)],
+            [record_at(log, NOW_MS + at) for at in range(0, COUNT, 300)],
         )
 
 

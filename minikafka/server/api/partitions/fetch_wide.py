@@ -29,7 +29,12 @@ from minikafka.server.replication.fetched_partitions import (
     PartitionFetch,
     key_of,
 )
-from minikafka.server.replication.reading import FetchParams, PartitionReader, without_records
+from minikafka.server.replication.reading import (
+    FetchParams,
+    PartitionRead,
+    PartitionReader,
+    without_records,
+)
 
 MAX_PARTITIONS = 20_000
 """The most partitions that a fetch reads in one event loop iteration, and that a session holds."""
@@ -74,10 +79,10 @@ def narrow_down(
             add((fetch, error.with_traceback(None)))
         else:
             assert fetch.partition is not None, "a partition that was read must have a replica"
-            if read is not None:
+            if isinstance(read, PartitionRead):
                 read.release()
             offsets = without_records(fetch.partition, [] if params.reads_committed else None)
-            (quiet if read is None and fetch.pending is None else urgent).append((fetch, offsets))
+            (quiet if read is None else urgent).append((fetch, offsets))
         yield
     partitions, ranked = FetchedPartitions(params.replica_id), chain(urgent, quiet)
     partitions.entries = {fetch.key: fetch for fetch, _ in islice(ranked, MAX_PARTITIONS)}

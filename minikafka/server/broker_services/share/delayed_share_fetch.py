@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.server.log.reading.log_reader import BatchRange, ReadRequest
+from minikafka.server.log.reading.requests import BatchRange, ReadRequest
 from minikafka.server.replication.delayed_fetch import UNRESOLVED
-from minikafka.server.replication.pending_read import read_or_pause
+from minikafka.server.replication.pending_read import PendingRead, read_or_pause
 from minikafka.server.replication.share.log_batches import LogBatches
 from minikafka.server.replication.share.sessions import TopicIdPartition
 from minikafka.server.security.authorizer.permissions import Permission
@@ -235,14 +235,14 @@ class DelayedShareFetch:
                 with_aborted=config.read_committed,
                 offset_count=state.in_flight.end_offset - offset + new_count,
             )
-            found, led.pending_read = read_or_pause(replica.log, request, led.pending_read)
+            found = read_or_pause(replica.log, request, led.pending_read)
         except (KafkaError, OSError) as error:
             self._failed(topic_partition, led, error)
             return None
-        if led.pending_read is not None and not led.pending_read.is_done:
-            purgatory = self._manager.parts.purgatory
-            led.pending_read.proceed(purgatory.reads, lambda: purgatory.wake(led.watchers))
-        return found
+        if isinstance(found, PendingRead):
+            led.pending_read, purgatory = found, self._manager.parts.purgatory
+            found.proceed(purgatory.reads, lambda: purgatory.wake(led.watchers))
+        return found if isinstance(found, BatchRange) else None
 
     def _acquire_in(
         self,

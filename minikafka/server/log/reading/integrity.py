@@ -7,6 +7,7 @@ On a mismatch, the broker logs an error and either rebuilds the index or fails t
 `CORRUPT_MESSAGE`. Data that this process wrote itself is trusted.
 """
 
+import weakref
 from bisect import bisect_left, bisect_right
 
 from minikafka.records.batch import has_valid_crc
@@ -14,81 +15,90 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.blocks import Block
 from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.log_state import LogState
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
+from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment, header_at
 
 _WRONG_CRC = "the batch does not match its CRC"
 _VERIFIED_RANGES_MAX = 64
 
 
-def verify_preexisting(
-    segment: Segment, start: int, end: int, end_offset: int, epochs: LeaderEpochs
-) -> Steps[int]:
-    """Verify the batches that begin between the byte positions `start` and `end` of a segment.
+class BatchVerifier:
+    """Checks the batches of one log. All positions are byte positions in a segment."""
 
-    Return `end`, or the position of the first batch with a wrong CRC. Raises `CorruptLogError` if
-    that is the batch at `start`, or if `verify_headers` would. Each batch is verified only once.
+    __slots__ = ("_epochs", "_log", "_segments")
+
+    def __init__(self, log: LogState, segments: LogSegments, epochs: LeaderEpochs) -> None:
+        self._log: LogState = weakref.proxy(log)  # A cycle would keep a closed log in memory.
+        self._segments = segments
+        self._epochs = epochs
+
+    def intact_size(self, segment: Segment, start: int, size: int) -> Steps[int]:
+        """Return how many of the `size` bytes at `start` precede the first batch with a wrong CRC.
+
+        Raises `CorruptLogError` if that is the batch at `start`, or if `check_headers` would. Only
+        batches from an earlier run are verified, and each of them only once.
+        """
+        position, stop = start, min(start + size, segment.preexisting_bytes)
+        while (position := _first_unverified(segment, position)) < stop:
+            block = yield from self._read_ordered(segment, position, stop)
+            position = yield from _check_crcs(segment, block, start)
+            if position < block.end:
+                return position - start
+        return size
+
+    def check_headers(self, segment: Segment, start: int, end: int) -> Steps[None]:
+        """Raise `CorruptLogError` unless the batches between `start` and `end` are in offset order,
+        lie within the segment's offsets, and match the leader epoch cache.
+        """
+        position, stop = start, min(end, segment.preexisting_bytes)
+        while (position := _first_unverified(segment, position)) < stop:
+            position = (yield from self._read_ordered(segment, position, stop)).end
+
+    def _read_ordered(self, segment: Segment, start: int, stop: int) -> Steps[Block]:
+        yield  # Pause first, because one request can ask for thousands of unverified ranges.
+        block = yield from segment.read_block(start, stop)
+        headers = block.headers
+        if block.end < segment.size:
+            # The following batch can reveal a wrong offset in the last one.
+            headers = [*headers, (block.end, (yield from header_at(segment, block.end)))]
+        next_offset, epochs = segment.base_offset, self._epochs
+        end_offset = self._segments.end_offset(segment, self._log.log_end_offset)
+        for at, header in headers:
+            offset = header.base_offset
+            if offset < next_offset:
+                reason = f"offset {offset} follows offset {next_offset - 1}"
+            elif at == block.end:
+                break
+            elif (next_offset := offset + header.last_offset_delta + 1) > end_offset:
+                reason = f"the batch at offset {offset} is out of order"
+            elif 0 <= (epoch := epochs.at(offset)) != header.partition_leader_epoch:
+                reason = (
+                    f"the batch has leader epoch {header.partition_leader_epoch}, but its offset "
+                    f"belongs to epoch {epoch}"
+                )
+            else:
+                continue
+            raise segment.corrupt(NoBatchError(at, reason))
+        return block
+
+
+def _check_crcs(segment: Segment, block: Block, required: int) -> Steps[int]:
+    """Mark the batches of an ordered block as verified up to the first wrong CRC, and return where
+    they end. Raises `CorruptLogError` if the wrong one is at the position `required`.
     """
-    position, stop = start, min(end, segment.preexisting_bytes)
-    while (position := _first_unverified(segment, position)) < stop:
-        block = yield from _read_verified_block(segment, position, stop, end_offset, epochs)
-        if len(block.data) < (size := block.end - position):
-            yield from segment.warm(position, size)
-            block = block._replace(data=segment.file.pread(size, position))
-        corrupt = (at for at, _, batch in block.batches() if not has_valid_crc(batch))
-        position = next(corrupt, block.end)
-        if position == start:
-            raise segment.corrupt(NoBatchError(start, _WRONG_CRC))
-        for at, header in block.headers:
-            if not header.record_count:
-                note_if_empty_marker(segment, at, header)
-        _add_verified(segment, block.start, position)
-        if position < block.end:
-            return position
+    if len(block.data) < (size := block.end - block.start):
+        yield from segment.warm(block.start, size)
+        block = block._replace(data=segment.file.pread(size, block.start))
+    end = next((at for at, _, batch in block.batches() if not has_valid_crc(batch)), block.end)
+    if end == required:
+        raise segment.corrupt(NoBatchError(end, _WRONG_CRC))
+    for at, header in block.headers:
+        if not header.record_count:
+            note_if_empty_marker(segment, at, header)
+    _add_verified(segment, block.start, end)
     return end
-
-
-def verify_headers(
-    segment: Segment, start: int, end: int, end_offset: int, epochs: LeaderEpochs
-) -> Steps[None]:
-    """Verify the batch headers between the byte positions `start` and `end` of a segment.
-
-    The batches must be in offset order, match the leader epoch cache, and end below `end_offset`.
-    Raises `CorruptLogError` otherwise.
-    """
-    position, stop = start, min(end, segment.preexisting_bytes)
-    while (position := _first_unverified(segment, position)) < stop:
-        block = yield from _read_verified_block(segment, position, stop, end_offset, epochs)
-        position = block.end
-
-
-def _read_verified_block(
-    segment: Segment, start: int, stop: int, end_offset: int, epochs: LeaderEpochs
-) -> Steps[Block]:
-    yield  # Pause first, because one request can ask for thousands of unverified ranges.
-    block = yield from segment.read_block(start, stop)
-    headers = block.headers
-    if block.end < segment.size:
-        # Also check the following batch, because it can reveal a wrong offset in the last one.
-        headers = [*headers, (block.end, (yield from header_at(segment, block.end)))]
-    next_offset = segment.base_offset
-    for at, header in headers:
-        offset = header.base_offset
-        if offset < next_offset:
-            reason = f"offset {offset} follows offset {next_offset - 1}"
-        elif at == block.end:
-            break
-        elif (next_offset := offset + header.last_offset_delta + 1) > end_offset:
-            reason = f"the batch at offset {offset} is out of order"
-        elif 0 <= (epoch := epochs.at(offset)) != header.partition_leader_epoch:
-            reason = (
-                f"the batch has leader epoch {header.partition_leader_epoch}, but its offset "
-                f"belongs to epoch {epoch}"
-            )
-        else:
-            continue
-        raise segment.corrupt(NoBatchError(at, reason))
-    return block
 
 
 def _first_unverified(segment: Segment, position: int) -> int:

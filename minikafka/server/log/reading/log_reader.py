@@ -9,12 +9,12 @@ from bisect import bisect_left
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import takewhile
-from typing import NamedTuple, TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.runtime.jobs import restarting
+from minikafka.runtime.slices import ResultT, Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import begins_with_batch
 from minikafka.server.log.formats.transaction_index import AbortedTransaction
@@ -25,59 +25,16 @@ from minikafka.server.log.producers.replay import earlier_batches
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.reading.aborted_transactions import AbortedTransactionFinder
 from minikafka.server.log.reading.integrity import (
-    verify_headers,
+    BatchVerifier,
     verify_if_read_again,
-    verify_preexisting,
 )
 from minikafka.server.log.reading.lookups import RecordPosition, first_at_or_after, latest
-from minikafka.server.log.segments.empty_markers import without_empty_markers
+from minikafka.server.log.reading.requests import BatchRange, NoBatches, ReadOutcome, ReadRequest
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 
-ResultT = TypeVar("ResultT")
-
 _SMALL_INDEX_ENTRIES = 1024
 """An offset index up to this size is not worth freeing as soon as a reader has passed it."""
-
-
-class ReadRequest(NamedTuple):
-    """The arguments of a read, which `LogReader.read` describes.
-
-    `with_aborted` also asks for the aborted transactions. If `offset_count` is positive, the caller
-    needs only the batches with that many offsets. `skips_empty` starts the read at a batch that has
-    records, if there is one.
-    """
-
-    offset: int
-    max_bytes: int
-    max_offset: int
-    min_one_batch: bool
-    min_bytes: int = 0
-    with_aborted: bool = False
-    offset_count: int = 0
-    skips_empty: bool = False
-
-
-class BatchRange(NamedTuple):
-    """Verified batches in the page cache. The range is valid while `LogSegments.version` stays the
-    same. `first_size` is the size of its first batch. `reaches_end` is true if a higher
-    `max_offset` could have made the range longer.
-    """
-
-    segment: Segment
-    position: int
-    size: int
-    first_size: int
-    reaches_end: bool
-    aborted: list[AbortedTransaction] | None
-
-    def region(self) -> FileRegion:
-        """Return the range for reading or sending. The caller must release the result."""
-        return self.segment.file.region(self.position, self.size)
-
-    def for_fetch(self) -> bytes | FileRegion:
-        """Like `region`, but in a form that every client can read. The result may be shorter."""
-        return without_empty_markers(self.segment, self.position, self.size)
 
 
 class LogRead:
@@ -104,11 +61,11 @@ class LogReader:
     __slots__ = (
         "_finder",
         "_is_closed",
-        "_leader_epochs",
         "_log",
         "_segments",
         "_snapshots",
         "_trusted_from",
+        "verifier",
     )
 
     def __init__(
@@ -120,7 +77,7 @@ class LogReader:
     ) -> None:
         self._log = log
         self._segments = segments
-        self._leader_epochs = leader_epochs
+        self.verifier = BatchVerifier(log, segments, leader_epochs)
         self._snapshots = snapshots
         self._trusted_from = log.log_end_offset
         self._finder: AbortedTransactionFinder | None = None
@@ -143,18 +100,11 @@ class LogReader:
         """Run the steps that `start` returns, and start over if segments are truncated, deleted or
         replaced during a pause. Raises `NOT_LEADER_OR_FOLLOWER` if the log is closed during one.
         """
-        segments = self._segments
-        while True:
-            version, steps = segments.version, start()
-            while version == segments.version:
-                try:
-                    wait = next(steps)
-                except StopIteration as end:
-                    result: ResultT = end.value
-                    return result
-                yield wait
-            if self._is_closed:
-                raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        return restarting(start, self._segments, self._require_open)
+
+    def _require_open(self) -> None:
+        if self._is_closed:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def read(
         self,
@@ -165,41 +115,59 @@ class LogReader:
         min_one_batch: bool,
         min_bytes: int = 0,
     ) -> LogRead:
-        """Read batches, starting with the batch that contains `offset` and ending below
-        `max_offset`.
-
-        The result is limited to `max_bytes`. A partial batch at the end is omitted if the index
-        shows where it starts and at least `min_bytes` remain. If the first batch is larger than
-        `max_bytes`, the result depends on `min_one_batch`: the whole batch is returned if it is
-        true, and nothing is returned if it is false. Raises `OFFSET_OUT_OF_RANGE` if `offset` is
-        before the log start or after the log end.
-        """
+        """Read batches as `ReadRequest` describes. Raises the errors of `locate_once`."""
         request = ReadRequest(offset, max_bytes, max_offset, min_one_batch, min_bytes)
-        found = run_to_completion(self._locate(request))
-        return NOTHING if found is None else LogRead(found.region(), found.size)
+        found = run_to_completion(self.locate_once(request))
+        return LogRead(found.region(), found.size) if isinstance(found, BatchRange) else NOTHING
 
     def read_in_steps(
         self, offset: int, max_bytes: int, *, max_offset: int, min_one_batch: bool
     ) -> Steps[LogRead]:
         """Do the work of `read`."""
         found = yield from self.locate(ReadRequest(offset, max_bytes, max_offset, min_one_batch))
-        return NOTHING if found is None else LogRead(found.region(), found.size)
+        return LogRead(found.region(), found.size) if isinstance(found, BatchRange) else NOTHING
 
-    def locate(self, request: ReadRequest) -> Steps[BatchRange | None]:
-        """Find, load and verify the batches for a read. Return None if there are none."""
-        return self.consistently(lambda: self._locate(request))
+    def locate(self, request: ReadRequest) -> Steps[ReadOutcome]:
+        """Like `locate_once`, but start over if the segments change."""
+        return self.consistently(lambda: self.locate_once(request))
 
     def check_range(self, offset: int) -> None:
         """Raise `OFFSET_OUT_OF_RANGE` if `offset` is before the log start or after the log end."""
         if not self._log.log_start_offset <= offset <= self._log.log_end_offset:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
 
-    def _locate(self, request: ReadRequest) -> Steps[BatchRange | None]:
+    def locate_once(self, request: ReadRequest) -> Steps[ReadOutcome]:
+        """Choose the batches for a read, load them into the page cache, and verify them.
+
+        The caller must abandon the steps if `LogSegments.version` changes during a pause. Raises
+        `OFFSET_OUT_OF_RANGE`, or `CorruptLogError` if the read cannot stop short of damage.
+        """
+        offset, found = yield from self._choose(request)
+        if isinstance(found, NoBatches):
+            return found
+        segment, position, size, first_size, reaches_end, aborted = found
+        is_sealed = segment is not self._segments.active
+        if request.with_aborted:  # This can take long, so the batches are loaded afterwards.
+            end_offset = yield from self._end_of_read(segment, position + size, request.max_offset)
+            aborted = yield from self._aborted(offset, end_offset)
+        yield from segment.warm(position, size)
+        if is_sealed or position < segment.preexisting_bytes:
+            size = yield from self.verifier.intact_size(segment, position, size)
+            yield from verify_if_read_again(segment, position, first_size)
+        is_passed = is_sealed and position + size == segment.size
+        if is_passed and len(segment._index or ()) > _SMALL_INDEX_ENTRIES:
+            segment.forget_indexes()
+        return BatchRange(segment, position, size, first_size, reaches_end, aborted)
+
+    def _choose(self, request: ReadRequest) -> Steps[tuple[int, ReadOutcome]]:
+        """Return the offset at which a read really starts, and its unverified byte range."""
         log, segments, offset = self._log, self._segments, request.offset
         self.check_range(offset)
         max_offset = min(request.max_offset, log.log_end_offset)
-        if offset >= max_offset or (request.max_bytes <= 0 and not request.min_one_batch):
-            return None
+        if offset >= max_offset:
+            return offset, NoBatches.AT_END
+        if not request.admits(1):
+            return offset, NoBatches.TOO_LARGE
         segment, position, first_size, first_offset = yield from self._first_batch(offset)
         if first_size == HEADER_BYTES and request.skips_empty:
             offset = yield from self._skip_empty_batches(offset, max_offset)
@@ -209,29 +177,13 @@ class LogReader:
             end = yield from segments.bytes_below(segment, max_offset)
         if end <= position or first_offset >= max_offset:
             # A corrupt offset must not look like the end of the readable data.
-            yield from self._verify_headers(segment, position, position + first_size)
-            return None
-        if first_size > request.max_bytes and not request.min_one_batch:
-            return None
+            yield from self.verifier.check_headers(segment, position, position + first_size)
+            return offset, NoBatches.AT_END
+        if not request.admits(first_size):
+            return offset, NoBatches.TOO_LARGE
         size = _size_of_read(request, segment, range(position, end), first_size, first_offset)
-        is_sealed = segment is not segments.active
-        reaches_end = position + size == end and (not is_sealed or end < segment.size)
-        is_passed = is_sealed and position + size == segment.size
-        frees_indexes = is_passed and len(segment.index) > _SMALL_INDEX_ENTRIES
-        end_offset = max_offset
-        if request.with_aborted:
-            end_offset = yield from self._end_of_read(segment, position + size, max_offset)
-        yield from segment.warm(position, size)
-        if position < segment.preexisting_bytes:
-            size = yield from self._verified_size(segment, position, size)
-        if is_sealed or position < segment.preexisting_bytes:
-            yield from verify_if_read_again(segment, position, first_size)
-        aborted = None
-        if request.with_aborted:
-            aborted = yield from self._aborted(offset, end_offset)
-        if frees_indexes:
-            segment.forget_indexes()
-        return BatchRange(segment, position, size, first_size, reaches_end, aborted)
+        reaches_end = position + size == end and (segment is segments.active or end < segment.size)
+        return offset, BatchRange(segment, position, size, first_size, reaches_end)
 
     def _first_batch(self, offset: int) -> Steps[tuple[Segment, int, int, int]]:
         """Return the (segment, position, size, base offset) of the first batch that ends at or
@@ -244,7 +196,7 @@ class LogReader:
                 # Either compaction has removed the offset, or a batch since the previous index
                 # entry has a corrupt base offset.
                 start = segment.index.lookup(offset - segment.base_offset)[1]
-                yield from self._verify_headers(segment, start, position)
+                yield from self.verifier.check_headers(segment, start, position)
             following = None if size else self._segments.after(segment)
             if following is None:
                 return segment, position, size, base_offset
@@ -268,7 +220,9 @@ class LogReader:
             block = yield from segment.read_block(position)
             readable = (header for _, header in block.headers if header.base_offset < max_offset)
             empty = list(takewhile(lambda header: header.size_bytes == HEADER_BYTES, readable))
-            size = yield from self._verified_size(segment, position, len(empty) * HEADER_BYTES)
+            size = yield from self.verifier.intact_size(
+                segment, position, len(empty) * HEADER_BYTES
+            )
             last_offset = max(offset, empty[size // HEADER_BYTES - 1].last_offset)
             offset = last_offset + 1
             yield
@@ -295,18 +249,6 @@ class LogReader:
             return data if len(data) == size and begins_with_batch(data, offset, size) else None
         header = file.pread(HEADER_BYTES, start) if file.is_cached(start, size) else b""
         return file.region(start, size) if begins_with_batch(header, offset, size) else None
-
-    def _verified_size(self, segment: Segment, start: int, size: int) -> Steps[int]:
-        """Return how many of the `size` bytes at `start` precede the first corrupt batch."""
-        limit = self._segments.end_offset(segment, self._log.log_end_offset)
-        end = yield from verify_preexisting(
-            segment, start, start + size, limit, self._leader_epochs
-        )
-        return end - start
-
-    def _verify_headers(self, segment: Segment, start: int, end: int) -> Steps[None]:
-        limit = self._segments.end_offset(segment, self._log.log_end_offset)
-        return verify_headers(segment, start, end, limit, self._leader_epochs)
 
     def earlier_batches(self, producer: ProducerState) -> list[CachedBatch]:
         """Read from the log a producer's recent batches that are too old to be cached in its state,
@@ -369,19 +311,6 @@ class LogReader:
             # DeleteRecords may have removed the record during a pause.
             if found is None or found.offset >= log.log_start_offset:
                 return found
-
-    def lookup_timestamp(self, timestamp: int, max_offset: int) -> RecordPosition | None:
-        """Return the first record below `max_offset` whose timestamp is at least `timestamp`
-        (ms).
-        """
-        found = run_to_completion(self.search_by_time(timestamp))
-        return found if found is not None and found.offset < max_offset else None
-
-    def max_timestamp_entry(self) -> RecordPosition | None:
-        """Return the first record that has the log's largest timestamp, or None if no record has a
-        timestamp.
-        """
-        return run_to_completion(self.search_by_time(None))
 
 
 def _size_of_read(
