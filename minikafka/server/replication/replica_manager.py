@@ -91,6 +91,7 @@ class ReplicaManager:
         self._deleted = LogDeletionQueue(
             self.log_manager, self.directory_failed, self._unusable_names.retry
         )
+        self._new.being_deleted = self._deleted.waiting
         self._full_directories = FullDirectories(self._retry_after_shortage, self.directory_failed)
         # These components handle the partitions that this broker leads.
         self.isr_manager = IsrManager(settings=settings, image=image, purgatory=purgatory)

@@ -8,7 +8,7 @@ metadata.
 import asyncio
 import logging
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Container
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.clock import WallClock
@@ -27,11 +27,13 @@ class LogCreationQueue:
     """Creates the logs of new replicas a few at a time, so that the event loop is not blocked.
 
     The caller adds (topic, partition index) pairs to `waiting`, and `create` is called for each of
-    them in order.
+    them in order. A long queue waits while its next name is in `being_deleted`. A recreated topic
+    then rewrites the checkpoint files once, instead of once for each partition.
     """
 
     def __init__(self, wall_clock: WallClock, create: Callable[[str, int], None]) -> None:
         self.waiting: OrderedDict[TopicPartition, None] = OrderedDict()
+        self.being_deleted: Container[TopicPartition] = ()
         self._now_ms = wall_clock.now_ms
         self._create = create
         self._is_scheduled = False
@@ -62,6 +64,9 @@ class LogCreationQueue:
         until_ms = self._now_ms() + duration_ms
         for count in range(LOGS_PER_TURN):
             if not self.waiting or (count >= at_least and self._now_ms() >= until_ms):
+                return
+            are_many = len(self.waiting) > IMMEDIATE_LOG_COUNT
+            if are_many and next(iter(self.waiting)) in self.being_deleted:
                 return
             key, _ = self.waiting.popitem(last=False)
             self._create(*key)
