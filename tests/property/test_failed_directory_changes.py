@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import suppress
+from errno import EIO
 from pathlib import Path
 
 import pytest
@@ -64,8 +65,12 @@ async def test_move_leaves_one_complete_log(failure: Failure) -> None:
         with suppress(OSError):
             move(broker, 1)
             await until_moved(broker)
+            if fault.failed and failure.error == EIO:
+                assert Path(fault.failed[0][1]).parts[2] in broker.offline
         disk.heal()
-        if failure.ending == "continue":
+        if broker.offline:
+            assert failure.error == EIO or fault.failed[0][0].startswith("fsync")
+        elif failure.ending == "continue":
             assert stored(log_of(broker)) == expected
             append(log_of(broker), made := batch(), epoch=9)
             expected += made

@@ -9,7 +9,8 @@ of policy take effect at once. The two long jobs adapt after their next pause:
     truncation              is abandoned                        starts over
     `compact` is removed    is abandoned                        continues
     the log is closed       is abandoned                        is cancelled
-    the other long job      expires only what the copy has      continues
+    the other job begins    is abandoned                        continues
+    the other job runs      expires only what the copy has      continues
 """
 
 from collections.abc import Callable
@@ -39,18 +40,27 @@ class LogJob:
 class CompactionJob(LogJob):
     """Decides what one compaction pass may do. Create it together with the pass's `DirtySpan`.
 
-    `is_open` returns whether the log is still in use. `copy` is the log's copy in another
+    `is_open` returns whether the log is still in use. `find_copy` returns the log's copy in another
     directory, if the log is being moved. The pass sets `oldest_in_use` to the first of the segments
     that it is working on.
     """
 
     def __init__(
-        self, log: PartitionLog, is_open: Callable[[], bool], copy: PartitionLog | None = None
+        self,
+        log: PartitionLog,
+        is_open: Callable[[], bool],
+        find_copy: Callable[[], PartitionLog | None] = lambda: None,
     ) -> None:
         super().__init__(log)
         self._is_open = is_open
-        self._copied_to = copy.log_end_offset if copy and copy.segments.size_bytes else None
+        self._find_copy = find_copy
+        self._copy = self._started_copy()
+        self._copied_to = None if self._copy is None else self._copy.log_end_offset
         self.oldest_in_use: Segment | None = None
+
+    def _started_copy(self) -> PartitionLog | None:
+        copy = self._find_copy()
+        return copy if copy and copy.log_end_offset > copy.log_start_offset else None
 
     def check(self) -> None:
         """Raise `LogChangedError` if the pass must be abandoned, and `OvertakenError` if it must
@@ -62,6 +72,8 @@ class CompactionJob(LogJob):
             raise LogChangedError("the log was truncated")
         if "compact" not in self.log.settings.cleanup_policy:
             raise LogChangedError("cleanup.policy no longer includes compact")
+        if self._started_copy() not in (None, self._copy):
+            raise LogChangedError("a move to another directory has begun")
         if self.oldest_in_use is not None and self.is_deleted(self.oldest_in_use):
             raise OvertakenError
 
@@ -72,7 +84,6 @@ class CompactionJob(LogJob):
     def may_expire(self, offset: int) -> bool:
         """Return whether a tombstone or transaction marker at `offset` may expire.
 
-        A copy may hold the records that it deletes or aborts, so the copy must get it first. A copy
-        that begins during the pass is safe, because an earlier pass has removed those records.
+        A copy may hold the records that it deletes or aborts, so the copy must get it first.
         """
         return self._copied_to is None or offset < self._copied_to

@@ -205,9 +205,9 @@ class PartitionLog:
 
     # -- segments ---------------------------------------------------------------------------------
 
-    def roll(self, wall_ms: int) -> None:
-        """Seal the active segment and start a new one, unless the active segment is empty."""
-        self._appender.roll(wall_ms)
+    def roll(self, wall_ms: int, base_offset: int = -1) -> None:
+        """Seal the active segment and start a new one. See `LogAppender.roll`."""
+        self._appender.roll(wall_ms, base_offset)
 
     def replace_segments(self, old: Sequence[Segment], cleaned: Segment) -> Segment:
         """Replace sealed segments with a flushed, compacted segment, and return the new segment.

@@ -95,7 +95,7 @@ async def clean(
     span = dirty_span(log, first_dirty, high_watermark=mark, wall_ms=wall_ms)
     offsets = OffsetMap(keys_max * ENTRY_BYTES)
     pace = pace or NeverPausing()
-    job = CompactionJob(log, lambda: True, copy)
+    job = CompactionJob(log, lambda: True, lambda: copy)
     return await compact(disk, job, span, offsets, wall_ms=wall_ms, pace=pace)
 
 

@@ -1,5 +1,7 @@
 """Tests a compaction pass that meets retention, a change of policy or a move, at every pause."""
 
+from contextlib import suppress
+from functools import partial
 from itertools import count
 from random import Random
 
@@ -105,3 +107,24 @@ async def test_a_stalled_copy_delays_only_the_expiry_of_what_it_lacks():
     assert shape(log) == [(5, 5, 1)]
     assert "4 erased=-" in texts(copy)
     assert len(copy.reader.aborted_transactions(0, 6)) == 1
+
+
+async def test_a_copy_that_begins_during_a_pass_misses_no_tombstone():
+    """A follower can hold a value together with a tombstone that is about to expire."""
+    for number in count(1):
+        leader, world, copy = World(Random(0)), World(Random(0)), World(Random(0)).log
+        leader.log.settings.segment_bytes = world.log.settings.segment_bytes = 100
+        for pair in (("erased", "secret"), ("erased", None), ("a", "1")):
+            put(leader.log, pair)
+            await clean(leader.mount, leader.log)
+            copy_next_batches(leader.log, world.log, NOW_MS)
+            world.log.roll(NOW_MS)
+        pace = Interrupting(number, partial(copy_next_batches, world.log, copy, NOW_MS))
+        with suppress(LogChangedError):
+            await clean(world.mount, world.log, wall_ms=NOW_MS + RETENTION_MS, pace=pace, copy=copy)
+        while copy_next_batches(world.log, copy, NOW_MS):
+            pass
+        assert texts(copy) != ["0 erased=secret", "2 a=1"]
+        if pace.steps < number:
+            break
+    assert texts(copy) == ["2 a=1"]

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
+from errno import EIO, ENOSPC
 from pathlib import Path
 from typing import Any
 
@@ -193,6 +194,13 @@ async def copied(sim_disk, scope):
     await broker.close()
 
 
+def crash(broker, disk):
+    disk.crash(False)
+    broker.disk = disk.mount()
+    broker.replicas = broker.fresh_replicas()
+    broker.replicas.load()
+
+
 async def finish_move(broker):
     """Let the move continue, and check that it does not change the partition's records."""
     partition = broker.replicas.partition("t", 0)
@@ -217,11 +225,37 @@ async def test_move_continues_after_a_deletion_has_overtaken_it(copied):
 
 
 @pytest.mark.parametrize("operation", ["append", "rename", "scan"])
-async def test_failed_move_keeps_the_original_log(copied, sim_disk, operation):
+@pytest.mark.parametrize("error", [EIO, ENOSPC])
+async def test_failed_move_keeps_the_original_log(copied, sim_disk, operation, error):
     append(copied)
-    sim_disk.fail(operation, "/sim/data-1/t-0")
+    sim_disk.fail(operation, "/sim/data-1/t-0", error=error)
     await finish_move(copied)
     assert copied.replicas.alter_log_dirs.future("t", 0) is None
+    assert copied.offline == ["data-1"] * (error == EIO)
     append(copied)
-    await copied.restart(clean=False)
+    crash(copied, sim_disk)
     assert (directory_of(copied), values(copied)) == (0, 5)
+
+
+async def test_read_error_takes_only_the_source_directory_offline(copied, sim_disk):
+    append(copied)
+    sim_disk.fail("pread", "/sim/data-0/t-0")
+    copied.change("t", directories=copied.directory_ids[1:])
+    await until_moved(copied)
+    assert copied.offline == ["data-0"]
+
+
+async def test_broker_starts_if_an_interrupted_move_has_no_space(copied, sim_disk, scope):
+    await copied.restart(clean=True)
+    sim_disk.fail("mkdir", "/sim/data-1", error=ENOSPC)
+    run(copied, scope)
+    assert (directory_of(copied), values(copied), copied.offline) == (0, 3, [])
+
+
+async def test_move_keeps_an_end_offset_that_follows_a_gap(copied):
+    partition = copied.replicas.partition("t", 0)
+    await copied.replicas.log_manager.directory_of("t", 0).checkpoints.record_gaps(partition.log)
+    partition.log.append_replicated(batch(base_offset=9, leader_epoch=0), 0)
+    partition.log.truncate_to(7)
+    await finish_move(copied)
+    assert (directory_of(copied), partition.log.log_end_offset) == (1, 7)

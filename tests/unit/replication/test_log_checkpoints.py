@@ -7,10 +7,12 @@ from itertools import count
 from pathlib import Path
 
 import pytest
+from harness.waiting import eventually
 from unit.log.making import NOW_MS, append, batch, settings, stored
 from unit.replication.conftest import BrokerReplicas
 from unit.replication.test_alter_log_dirs import directory_of, move, until_moved
 
+from minikafka.runtime.slices import slices_of
 from minikafka.runtime.tasks import Scope
 from minikafka.server.log.formats.checkpoints import (
     CLEANER_OFFSETS,
@@ -231,3 +233,51 @@ async def test_gaps_are_accepted_if_an_earlier_version_left_the_cleaner_offset_b
     for _ in range(2):
         node.crash()
         assert (node.log.log_end_offset, node.saved(1)[3], node.saved(0)) == (70, 0, NOTHING)
+
+
+async def copy_to_second_directory(node):
+    """Start a move, and return when it waits for the controller."""
+    reported = asyncio.Event()
+    node.replicas.on_misplaced = lambda *_: reported.set()
+    node.replicas.alter_log_dirs.start(Scope("moves", lambda name, error: None))
+    move(node, 1)
+    await reported.wait()
+
+
+async def test_truncation_during_a_move_lowers_the_cleaner_offset_of_the_copy():
+    node = await Node().fill()
+    await copy_to_second_directory(node)
+    await node.directory.truncate_log(*KEY, 20)
+    node.grow()
+    node.grow()
+    node.change("t", directories=node.directory_ids[1:] * 2)
+    await until_moved(node)
+    assert node.saved(1)[3] <= 20
+
+
+async def test_copy_frees_the_segments_that_the_original_has_deleted():
+    node = await Node().fill()
+    node.log.settings = settings(segment_bytes=300, file_delete_delay_ms=0)
+    await copy_to_second_directory(node)
+    copy = node.replicas.alter_log_dirs.copy_of(node.log)
+    node.log.advance_log_start(20)
+    for _ in range(5):
+        node.grow()
+    node.change("t", directories=node.directory_ids[1:] * 2)
+    await eventually(lambda: copy.log_end_offset >= 300, interval_s=0)
+    assert not [name for name in node.disk.listdir(copy.directory) if "0" * 20 in name]
+    await until_moved(node)
+
+
+async def test_recreating_many_partitions_rewrites_a_checkpoint_once(simulated, sim_disk):
+    async def commit_with_new_topic(*records):
+        simulated.commit(*records, *simulated.topic_records("t", 100))
+        await eventually(lambda: len(simulated.replicas) == 100, interval_s=0)
+
+    await commit_with_new_topic()
+    directory, calls = simulated.replicas.log_manager.directory_of(*KEY), []
+    await directory.checkpoints.write_high_watermarks(dict.fromkeys(directory.logs, 1))
+    sim_disk.note = lambda operation, path, *_: calls.append((operation, HIGH_WATERMARKS in path))
+    with slices_of(0):
+        await commit_with_new_topic(simulated.delete_records("t"))
+    assert calls.count(("fsync", True)) == 1

@@ -6,7 +6,7 @@ until it replaces the original.
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 from uuid import UUID
@@ -25,10 +25,24 @@ from minikafka.server.log.recovery.log_loader import load_moved
 from minikafka.server.log.segments.log_segments import LogSegments
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from minikafka.runtime.slices import Steps
     from minikafka.server.log.directories.directory import LogDirectory
 
 COPY_STEP_BYTES = 256 << 10
+
+
+class SourceReadError(OSError):
+    """The disk that holds the original log has failed, and not the one that holds the copy."""
+
+
+@contextmanager
+def _reading_source() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise SourceReadError(error.errno, error.strerror, error.filename) from error
 
 
 def create_future_log(
@@ -66,7 +80,8 @@ def load_next_batches(source: PartitionLog, future: PartitionLog) -> Steps[None]
     """Load and verify the batches that `copy_next_batches` will read, so that it does not block."""
     offset = max(future.log_end_offset, source.log_start_offset)
     request = ReadRequest(offset, COPY_STEP_BYTES, source.log_end_offset, min_one_batch=True)
-    with suppress(KafkaError):  # The copy handles a changed log, and reports a corrupt one.
+    # The copy handles a changed log, and reports a corrupt one.
+    with suppress(KafkaError), _reading_source():
         yield from source.reader.locate(request)
 
 
@@ -75,18 +90,16 @@ def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) 
     log directory.
 
     Return the number of bytes copied, which is 0 if the copy has caught up. Raises
-    `CorruptRecordError` or `CorruptLogError` for a corrupt batch, and `OSError` for a disk failure.
+    `CorruptRecordError` or `CorruptLogError` for a corrupt batch, `SourceReadError` if `source`
+    cannot be read, and another `OSError` if `future` cannot be written.
     """
     if future.log_end_offset < source.log_start_offset:
         future.truncate_fully_and_start_at(source.log_start_offset)
-    offset, end_offset = future.log_end_offset, source.log_end_offset
-    read = source.read(offset, COPY_STEP_BYTES, max_offset=end_offset, min_one_batch=True)
-    if read.region is None:
+    # A long move must not fill its target with the records that retention has deleted.
+    future.advance_log_start(source.log_start_offset)
+    future.apply_retention(wall_ms, high_watermark=source.log_start_offset, max_count=1)
+    if not (batches := _read_batches(source, future.log_end_offset)):
         return 0
-    try:
-        batches = read.region.read(0, read.size)
-    finally:
-        read.region.release()
     try:
         future.append_replicated(batches, wall_ms)
     except BatchAroundStartError as found:
@@ -95,6 +108,18 @@ def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) 
     # The copy has no high watermark. It takes over the source's transactions when it is complete.
     future.producers.transactions.forget_ended_below(future.log_end_offset)
     return len(batches)
+
+
+def _read_batches(source: PartitionLog, offset: int) -> bytes:
+    with _reading_source():
+        end_offset = source.log_end_offset
+        read = source.read(offset, COPY_STEP_BYTES, max_offset=end_offset, min_one_batch=True)
+        if read.region is None:
+            return b""
+        try:
+            return read.region.read(0, read.size)
+        finally:
+            read.region.release()
 
 
 def replace_log(
@@ -116,6 +141,9 @@ def replace_log(
     """
     disk = directory.disk
     topic, partition = source.topic, source.partition
+    if future.log_end_offset < source.log_end_offset:
+        # Compaction has removed the last batches, whose offsets must not be assigned again.
+        future.roll(wall_ms, source.log_end_offset)
     future.advance_log_start(source.log_start_offset)
     disk.sync_paths_now(future.close(clean=True, finish_snapshots=False))
     first_dirty = min(first_dirty, future.segments.active.base_offset)

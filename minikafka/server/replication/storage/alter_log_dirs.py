@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol
 
 from minikafka.protocol.errors import KafkaError
@@ -23,6 +22,7 @@ from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.slices import in_slices
 from minikafka.server.log.directories.future_log import (
     COPY_STEP_BYTES,
+    SourceReadError,
     copy_next_batches,
     create_future_log,
     load_next_batches,
@@ -66,6 +66,8 @@ class Replicas(Protocol):
 
     def partition(self, topic: str, index: int) -> Partition: ...
     def assigned_directory(self, topic: str, index: int) -> UUID | None: ...
+    def storage_failed(self, partition: Partition, error: OSError) -> None: ...
+    def directory_failed(self, directory: LogDirectory, error: OSError) -> None: ...
     def log_replaced(
         self, partition: Partition, log: PartitionLog, directory: LogDirectory
     ) -> None: ...
@@ -123,8 +125,13 @@ class ReplicaAlterLogDirsManager:
         logs = self._replicas.log_manager
         for key, directory in logs.interrupted_moves.items():
             if directory in logs.online_directories:
-                with suppress(KafkaError):  # The replica is offline.
+                try:
                     self.move(self._replicas.partition(*key), directory)
+                except KafkaError:
+                    continue  # The replica is offline.
+                except OSError as error:
+                    _LOG.error("failed to move %s-%d to %s: %s", *key, directory.path, error)
+                    self._replicas.directory_failed(directory, error)
         logs.interrupted_moves.clear()
 
     def reconfigure(self, settings: BrokerSettings) -> None:
@@ -147,6 +154,11 @@ class ReplicaAlterLogDirsManager:
         moved.
         """
         return self._futures.get((topic, index))
+
+    def copy_of(self, log: PartitionLog) -> PartitionLog | None:
+        """Return the unfinished copy of a log, or None if the log is not being moved."""
+        future = self.future(log.topic, log.partition)
+        return None if future is None else future.log
 
     def __iter__(self) -> Iterator[FutureReplica]:
         return iter(list(self._futures.values()))
@@ -240,6 +252,10 @@ class ReplicaAlterLogDirsManager:
         except OSError as error:
             _LOG.error("failed to move %s to %s: %s", partition.name, future.directory.path, error)
             self._give_up(key, future)
+            if isinstance(error, SourceReadError):
+                self._replicas.storage_failed(partition, error)
+            else:
+                self._replicas.directory_failed(future.directory, error)
 
     def _give_up(self, key: tuple[str, int], future: FutureReplica) -> None:
         if self._futures.get(key) is future:
@@ -269,6 +285,7 @@ class ReplicaAlterLogDirsManager:
         """
         copied_bytes = 0
         while True:
+            await future.log.segments.purge(self._wall_clock.now_ms())
             await in_slices(load_next_batches(future.partition.log, future.log))
             if not (step_bytes := self._copy_step(future)):
                 break
@@ -287,7 +304,7 @@ class ReplicaAlterLogDirsManager:
     def _copy_step(self, future: FutureReplica) -> int:
         source = future.partition.log
         if future.job.is_outdated:
-            future.job = LogJob(source)
+            future.job, future.first_dirty = LogJob(source), 0
             future.log.truncate_fully_and_start_at(source.log_start_offset)
         return copy_next_batches(source, future.log, self._wall_clock.now_ms())
 

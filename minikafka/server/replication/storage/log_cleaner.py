@@ -167,9 +167,8 @@ class LogCleaner:
                 self._failed(log, directory, error)
                 continue
             if dirty and (found is None or dirty.dirty_ratio > found.dirty.dirty_ratio):
-                move = self._replicas.alter_log_dirs.future(log.topic, log.partition)
-                copy = None if move is None else move.log
-                job = CompactionJob(log, partial(is_open, directory, log), copy)
+                find_copy = partial(self._replicas.alter_log_dirs.copy_of, log)
+                job = CompactionJob(log, partial(is_open, directory, log), find_copy)
                 found = LogToClean(job, directory, dirty)
         return found
 
