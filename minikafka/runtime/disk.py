@@ -39,7 +39,11 @@ class Pinnable(Protocol):
         ...
 
     def fileno(self) -> int | None:
-        """Return the file descriptor for immediate use with sendfile, or None if there is none."""
+        """Return the file descriptor for immediate use, or None if `send` cannot be used."""
+        ...
+
+    def send(self, socket_fd: int, position: int, size: int) -> int:
+        """Send a byte range to a socket with sendfile(2), and return the number of bytes sent."""
         ...
 
     def is_intact(self, mark: int, end: int) -> bool:

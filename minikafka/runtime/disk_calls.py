@@ -1,8 +1,7 @@
-"""Records the blocking calls that a disk's worker threads are executing, so that the watchdog can
-see which of them are slow.
-"""
+"""Records the blocking calls on a disk, so that the watchdog can see which of them are slow."""
 
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from typing import TypeVar
 
 ResultT = TypeVar("ResultT")
@@ -22,12 +21,33 @@ class DiskCall:
 
 
 class DiskCalls:
-    """The calls that are in progress on one disk. Any thread may use this object."""
+    """The calls that are in progress on one disk. Any thread may read them.
 
-    __slots__ = ("_pending",)
+    `on_loop` is the operation and the path of the event loop's current call, if any. Each call has
+    a new tuple, whose identity tells one long call from many short ones.
+    """
+
+    __slots__ = ("_pending", "on_loop")
 
     def __init__(self) -> None:
         self._pending: dict[DiskCall, None] = {}
+        self.on_loop: tuple[str, str] | None = None
+
+    def blocking(self, operation: str, path: str) -> AbstractContextManager[None]:
+        """Publish the event loop's call during a `with` block, unless it is part of another.
+
+        Appends and reads assign `on_loop` themselves, because a `with` block costs too much there.
+        """
+        if self.on_loop is not None:
+            return nullcontext()
+        self.on_loop = operation, path
+        return self
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, *_: object) -> None:
+        self.on_loop = None
 
     def run(
         self, operation: str, path: str, work: Callable[..., ResultT], *arguments: object
@@ -44,5 +64,5 @@ class DiskCalls:
             del self._pending[call]
 
     def pending(self) -> list[DiskCall]:
-        """Return the calls in progress, oldest first."""
+        """Return the worker threads' calls, oldest first."""
         return list(self._pending.copy())

@@ -138,8 +138,8 @@ class LocalDisk:
     `name` is used in thread names. At most `open_files_max` files are kept open, by default the
     process's budget for log files. `lender` is another instance whose files are closed first when
     the process runs out of descriptors. If `durable` is false, every fsync is skipped, which suits
-    data that does not have to survive a machine crash. `calls` lists what the worker threads are
-    waiting for.
+    data that does not have to survive a machine crash. `calls` lists what the event loop and the
+    worker threads are waiting for.
     """
 
     def __init__(
@@ -171,15 +171,17 @@ class LocalDisk:
     # -- files ----------------------------------------------------------------------------------
 
     def open(self, path: str, create: bool = True) -> LocalFile:
-        if not create:
-            return self._new_file(path, os.stat(native_path(path)).st_size)
-        fd = self._open_files.open(path, os.O_CREAT)
-        file = self._new_file(path, os.fstat(fd).st_size)
-        file.adopt(fd)
-        return file
+        with self.calls.blocking("open", path):
+            if not create:
+                return self._new_file(path, os.stat(native_path(path)).st_size)
+            fd = self._open_files.open(path, os.O_CREAT)
+            file = self._new_file(path, os.fstat(fd).st_size)
+            file.adopt(fd)
+            return file
 
     def read_bytes(self, path: str) -> bytes:
-        return self._with_descriptor(_read_bytes, path)
+        with self.calls.blocking("read_bytes", path):
+            return self._with_descriptor(_read_bytes, path)
 
     def prefetch(self, path: str, position: int, size: int) -> asyncio.Future[None]:
         return self._open_files.prefetcher.prefetch(path, position, size)
@@ -190,8 +192,9 @@ class LocalDisk:
         Do not use this for files that are also written by `replace_atomically`, because it does not
         synchronize with the worker thread.
         """
-        replace = partial(_replace_file, path, data, durable=False)
-        self._held.remove(path, partial(self._with_descriptor, replace))
+        with self.calls.blocking("replace", path):
+            replace = partial(_replace_file, path, data, durable=False)
+            self._held.remove(path, partial(self._with_descriptor, replace))
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
         """Replace a file's contents atomically, and flush the file to disk unless fsync is
@@ -199,9 +202,10 @@ class LocalDisk:
 
         This call blocks, so use it only for rare events.
         """
-        self._held.remove(
-            path, partial(self._with_descriptor, self._replacer.replace_now, path, data)
-        )
+        with self.calls.blocking("replace_atomically_now", path):
+            self._held.remove(
+                path, partial(self._with_descriptor, self._replacer.replace_now, path, data)
+            )
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
         """Replace a file's contents atomically in a worker thread, and flush the file to disk
@@ -212,55 +216,66 @@ class LocalDisk:
     # -- names ----------------------------------------------------------------------------------
 
     def exists(self, path: str) -> bool:
-        return os.path.exists(native_path(path))
+        with self.calls.blocking("exists", path):
+            return os.path.exists(native_path(path))
 
     def stat(self, path: str) -> FileStatus:
-        return _status(os.path.basename(path), os.stat(native_path(path)))
+        with self.calls.blocking("stat", path):
+            return _status(os.path.basename(path), os.stat(native_path(path)))
 
     def listdir(self, path: str) -> list[str]:
-        return sorted(self._with_descriptor(os.listdir, native_path(path)))
+        with self.calls.blocking("listdir", path):
+            return sorted(self._with_descriptor(os.listdir, native_path(path)))
 
     def scan(self, path: str) -> list[FileStatus]:
-        with self._with_descriptor(os.scandir, native_path(path)) as entries:
-            # The watchdog may remove its probe at any moment.
-            stable = (entry for entry in entries if entry.name != PROBE_FILE)
-            # On Windows, `entry.stat()` can return an old size for a file that is open.
-            found = [_status(entry.name, os.stat(native_path(entry.path))) for entry in stable]
-        found.sort(key=lambda status: status.name)
-        return found
+        with self.calls.blocking("scan", path):
+            with self._with_descriptor(os.scandir, native_path(path)) as entries:
+                # The watchdog may remove its probe at any moment.
+                stable = (entry for entry in entries if entry.name != PROBE_FILE)
+                # On Windows, `entry.stat()` can return an old size for a file that is open.
+                found = [_status(entry.name, os.stat(native_path(entry.path))) for entry in stable]
+            found.sort(key=lambda status: status.name)
+            return found
 
     def mkdir(self, path: str, parents: bool = False) -> None:
         # Log directories and the metadata log, which holds credentials, are created with `parents`.
         # A partition keeps the group's access, which its log directory can grant or withhold.
-        if parents:
-            os.makedirs(native_path(path), 0o700, exist_ok=True)
-        else:
-            os.mkdir(native_path(path), 0o750)
+        with self.calls.blocking("mkdir", path):
+            if parents:
+                os.makedirs(native_path(path), 0o700, exist_ok=True)
+            else:
+                os.mkdir(native_path(path), 0o750)
 
     def rmdir(self, path: str) -> None:
-        change_name(os.rmdir, native_path(path))
+        with self.calls.blocking("rmdir", path):
+            change_name(os.rmdir, native_path(path))
 
     def rename(self, source: str, target: str) -> None:
-        rename = partial(os.replace, native_path(source), native_path(target))
-        self._held.rename(source, target, rename)
+        with self.calls.blocking("rename", source):
+            rename = partial(os.replace, native_path(source), native_path(target))
+            self._held.rename(source, target, rename)
 
     def unlink(self, path: str) -> None:
-        self._held.remove(path, partial(os.unlink, native_path(path)))
+        with self.calls.blocking("unlink", path):
+            self._held.remove(path, partial(os.unlink, native_path(path)))
 
     def free_space(self, path: str) -> int:
-        return disk_space(path)[0]
+        with self.calls.blocking("free_space", path):
+            return disk_space(path)[0]
 
     def total_space(self, path: str) -> int:
-        return disk_space(path)[1]
+        with self.calls.blocking("total_space", path):
+            return disk_space(path)[1]
 
     def lock(self, path: str) -> LocalLock:
-        fd = os.open(native_path(path), os.O_RDWR | os.O_CREAT | OPEN_FLAGS, 0o644)
-        try:
-            lock_file(fd)
-        except OSError:
-            os.close(fd)
-            raise
-        return LocalLock(fd)
+        with self.calls.blocking("lock", path):
+            fd = os.open(native_path(path), os.O_RDWR | os.O_CREAT | OPEN_FLAGS, 0o644)
+            try:
+                lock_file(fd)
+            except OSError:
+                os.close(fd)
+                raise
+            return LocalLock(fd)
 
     # -- durability -----------------------------------------------------------------------------
 
@@ -268,16 +283,18 @@ class LocalDisk:
         await self._sync_in_thread(self.calls.run, "flush", path, sync_path, path)
 
     def fsync_dir_now(self, path: str) -> None:
-        if self._durable:
-            self._with_descriptor(sync_path, path)
+        with self.calls.blocking("fsync_dir_now", path):
+            if self._durable:
+                self._with_descriptor(sync_path, path)
 
     async def sync_paths(self, paths: Sequence[str]) -> None:
         await self._sync_in_thread(_sync_paths, self.calls, tuple(paths))
         self._open_files.raise_write_error(paths)
 
     def sync_paths_now(self, paths: Sequence[str]) -> None:
-        if self._durable:
-            self._with_descriptor(_sync_paths, self.calls, tuple(paths))
+        if self._durable and paths:
+            with self.calls.blocking("sync_paths_now", paths[0]):
+                self._with_descriptor(_sync_paths, self.calls, tuple(paths))
         self._open_files.raise_write_error(paths)
 
     async def remove(self, paths: Sequence[str]) -> None:

@@ -19,6 +19,7 @@ from minikafka.runtime.system import (
     pread,
     pwrite,
     pwritev,
+    sendfile,
     sync_data,
     sync_path,
 )
@@ -44,6 +45,7 @@ class LocalFile:
     """
 
     __slots__ = (
+        "_calls",
         "_cuts",
         "_ended",
         "_fd",
@@ -66,6 +68,7 @@ class LocalFile:
         self.size = size
         self.touched = self.is_removed = False
         self._open_files = open_files
+        self._calls = open_files.calls
         self._fd = _CLOSED
         self._fresh = FreshTail()
         self._pins = self.flush_count = 0
@@ -99,23 +102,27 @@ class LocalFile:
         if self._open_files.write_errors:
             self._open_files.raise_write_error((self.path,))
         position = self.size
-        if len(buffers) == 1:
-            size = len(buffers[0])
-            written = pwrite(fd, buffers[0], position)
-        else:
-            if len(buffers) > _BUFFERS_PER_WRITE:
-                buffers = (b"".join(buffers),)
-            size = 0
-            for buffer in buffers:
-                size += len(buffer)
-            written = pwritev(fd, buffers, position)
-        if written != size:
-            self._finish_short_write(fd, b"".join(buffers), position, written)
-        self.size = position + size
-        if self.size - self._reported >= _REPORT_BYTES:
-            self._report_growth(fd)
-        if self.size >= self._reserve_at:
-            self._reserve_more(fd)
+        self._calls.on_loop = "append", self.path
+        try:
+            if len(buffers) == 1:
+                size = len(buffers[0])
+                written = pwrite(fd, buffers[0], position)
+            else:
+                if len(buffers) > _BUFFERS_PER_WRITE:
+                    buffers = (b"".join(buffers),)
+                size = 0
+                for buffer in buffers:
+                    size += len(buffer)
+                written = pwritev(fd, buffers, position)
+            if written != size:
+                self._finish_short_write(fd, b"".join(buffers), position, written)
+            self.size = position + size
+            if self.size - self._reported >= _REPORT_BYTES:
+                self._report_growth(fd)
+            if self.size >= self._reserve_at:
+                self._reserve_more(fd)
+        finally:
+            self._calls.on_loop = None
         return position
 
     def _report_growth(self, fd: int) -> None:
@@ -132,18 +139,37 @@ class LocalFile:
         if fd < 0:
             fd = self._open()
         self.touched = True
-        return pread(fd, size, position)
+        self._calls.on_loop = "pread", self.path
+        try:
+            return pread(fd, size, position)
+        finally:
+            self._calls.on_loop = None
 
     def pread_cached(self, size: int, position: int) -> bytes:
         read = pread if self._fresh.holds(position, self.size) else read_if_cached
-        return read(self.fileno(), size, position)
+        self._calls.on_loop = "pread_cached", self.path
+        try:
+            return read(self.fileno(), size, position)
+        finally:
+            self._calls.on_loop = None
 
     def is_cached(self, position: int, size: int) -> bool:
         size = min(size, self.size - position)
         if size <= 0 or self._fresh.holds(position, self.size):
             return True
-        # Without a descriptor, even opening the file may have to wait for the device.
-        return self._fd >= 0 and is_cached(self._fd, position, size)
+        self._calls.on_loop = "is_cached", self.path
+        try:
+            # Without a descriptor, even opening the file may have to wait for the device.
+            return self._fd >= 0 and is_cached(self._fd, position, size)
+        finally:
+            self._calls.on_loop = None
+
+    def send(self, socket_fd: int, position: int, size: int) -> int:
+        self._calls.on_loop = "sendfile", self.path
+        try:
+            return sendfile(socket_fd, self.fileno(), position, size)
+        finally:
+            self._calls.on_loop = None
 
     def prefetch(self, position: int, size: int) -> Future[None]:
         return self._open_files.prefetcher.prefetch(self.path, position, size)
@@ -152,7 +178,7 @@ class LocalFile:
         """Shrink the file to `size` bytes. Do nothing if the file is not larger than that."""
         if size >= self.size:
             return
-        os.ftruncate(self.fileno(), size)
+        self._resize(size)
         self.size = self._reported = size
         self._reserve_at = max(size, FROM_BYTES)
         if self._pins:
@@ -163,15 +189,19 @@ class LocalFile:
         append.
         """
         if size > self.size:
-            os.ftruncate(self.fileno(), size)
+            self._resize(size)
             self._reserved = True
 
     def trim(self) -> None:
         """Remove any preallocated disk space after the end of the file's data."""
         if self._reserved:
-            os.ftruncate(self.fileno(), self.size)
+            self._resize(self.size)
             self._reserved = False
             self._reserve_at = max(self.size, FROM_BYTES)
+
+    def _resize(self, size: int) -> None:
+        with self._calls.blocking("truncate", self.path):
+            os.ftruncate(self.fileno(), size)
 
     def _reserve_more(self, fd: int) -> None:
         reserved = preallocate(fd, self.size)
@@ -255,7 +285,8 @@ class LocalFile:
         if self._fd >= 0:
             fd, self._fd = self._fd, _CLOSED
             self._open_files.forget(self)
-            os.close(fd)
+            with self._calls.blocking("close", self.path):
+                os.close(fd)
 
     @property
     def _is_gone(self) -> bool:
@@ -264,7 +295,8 @@ class LocalFile:
     def _open(self) -> int:
         if self._is_gone:
             raise OSError(errno.EBADF, "the file is closed", self.path)
-        self._fd = self._open_files.open(self.path)
+        with self._calls.blocking("open", self.path):
+            self._fd = self._open_files.open(self.path)
         self._open_files.remember(self)
         return self._fd
 

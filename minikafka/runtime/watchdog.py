@@ -1,8 +1,8 @@
 """A thread that samples what a node's event loop and disk threads are waiting for (ADR 67).
 
-The thread must keep running when a disk hangs, so it never touches a disk and never logs. The event
-loop records nothing for it. Only when the loop stops responding does the thread read the loop's
-stack, which shows where the loop is and whether that is a disk call.
+The thread must keep running when a disk hangs, so it never touches a disk and never logs. Each disk
+publishes its calls (see `disk_calls`). The loop's stack shows only whether the loop is idle, and
+which code to name in a warning.
 """
 
 import asyncio
@@ -19,20 +19,18 @@ from types import FrameType
 from typing import Final, Protocol
 
 from minikafka.runtime.clock import real_time_s
-from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.disk_calls import DiskCall
 from minikafka.runtime.disk_progress import DiskProgress
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.runtime.local_file import LocalFile
 from minikafka.runtime.stalls import SAMPLE_INTERVAL_S, Sample
 
 _LOG = logging.getLogger("minikafka.watchdog")
 
 _IDLE_INTERVAL_S: Final = 1.0
-_LOCATION_FRAMES: Final = 4
+_LOCATION_FRAMES: Final = 6
 _REPORTS_MAX: Final = 8
-_IDLE_FUNCTIONS: Final = ("Runner.run", "Selector.select", "Selector._select")
-"""The innermost Python functions of uvloop and of asyncio's loops while they wait for events."""
+_IDLE_MODULES: Final = ("asyncio.runners", "selectors", "minikafka.runtime.system.windows_loop")
+"""The modules of the innermost Python frame while uvloop or asyncio's loop waits for events."""
 
 Observer = Callable[[Sample], Sequence[str]]
 """Receives each sample, and returns the directories whose progress the next one must report."""
@@ -64,6 +62,8 @@ class ThreadWatchdog:
         self._reports = BoundedSemaphore(_REPORTS_MAX)
         self._progress: dict[str, DiskProgress] = {}
         self._awaits_loop = False
+        self._published: tuple[str, str] | None = None
+        self._loop_call: DiskCall | None = None
 
     def start(self, observe: Observer) -> None:
         self._loop, self._loop_thread = asyncio.get_running_loop(), get_ident()
@@ -106,8 +106,8 @@ class ThreadWatchdog:
 
     def _is_busy(self) -> bool:
         with _without_garbage_collection():
-            function = sys._current_frames()[self._loop_thread].f_code.co_qualname
-        return not function.endswith(_IDLE_FUNCTIONS) or bool(self._pending_calls())
+            module = _module(sys._current_frames()[self._loop_thread])
+        return module not in _IDLE_MODULES or bool(self._pending_calls())
 
     def _pending_calls(self) -> list[DiskCall]:
         return [call for disk in self._disks for call in disk.calls.pending()]
@@ -136,13 +136,23 @@ class ThreadWatchdog:
                 self._loop.call_soon_threadsafe(respond)
 
     def _sample(self, elapsed_s: float, suspects: Sequence[str]) -> Sample:
-        with _without_garbage_collection():
-            location, call = _inspect(self._loop_thread) if self._awaits_loop else (None, None)
+        location, call = None, None
+        if self._awaits_loop:
+            with _without_garbage_collection():
+                location, call = _location(self._loop_thread), self._current_loop_call()
         working = [
             each for each in suspects if self._progress.setdefault(each, DiskProgress(each)).check()
         ]
         calls = self._pending_calls()
         return Sample(real_time_s(), elapsed_s, calls, location, call, working)
+
+    def _current_loop_call(self) -> DiskCall | None:
+        """Return the loop's disk call, which stays the same object for as long as it lasts."""
+        published = next(filter(None, (disk.calls.on_loop for disk in self._disks)), None)
+        if published is not self._published:
+            self._published = published
+            self._loop_call = DiskCall(*published) if published else None
+        return self._loop_call
 
 
 def running_time_s(real_s: float, cpu_s: float) -> float:
@@ -167,20 +177,14 @@ def _without_garbage_collection() -> Iterator[None]:
         gc.enable()
 
 
-def _inspect(thread_id: int) -> tuple[str, DiskCall | None]:
-    """Return where a thread is executing, and the disk call that it is in, if any."""
-    frames = list(_stack(thread_id))
-    calls = [(depth, call) for depth, each in enumerate(frames) if (call := _disk_call(each))]
-    depth, call = calls[-1] if calls else (0, None)
-    if call is not None:
-        # A mark in the frame, such as debuggers set, tells one long call from many short ones.
-        call = frames[depth].f_locals.setdefault("__disk_call__", call)
-    own = (each for each in frames[depth + 1 :] if _module(each).startswith("minikafka."))
-    location = ", called from ".join(
+def _location(thread_id: int) -> str:
+    """Name the function that a thread is executing, and its nearest callers in minikafka."""
+    innermost, *callers = _stack(thread_id)
+    own = (each for each in callers if _module(each).startswith("minikafka."))
+    return ", called from ".join(
         f"{each.f_code.co_qualname} ({_module(each)}:{each.f_lineno})"
-        for each in (frames[depth], *islice(own, _LOCATION_FRAMES - 1))
+        for each in (innermost, *islice(own, _LOCATION_FRAMES - 1))
     )
-    return location, call
 
 
 def _stack(thread_id: int) -> Iterator[FrameType]:
@@ -192,22 +196,3 @@ def _stack(thread_id: int) -> Iterator[FrameType]:
 
 def _module(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__"))
-
-
-def _disk_call(frame: FrameType) -> DiskCall | None:
-    """Describe the frame if it belongs to a method of a file or a disk, or to sendfile."""
-    owner, _, name = frame.f_code.co_qualname.rpartition(".")
-    if name == "sendfile" and frame.f_back is not None:
-        # Only the caller knows which file the descriptor belongs to.
-        for value in list(frame.f_back.f_locals.values()):
-            if isinstance(value, FileRegion) and isinstance(value.file, LocalFile):
-                return DiskCall(name, value.file.path)
-    if not owner.endswith(("File", "Disk")):
-        return None  # Reading a frame's variables keeps their values alive for longer.
-    match list(frame.f_locals.values()):
-        case [LocalFile(path=path), *_]:
-            return DiskCall(name, path)
-        case [LocalDisk(), str(path) | [str(path), *_], *_]:
-            return DiskCall(name, path)
-        case _:
-            return None

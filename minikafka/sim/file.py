@@ -151,6 +151,9 @@ class SimFile:
         """Return None, because a simulated file has no descriptor that sendfile could use."""
         return None
 
+    def send(self, socket_fd: int, position: int, size: int) -> int:
+        raise AssertionError("sendfile requires a file descriptor")
+
     def is_intact(self, mark: int, end: int) -> bool:
         """Return whether no truncation since an earlier moment has cut the file below position
         `end`.

@@ -31,7 +31,7 @@ from typing import Final, Protocol
 
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.system import HAS_SENDFILE, sendfile
+from minikafka.runtime.system import HAS_SENDFILE
 from minikafka.server.network.limits import SendPath
 
 READ_BYTES: Final = 512 << 10
@@ -249,11 +249,9 @@ class SendfileSender:
             return 0
         if not region.intact:
             raise RegionLostError("a log file was truncated while its data was being sent")
-        fd = region.file.fileno()
-        assert fd is not None, "sendfile requires a file descriptor"
         start = region.position + self.position
         try:
-            sent = sendfile(self._socket.fileno(), fd, start, size)
+            sent = region.file.send(self._socket.fileno(), start, size)
         except OSError as error:
             if error.errno in _REFUSALS:
                 raise SendfileRefusedError(str(error)) from error

@@ -88,7 +88,8 @@ class _FaultyFile(LocalFile):
     def append(self, buffers: Sequence[Buffer]) -> int:
         self.health.check_write(self.path)
         if self.health.latency_s and self.path.endswith(LOG_SUFFIX):
-            block(self.health.latency_s)
+            with self._calls.blocking("append", self.path):
+                block(self.health.latency_s)
         return super().append(buffers)
 
     def pread(self, size: int, position: int) -> bytes:

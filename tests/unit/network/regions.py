@@ -8,6 +8,7 @@ import pytest
 from unit.network.rig import LOOPS, serving
 
 from minikafka.runtime.local_disk import LocalFile
+from minikafka.runtime.system import sendfile
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.network.region_sender import Part
 from minikafka.server.network.server import Server
@@ -51,6 +52,9 @@ class OddFile:
 
     def fileno(self) -> int | None:
         return self.descriptor
+
+    def send(self, socket_fd: int, position: int, size: int) -> int:
+        return sendfile(socket_fd, self.fileno(), position, size)
 
     def is_intact(self, mark: int, end: int) -> bool:
         return True

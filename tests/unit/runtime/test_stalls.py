@@ -18,9 +18,8 @@ from minikafka.runtime.disconnecting import listen_again, stop_listening
 from minikafka.runtime.disk_calls import DiskCall
 from minikafka.runtime.disk_progress import PROBE_FILE, DeviceCounters, DiskProgress
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.runtime.local_file import LocalFile
 from minikafka.runtime.stalls import Delay, Sample, StallDetector
-from minikafka.runtime.system import HAS_SENDFILE, sendfile
+from minikafka.runtime.system import HAS_SENDFILE
 from minikafka.runtime.watchdog import ThreadWatchdog, running_time_s
 
 FLUSH = DiskCall("flush", "/data2/t-0/0.log")
@@ -141,38 +140,69 @@ async def test_watchdog_names_the_file_of_a_blocked_sendfile(tmp_path):
             receiver.close()
         return ()
 
-    seen, watchdog, (sender, receiver) = [], ThreadWatchdog(), socket.socketpair()
-    with sender, closing(LocalDisk().open(f"{tmp_path}/f")) as file, closing(watchdog):
+    disk = LocalDisk()
+    seen, watchdog, (sender, receiver) = [], ThreadWatchdog(disk), socket.socketpair()
+    with sender, closing(disk.open(f"{tmp_path}/f")) as file, closing(watchdog):
         file.append([bytes(4 << 20)])
-        region = file.region(0, file.size)
         watchdog.start(unblock)
         with suppress(OSError):  # The receiver closes without reading.
-            sendfile(sender.fileno(), file.fileno(), 0, region.size)
-        region.release()
+            file.send(sender.fileno(), 0, file.size)
     assert (seen[0].operation, seen[0].path) == ("sendfile", file.path)
 
 
-async def test_loop_that_is_busy_with_short_reads_is_not_waiting_for_the_disk(tmp_path):
+async def test_loop_that_is_busy_with_short_reads_is_not_waiting_for_the_disk(
+    tmp_path, monkeypatch
+):
     def collect(sample):
         if sample.loop_call:
             seen.append(sample._replace(elapsed_s=10, working=[str(tmp_path)]))
             sampled.set()
         return ()
 
-    class File(LocalFile):
-        def pread(self):  # Each call lasts for exactly one sample.
-            sampled.wait()
-            sampled.clear()
+    def pread(*_):  # Each call lasts for exactly one sample.
+        sampled.wait()
+        sampled.clear()
 
-    seen, sampled, file = [], Event(), File(None, f"{tmp_path}/f", 0)
-    with closing(ThreadWatchdog()) as watchdog:
+    monkeypatch.setattr("minikafka.runtime.local_file.pread", pread)
+    seen, sampled, disk = [], Event(), LocalDisk()
+    with closing(disk.open(f"{tmp_path}/f")) as file, closing(ThreadWatchdog(disk)) as watchdog:
         watchdog.start(collect)
-        file.pread()
-        file.pread()
+        file.pread(1, 0)
+        file.pread(1, 0)
     detector = StallDetector([str(tmp_path)], timeout_s=5, loop_timeout_s=9)
     for sample in (seen[0], seen[-1]):
         detector.observe(sample)
     assert (detector.stalled, detector.is_loop_waiting_for_disk) == ([], False)
+
+
+def test_every_system_call_of_the_loop_is_published(tmp_path):
+    def note(frame, event, function):
+        if event == "c_call" and function.__module__ == os.name and function is not os.fspath:
+            published.append((function.__name__, disk.calls.on_loop))
+
+    published, disk, folder = [], LocalDisk(durable=False), f"{tmp_path}/d"
+    sys.setprofile(note)
+    try:
+        disk.mkdir(folder)
+        with closing(disk.open(path := f"{folder}/f")) as file:
+            file.append([b"abc"])
+            file.close_descriptor()
+            file.pread(1, 0)
+            file.pread_cached(1, 0)
+            file.truncate(1)
+        disk.replace(path, disk.read_bytes(path))
+        disk.replace_atomically_now(path, b"")
+        for query in (disk.exists, disk.stat, disk.listdir, disk.scan, disk.free_space):
+            query(folder)
+        disk.rename(path, f"{path}2")
+        disk.unlink(f"{path}2")
+        with pytest.raises(FileNotFoundError):
+            disk.rmdir(path)
+    finally:
+        sys.setprofile(None)
+    assert len(published) > 20
+    assert [name for name, call in published if not (call and call[1].startswith(folder))] == []
+    assert disk.calls.on_loop is None
 
 
 async def test_watchdog_survives_an_error_and_reads_stacks_without_collecting(monkeypatch, caplog):
