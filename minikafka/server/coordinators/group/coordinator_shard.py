@@ -77,11 +77,14 @@ class GroupCoordinatorShard:
 
     def on_loaded(self, now: CurrentTime) -> None:
         """Start the session timers of all group members after the coordinator has loaded its
-        partition.
+        partition, and resume the rebalances that a downgrade has left unfinished.
         """
         for group in self.state.groups.values():
             for member in group.members.values():
                 self.state.extend_session(group, member, now.monotonic_ms)
+            if group.members and group.leader is None:
+                # No member is waiting yet, so this produces neither records nor responses.
+                rebalance.prepare(self.state, group, Decision(), now)
         for modern in self.state.modern_groups.values():
             modern_timers.watch_members(self.state, modern, now.monotonic_ms)
 

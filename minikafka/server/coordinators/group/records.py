@@ -27,7 +27,9 @@ OffsetCommit versions before v5.
 NO_EXPIRY = -1
 
 
-def group_metadata(group: ClassicGroup, assignments: Mapping[str, bytes]) -> CoordinatorRecord:
+def group_metadata(
+    group: ClassicGroup, assignments: Mapping[str, bytes], *, has_leader: bool = True
+) -> CoordinatorRecord:
     """Build the `__consumer_offsets` record that stores a classic group with its members and their
     assignments.
     """
@@ -37,7 +39,7 @@ def group_metadata(group: ClassicGroup, assignments: Mapping[str, bytes]) -> Coo
             protocol_type=group.protocol_type or "",
             generation=group.generation,
             protocol=group.protocol,
-            leader=group.leader,
+            leader=group.leader if has_leader else None,
             current_state_timestamp=group.timestamp,
             members=[
                 MemberMetadata(

@@ -148,6 +148,7 @@ def restore(group: ClassicGroup, value: GroupMetadataValue) -> None:
         if not group.is_preparing:
             # A group that was just downgraded keeps rebalancing instead of becoming stable.
             group.state = GroupState.STABLE
+            group.leader = value.leader
             group.timestamp = value.current_state_timestamp
     elif begins:
         for member_id in list(group.members):
@@ -178,5 +179,4 @@ def _restore_members(group: ClassicGroup, value: GroupMetadataValue) -> None:
             group.add(member, value.protocol_type)
         member.assignment = recorded.assignment
     group.protocol = value.protocol
-    group.leader = value.leader
     group.update_subscribed_topics()

@@ -136,6 +136,26 @@ def test_group_is_downgraded_when_the_last_consumer_member_times_out(bench: Any)
     assert (kind(bench), old.beat()) == (("classic", "PreparingRebalance"), REBALANCE)
 
 
+@pytest.mark.parametrize("returns_with_other_topics", [False, True])
+def test_next_coordinator_resumes_the_rebalance_of_a_downgrade(
+    bench: Any, returns_with_other_topics: bool
+) -> None:
+    old, new = stable_classic(bench), ConsumerMember(bench, "n", instance_id="i")
+    back = ClassicMember(bench, ["u"], instance_id="i")
+    follow(bench, [new], [old])
+    new.beat(member_epoch=-2 if returns_with_other_topics else -1)
+    if returns_with_other_topics:
+        back.join()
+    bench.restart()
+    assert old.beat() == REBALANCE
+    old.join()
+    if returns_with_other_topics:
+        back.join()
+    old.sync({old.member_id: {"t": [0, 1, 2, 3]}})
+    bench.restart()
+    assert (old.partitions, old.beat(), kind(bench)) == ([0, 1, 2, 3], 0, ("classic", "Stable"))
+
+
 def test_absent_static_member_delays_the_downgrade_until_its_session_ends(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n", instance_id="i")
     follow(bench, [new], [old])

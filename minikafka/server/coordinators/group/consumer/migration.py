@@ -180,8 +180,7 @@ def remove_members(
     if not is_downgrade(state, group, member_ids):
         membership.remove_members(state, draft, member_ids)
         return
-    classic = downgrade(state, group, member_ids, decision, now)
-    rebalance.prepare(state, classic, decision, now)
+    downgrade(state, group, member_ids, decision, now, rebalances=True)
 
 
 def is_downgrade(
@@ -207,8 +206,14 @@ def downgrade(
     leaving: Collection[str],
     decision: Decision,
     now: CurrentTime,
+    *,
+    rebalances: bool,
 ) -> ClassicGroup:
-    """Convert a consumer group to a stable classic group that has the remaining classic members."""
+    """Convert a consumer group to a classic group that has the remaining classic members.
+
+    The group's record has no field for its state. A group that `rebalances` is therefore stored
+    without a leader, which tells the next coordinator that the assignment is incomplete.
+    """
     classic = ClassicGroup(group.group_id, now.wall_ms)
     for member in group.members.values():
         if member.member_id in leaving:
@@ -238,8 +243,10 @@ def downgrade(
     classic.update_subscribed_topics()
     decision.records.extend(group.tombstones())
     assignments = {each.member_id: each.assignment for each in classic.members.values()}
-    decision.records.append(records.group_metadata(classic, assignments))
+    decision.records.append(records.group_metadata(classic, assignments, has_leader=not rebalances))
     state.groups[group.group_id] = classic
+    if rebalances:
+        rebalance.prepare(state, classic, decision, now)
     return classic
 
 
@@ -266,12 +273,11 @@ def replace_last_consumer_member(
     static_members.replace(changed, old, member_id)
     changed.set_metadata(member_id, metadata)
     decision.records.extend(group.member_tombstones(old.member_id))
-    classic = downgrade(state, changed.group, (), decision, now)
+    classic = downgrade(state, changed.group, (), decision, now, rebalances=not (kept and settled))
     member = classic.members[member_id]
     if kept and settled:
         leads = classic.leader == member_id
         return rebalance.join_response(classic, member, skip_assignment=leads)
     response = rebalance.join_response(classic, member)
     response.generation_id, response.leader, response.members = 0, "", []
-    rebalance.prepare(state, classic, decision, now)
     return response
