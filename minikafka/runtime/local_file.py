@@ -178,7 +178,8 @@ class LocalFile:
         """Shrink the file to `size` bytes. Do nothing if the file is not larger than that."""
         if size >= self.size:
             return
-        self._resize(size)
+        with self._calls.blocking("truncate", self.path):
+            os.ftruncate(self.fileno(), size)
         self.size = self._reported = size
         self._reserve_at = max(size, FROM_BYTES)
         if self._pins:
@@ -189,19 +190,17 @@ class LocalFile:
         append.
         """
         if size > self.size:
-            self._resize(size)
+            with self._calls.blocking("reserve", self.path):
+                os.ftruncate(self.fileno(), size)
             self._reserved = True
 
     def trim(self) -> None:
         """Remove any preallocated disk space after the end of the file's data."""
         if self._reserved:
-            self._resize(self.size)
+            with self._calls.blocking("trim", self.path):
+                os.ftruncate(self.fileno(), self.size)
             self._reserved = False
             self._reserve_at = max(self.size, FROM_BYTES)
-
-    def _resize(self, size: int) -> None:
-        with self._calls.blocking("truncate", self.path):
-            os.ftruncate(self.fileno(), size)
 
     def _reserve_more(self, fd: int) -> None:
         reserved = preallocate(fd, self.size)

@@ -57,6 +57,17 @@ class Project:
             self._outlines[path] = self.module(path).outline()
         return self._outlines[path]
 
+    @cached_property
+    def pausable_names(self) -> set[str]:
+        """The function names that always mean a function that returns `Steps` in the server."""
+        pausable: set[str] = set()
+        others = {*dir(dict), *dir(str)}
+        for path, source in self._sources.items():
+            if path.startswith(("minikafka/server/", "minikafka/runtime/")):
+                for name, result in re.findall(r"(?s)\bdef (\w+)\(.*?\) -> \W?(\w+)", source):
+                    (pausable if result == "Steps" else others).add(name)
+        return pausable - others
+
     def path_of(self, name: str) -> str | None:
         """The file that is, or has in it, what this dotted name names; None if it is not ours."""
         while name and name not in self._paths:
@@ -270,6 +281,37 @@ def waiting(module: Module) -> Iterator[Offence]:
                 yield Offence(node.lineno, "asyncio.sleep(0) polls: wait for a future or an event")
         elif isinstance(node, Function) and node.name == "__del__":
             yield Offence(node.lineno, "__del__ runs when it pleases: close explicitly")
+
+
+def pausing(module: Module) -> Iterator[Offence]:
+    """The server leaves it to `runtime` to advance a `Steps` generator."""
+    if not module.path.startswith("minikafka/server/"):
+        return
+    variables = {"steps"}
+
+    def is_steps(node: ast.expr) -> bool:
+        if isinstance(node, ast.Call):
+            name = getattr(node.func, "attr", None) or getattr(node.func, "id", None)
+            return name in module.project.pausable_names
+        return isinstance(node, ast.Name | ast.Attribute) and ast.unparse(node) in variables
+
+    for node in module.nodes:
+        match node:
+            case ast.arg(name, ast.Subscript(ast.Name("Steps"))):
+                variables.add(name)
+            case ast.Assign([target], value) if is_steps(value):
+                variables.add(ast.unparse(target))
+    for node in module.nodes:
+        match node:
+            case ast.Name("StopIteration"):
+                yield Offence(node.lineno, "StopIteration is handled by hand: use runtime.jobs")
+            case (
+                ast.For(iter=work)
+                | ast.comprehension(iter=work)
+                | ast.Call(ast.Name("next" | "list" | "chain"), [work, *_])
+                | ast.Call(ast.Attribute(work, "send" | "throw"))
+            ) if is_steps(work):
+                yield Offence(work.lineno, "steps are advanced by hand: use runtime.jobs")
 
 
 def exceptions(module: Module) -> Iterator[Offence]:
