@@ -15,12 +15,14 @@ import minikafka.server.log.reading.aborted_transactions
 import minikafka.server.log.reading.log_reader
 import minikafka.server.log.recovery.crash_recovery
 import minikafka.server.log.segments.segment
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.formats.batches import find_batch
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.recovery.crash_recovery import SegmentRecovery
+from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.writing.appending import LogAppender
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
@@ -55,10 +57,12 @@ def _index_before_append() -> Iterator[None]:
 
     def append(self: Any, batch: memoryview, header: Any, leader_epoch: int, wall_ms: int) -> int:
         segment = self._segments.active
-        if segment.bytes_since_index_entry > self._segments.index_interval_bytes:
+        if segment.size - segment.indexes._entry_position > self._segments.index_interval_bytes:
             last_offset = self._log.log_end_offset + header.last_offset_delta
-            segment.index.add(last_offset - segment.base_offset, segment.size)
-            segment.bytes_since_index_entry = 0
+            run_to_completion(load_offset_index(segment)).add(
+                last_offset - segment.base_offset, segment.size
+            )
+            segment.indexes._entry_position = segment.size
         return original(self, batch, header, leader_epoch, wall_ms)
 
     with patch.object(LogAppender, "append", append):

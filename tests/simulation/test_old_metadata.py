@@ -5,8 +5,10 @@ from harness.quorum_faults import simulate, storm
 from harness.simulated_quorum import METADATA_LOG, Violation, values
 
 from minikafka.records.batch import HEADER_BYTES
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.recovery import resumption
 from minikafka.server.log.recovery.crash_recovery import SegmentRecovery
+from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.raft_core import leader as raft_leader
 from minikafka.server.raft_runtime import batches, snapshots
 from minikafka.server.raft_runtime.log import RaftLog
@@ -182,7 +184,9 @@ def test_a_sole_voter_outlives_a_lost_header_below_the_snapshot(
         await grow(cluster, 30, "x" * 1000)
         await grow(cluster, 1, "x" * 4000)
         offset = log.log.leader_epochs.latest_start + distance
-        log = await restart(cluster, node, log.log.segments.active.find(offset)[0])
+        log = await restart(
+            cluster, node, run_to_completion(find_offset(log.log.segments.active, offset))[0]
+        )
         assert log.read(offset, 1) is None
         assert log.read(log.log_start_offset, 1)
         await restart(cluster, node)

@@ -30,6 +30,7 @@ from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.recovery.crash_recovery import LoadedLog
 from minikafka.server.log.recovery.log_loader import load
+from minikafka.server.log.segments.indexing import find_offset, load_indexes, write_indexes
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.retention import deletable_counts
@@ -273,8 +274,8 @@ class PartitionLog:
         if offset >= self.log_end_offset:
             return self.producers
         segment = segments.at(offset)
-        yield from segment.load_indexes()
-        _, _, base_offset, _ = yield from segment.find_in_steps(offset)
+        yield from load_indexes(segment)
+        _, _, base_offset, _ = yield from find_offset(segment, offset)
         if not (yield from has_producer_batches(segments.all, offset)):
             return self.producers
         end_offset = min(offset, base_offset)
@@ -419,8 +420,8 @@ class PartitionLog:
             unflushed.require_no_failure()
             self.segments.pending.finish()
             for segment in segments:
-                if not segment.indexes_written:
-                    unflushed.add(*segment.write_indexes())
+                if not segment.indexes.is_written:
+                    unflushed.add(*write_indexes(segment))
             end_offset = self.log_end_offset
             if end_offset > 0 and self._snapshots.offsets[-1:] != [end_offset]:
                 self.snapshotter.begin(end_offset)
@@ -460,7 +461,9 @@ class PartitionLog:
             # The lower offset is safe too. An error here would fail the other partitions of a
             # fetch, so it is left to the reads of that batch.
             with suppress(CorruptLogError, OSError):
-                _, _, first, _ = self.segments.at(self.log_start_offset).find(self.log_start_offset)
+                _, _, first, _ = run_to_completion(
+                    find_offset(self.segments.at(self.log_start_offset), self.log_start_offset)
+                )
         return min(first, high_watermark)
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:

@@ -32,7 +32,9 @@ from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
 from minikafka.server.log.recovery.log_loader import attach_segments
 from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
-from minikafka.server.log.segments.segment import DEFAULT_INDEX_INTERVAL_BYTES, Segment
+from minikafka.server.log.segments.indexing import write_indexes
+from minikafka.server.log.segments.rebuilding import DEFAULT_INDEX_INTERVAL_BYTES
+from minikafka.server.log.segments.segment import Segment
 
 _COPY_BYTES = 1 << 20
 
@@ -198,13 +200,12 @@ class LogRepair:
                 new.file.append([loss.replacement])
                 position = loss.damage.position + loss.damage.size
             _copy(segment, new, position, segment.size)
-            new.reset_indexes()
             for part in _parts(new):
                 if isinstance(part, WholeBatch):
                     header = part.header
                     extent = header.last_offset, header.max_timestamp, header.size_bytes
                     new.batch_appended(*extent, DEFAULT_INDEX_INTERVAL_BYTES)
-            disk.sync_paths_now([*new.write_indexes(), new.files.path(LOG_SUFFIX)])
+            disk.sync_paths_now([*write_indexes(new), new.files.path(LOG_SUFFIX)])
         except OSError:
             new.files.remove()
             raise

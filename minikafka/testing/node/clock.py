@@ -15,10 +15,11 @@ from contextlib import suppress
 from uuid import UUID
 
 from minikafka.runtime.clock import AgeClock, WallClock
-from minikafka.runtime.slices import slices_of
+from minikafka.runtime.slices import run_to_completion, slices_of
 from minikafka.runtime.system import native_path
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segments.indexing import load_timestamps
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.replica_manager import ReplicaManager
@@ -92,7 +93,7 @@ class MovableClock(AgeClock):
             return super()._fire()
         limit_ms = self.wall.now_ms() - _BACKDATED_MS
         segments = [each for _, log in self._logs() for each in log.segments.all if each.size]
-        backdated = [each for each in segments if each.largest.timestamp < limit_ms]
+        backdated = [each for each in segments if each.indexes.largest.timestamp < limit_ms]
         for segment in backdated:
             with suppress(OSError):  # The broker will encounter and report the same error.
                 segment.written_ms = _modified_ms(segment)
@@ -139,8 +140,10 @@ class MovableClock(AgeClock):
             if "compact" in settings.cleanup_policy:
                 limit_ms = min(limit_ms, settings.max_compaction_lag_ms)
             try:
-                active.load_timestamps()
-                began_ms = max(active.first_timestamp, self._first_written_ms.get(active, wall_ms))
+                run_to_completion(load_timestamps(active))
+                began_ms = max(
+                    active.indexes.first_timestamp, self._first_written_ms.get(active, wall_ms)
+                )
                 if wall_ms - began_ms >= limit_ms:
                     log.roll(wall_ms)
             except OSError as error:

@@ -8,9 +8,11 @@ from unit.log.making import NOW_MS, batch, marker, settings
 
 from long_runs.crashes.scenarios import Step
 from minikafka.records.batch import BatchHeader, has_valid_crc, read_header, walk
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.sim.disk import CrashTiming, SimDisk
 from minikafka.sim.errors import ProcessGone
 from minikafka.sim.mount import Mount
@@ -154,7 +156,7 @@ class World:
             require(self.log.log_end_offset == before, "a refused append moved the log end")
         self.disk.heal()
         segment = self.log.segments.active
-        last_entry = max(segment.index.positions, default=-1)
+        last_entry = max(run_to_completion(load_offset_index(segment)).positions, default=-1)
         require(last_entry < max(segment.size, 1), "an index entry points beyond the segment")
         self._read_back()
 

@@ -172,7 +172,7 @@ async def test_partitions_of_a_fetch_are_verified_one_at_a_time(cold: ColdBroker
     await answers(cold.fetch(dict.fromkeys(PARTITIONS, 0)))
     segments = [cold.log(index).segments.all[0] for index in PARTITIONS]
     for segment in segments:
-        segment.preexisting_bytes = segment.size
+        segment.verified.preexisting_bytes = segment.size
     # With a stopped clock and empty slices, each loop iteration runs exactly one step.
     token = WALL_TIME_NS.set(lambda: 0)
     with slices_of(0):
@@ -180,7 +180,7 @@ async def test_partitions_of_a_fetch_are_verified_one_at_a_time(cold: ColdBroker
     WALL_TIME_NS.reset(token)
     counts = set()
     for _ in range(200):
-        counts.add(sum(bool(segment.verified) for segment in segments))
+        counts.add(sum(bool(segment.verified.bounds) for segment in segments))
         await asyncio.sleep(0)
     assert exchange.data
     assert counts == set(range(len(PARTITIONS) + 1))

@@ -234,7 +234,7 @@ async def test_a_corrupt_log_does_not_keep_the_others_from_loading(broker: Broke
     last = segment.file.pread(1, segment.size - 1)
     segment.file.truncate(segment.size - 1)
     segment.file.append([bytes([last[0] ^ 1])])
-    segment.preexisting_bytes = segment.size
+    segment.verified.preexisting_bytes = segment.size
     broker.runtime.start()
     await broker.loaded()
     corrupt, intact = broker.runtime.contexts()

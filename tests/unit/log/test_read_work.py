@@ -114,7 +114,7 @@ async def test_entry_that_starts_too_early_does_not_hide_committed_records(old: 
 
 async def test_whole_range_is_prefetched_even_if_it_needs_no_verification(old: OldLog) -> None:
     old.write(batch() for _ in range(COUNT))
-    old.log.segments.all[0].preexisting_bytes = 0
+    old.log.segments.all[0].verified.preexisting_bytes = 0
     found = await old.run(old.locate(0, 100_000))
     assert len(found.region().read(0, found.size)) == 100_000
     assert old.disk.cache.blocking_reads == 0
@@ -173,7 +173,7 @@ async def test_ranges_are_verified_in_steps_and_only_once(old: OldLog) -> None:
         await old.run(old.locate(offset, 60_000))
     assert list(old.locate(1200, 60_000)) == list(old.locate(0, 60_000)) == []
     await old.run(old.locate(0, 1 << 20))
-    assert old.log.segments.all[0].verified == (0, COUNT * len(batch()))
+    assert old.log.segments.all[0].verified.bounds == (0, COUNT * len(batch()))
 
 
 @pytest.mark.parametrize("suffix", [".index", ".timeindex"])
@@ -207,7 +207,7 @@ async def test_indexes_of_a_sealed_segment_are_freed(old: OldLog) -> None:
     segment = old.log.segments.all[0]
 
     def loaded() -> list[bool]:
-        indexes = segment._index, segment._time_index, segment.transaction_index._loaded
+        indexes = segment.indexes.offsets, segment.indexes.times, segment.transaction_index._loaded
         return [each is not None for each in indexes]
 
     await old.run(old.locate(0, aborted=True))

@@ -21,6 +21,7 @@ from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats import batches, blocks
 from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.log.producers.snapshots import decode_snapshot
+from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.sim.disk import SimDisk
 
 COUNT = 1500
@@ -98,7 +99,11 @@ class Node:
             log.log_end_offset,
             {key: entry.last_sequence for key, entry in log.producers.entries.items()},
             log.reader.aborted_transactions(0, 2**62),
-            (active.index.encode(), active.first_timestamp, active.largest),
+            (
+                run_to_completion(load_offset_index(active)).encode(),
+                active.indexes.first_timestamp,
+                active.indexes.largest,
+            ),
             [record_at(log, NOW_MS + at) for at in range(0, COUNT, 300)],
         )
 

@@ -49,7 +49,14 @@ from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX
 from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.jobs import CompactionJob, OvertakenError
 from minikafka.server.log.segments.empty_markers import as_data_batch
-from minikafka.server.log.segments.segment import MAX_RELATIVE_OFFSET, Segment
+from minikafka.server.log.segments.indexing import (
+    load_indexes,
+    load_offset_index,
+    load_time_index,
+    write_indexes,
+)
+from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
 from minikafka.server.settings.topic import TopicSettings
 
 GROUP_SEGMENTS_MAX = 16
@@ -236,7 +243,7 @@ class Compaction:
         yield writer.write()
         cleaned.transaction_index.store(self._transactions.transaction_index)
         self._transactions.transaction_index = AbortedEntries()
-        cleaned.write_indexes()
+        write_indexes(cleaned)
 
     def swap(self, group: Group) -> None:
         """Replace the segments of `group` in the log with their compacted segment, which must
@@ -373,9 +380,9 @@ def group_segments(
     size = offset_index_bytes = time_index_bytes = 0
     for segment, next_offset in segments:
         yield
-        yield from segment.load_indexes()
-        offsets = len(segment.index) * OFFSET_ENTRY_BYTES
-        times = len(segment.time_index) * TIME_ENTRY_BYTES
+        yield from load_indexes(segment)
+        offsets = len((yield from load_offset_index(segment))) * OFFSET_ENTRY_BYTES
+        times = len((yield from load_time_index(segment))) * TIME_ENTRY_BYTES
         segment.forget_indexes()
         size += segment.size
         offset_index_bytes += offsets

@@ -10,7 +10,7 @@ than `min.compaction.lag.ms`. `directory_checkpoints` stores each log's first di
 from collections.abc import Sequence
 from itertools import pairwise
 
-from minikafka.runtime.slices import Steps
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.kinds import LONG_MAX
@@ -40,7 +40,7 @@ def load_timestamps(log: PartitionLog, first_dirty: int) -> Steps[None]:
     """Load the segment timestamps that `dirty_span` needs, so that it does not read the disk."""
     if log.settings.min_compaction_lag_ms > 0 or log.settings.max_compaction_lag_ms < LONG_MAX:
         for segment in log.segments.from_offset(first_dirty)[:-1]:
-            yield from segment.load_timestamps_in_steps()
+            yield from load_timestamps(segment)
 
 
 def dirty_span(
@@ -68,8 +68,8 @@ def dirty_span(
         if following.base_offset > stable:
             break
         if settings.min_compaction_lag_ms > 0:
-            segment.load_timestamps()
-            if max(segment.largest.timestamp, segment.written_ms) > youngest:
+            run_to_completion(load_timestamps(segment))
+            if max(segment.indexes.largest.timestamp, segment.written_ms) > youngest:
                 break
         span.dirty_bytes += segment.size
         span.end = following.base_offset
@@ -107,7 +107,7 @@ def _first_timestamp(segments: Sequence[Segment], wall_ms: int) -> int:
     """
     earliest = wall_ms
     for segment in segments:
-        segment.load_timestamps()
-        if segment.first_timestamp > 0:
-            earliest = min(earliest, segment.first_timestamp)
+        run_to_completion(load_timestamps(segment))
+        if segment.indexes.first_timestamp > 0:
+            earliest = min(earliest, segment.indexes.first_timestamp)
     return earliest

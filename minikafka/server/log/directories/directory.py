@@ -41,6 +41,7 @@ from minikafka.server.log.formats.checkpoints import (
     encode_clean_shutdown,
 )
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.settings.topic import TopicSettings
 
 _LOG = logging.getLogger("minikafka.log")
@@ -440,7 +441,7 @@ def _truncation_limits(log: PartitionLog, offset: int) -> LogOffsets:
     segment = log.segments.from_offset(offset)[0]
     batch_start = offset
     if segment.base_offset <= offset < log.log_end_offset:
-        _, _, batch_start, _ = segment.find(offset)
+        _, _, batch_start, _ = run_to_completion(find_offset(segment, offset))
     return LogOffsets(
         recovery_point=log.recovery_point_after_truncation(offset),
         log_start_offset=offset,

@@ -20,7 +20,7 @@ from minikafka.server.log.directories.partition_directories import (
 from minikafka.server.log.errors import BatchAroundStartError
 from minikafka.server.log.formats.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.reading.log_reader import ReadRequest
+from minikafka.server.log.reading.requests import ReadRequest
 from minikafka.server.log.recovery.log_loader import load_moved
 from minikafka.server.log.segments.log_segments import LogSegments
 

@@ -8,7 +8,7 @@ import logging
 from bisect import bisect_left
 from collections.abc import Sequence
 
-from minikafka.runtime.slices import Steps
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES
 from minikafka.server.log.formats.markers import read_marker
@@ -16,6 +16,7 @@ from minikafka.server.log.producers.entry import CachedBatch, ProducerState
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segments.damage_scan import Pause, WholeBatch, scan_with_pauses
+from minikafka.server.log.segments.indexing import find_offset, load_offset_index
 from minikafka.server.log.segments.log_segments import index_of_segment
 from minikafka.server.log.segments.segment import Segment
 
@@ -124,7 +125,7 @@ def has_producer_batches(segments: Sequence[Segment], offset: int) -> Steps[bool
 def _position_of(segment: Segment, offset: int) -> Steps[int]:
     if offset <= segment.base_offset:
         return 0
-    return (yield from segment.find_in_steps(offset))[0]
+    return (yield from find_offset(segment, offset))[0]
 
 
 def earlier_batches(segments: Sequence[Segment], producer: ProducerState) -> list[CachedBatch]:
@@ -162,6 +163,6 @@ def _search_position(segment: Segment, end_offset: int) -> int:
     """Return the byte position in a segment that is 64 offset index entries before `end_offset`, or
     0 if there are fewer entries.
     """
-    index = segment.index
+    index = run_to_completion(load_offset_index(segment))
     nearest = bisect_left(index.offsets, end_offset - segment.base_offset)
     return index.positions[nearest - _INDEX_ENTRIES_BACK] if nearest > _INDEX_ENTRIES_BACK else 0

@@ -22,6 +22,7 @@ from minikafka.server.log.formats.transaction_index import AbortedEntries, Abort
 from minikafka.server.log.log_state import LogState
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 
@@ -216,7 +217,7 @@ class AbortedTransactionFinder:
             if scan.start <= offset <= scan.next_offset:
                 return scan
         segment = self._segments.at(max(offset, self._segments.base_offsets[0]))
-        scan = _Scan(offset, segment, (yield from segment.find_in_steps(offset))[0])
+        scan = _Scan(offset, segment, (yield from find_offset(segment, offset))[0])
         self._scans = [scan, *self._scans[: _SCANS_MAX - 1]]
         return scan
 
@@ -299,7 +300,7 @@ class AbortedTransactionFinder:
         for earlier in self._segments.from_offset(start):
             if earlier is segment:
                 break
-            scan.position = (yield from earlier.find_in_steps(start))[0]
+            scan.position = (yield from find_offset(earlier, start))[0]
             earlier.forget_indexes()
             while scan.position < earlier.size:
                 yield
@@ -325,4 +326,4 @@ def _read_checked_block(segment: Segment, position: int) -> Steps[Block]:
 
 def _is_unverified(segment: Segment) -> bool:
     index = segment.transaction_index
-    return segment.preexisting_bytes > 0 and index.exists and not index.is_verified
+    return segment.verified.preexisting_bytes > 0 and index.exists and not index.is_verified

@@ -8,7 +8,6 @@ On a mismatch, the broker logs an error and either rebuilds the index or fails t
 """
 
 import weakref
-from bisect import bisect_left, bisect_right
 
 from minikafka.records.batch import has_valid_crc
 from minikafka.runtime.slices import Steps
@@ -18,10 +17,9 @@ from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.log_state import LogState
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.log_segments import LogSegments
-from minikafka.server.log.segments.segment import Segment, header_at
+from minikafka.server.log.segments.segment import Segment
 
 _WRONG_CRC = "the batch does not match its CRC"
-_VERIFIED_RANGES_MAX = 64
 
 
 class BatchVerifier:
@@ -40,8 +38,8 @@ class BatchVerifier:
         Raises `CorruptLogError` if that is the batch at `start`, or if `check_headers` would. Only
         batches from an earlier run are verified, and each of them only once.
         """
-        position, stop = start, min(start + size, segment.preexisting_bytes)
-        while (position := _first_unverified(segment, position)) < stop:
+        position, stop = start, min(start + size, segment.verified.preexisting_bytes)
+        while (position := segment.verified.first_unverified(position)) < stop:
             block = yield from self._read_ordered(segment, position, stop)
             position = yield from _check_crcs(segment, block, start)
             if position < block.end:
@@ -52,8 +50,8 @@ class BatchVerifier:
         """Raise `CorruptLogError` unless the batches between `start` and `end` are in offset order,
         lie within the segment's offsets, and match the leader epoch cache.
         """
-        position, stop = start, min(end, segment.preexisting_bytes)
-        while (position := _first_unverified(segment, position)) < stop:
+        position, stop = start, min(end, segment.verified.preexisting_bytes)
+        while (position := segment.verified.first_unverified(position)) < stop:
             position = (yield from self._read_ordered(segment, position, stop)).end
 
     def _read_ordered(self, segment: Segment, start: int, stop: int) -> Steps[Block]:
@@ -62,7 +60,7 @@ class BatchVerifier:
         headers = block.headers
         if block.end < segment.size:
             # The following batch can reveal a wrong offset in the last one.
-            headers = [*headers, (block.end, (yield from header_at(segment, block.end)))]
+            headers = [*headers, (block.end, (yield from segment.header_at(block.end)))]
         next_offset, epochs = segment.base_offset, self._epochs
         end_offset = self._segments.end_offset(segment, self._log.log_end_offset)
         for at, header in headers:
@@ -97,25 +95,8 @@ def _check_crcs(segment: Segment, block: Block, required: int) -> Steps[int]:
     for at, header in block.headers:
         if not header.record_count:
             note_if_empty_marker(segment, at, header)
-    _add_verified(segment, block.start, end)
+    segment.verified.add(block.start, end)
     return end
-
-
-def _first_unverified(segment: Segment, position: int) -> int:
-    at = bisect_right(segment.verified, position)
-    return segment.verified[at] if at % 2 else position
-
-
-def _add_verified(segment: Segment, start: int, end: int) -> None:
-    """Add a byte range to `segment.verified`, and merge it with the ranges that it touches."""
-    bounds = segment.verified
-    if len(bounds) >= 2 * _VERIFIED_RANGES_MAX:
-        shortest = min(range(0, len(bounds), 2), key=lambda at: bounds[at + 1] - bounds[at])
-        bounds = bounds[:shortest] + bounds[shortest + 2 :]
-    low, high = bisect_left(bounds, start), bisect_right(bounds, end)
-    # An odd index lies inside a known range, whose bound then takes the place of the new one.
-    added = (() if low % 2 else (start,)) + (() if high % 2 else (end,))
-    segment.verified = bounds[:low] + added + bounds[high:]
 
 
 def verify_if_read_again(segment: Segment, position: int, size: int) -> Steps[None]:
@@ -126,9 +107,9 @@ def verify_if_read_again(segment: Segment, position: int, size: int) -> Steps[No
     again, which lets the broker detect and log the problem. Raises `CorruptLogError` if the CRC
     does not match.
     """
-    is_repeated, segment.last_read_position = segment.last_read_position == position, position
-    if is_repeated and position != segment.crc_verified_position:
+    is_repeated, segment.verified.last_read = segment.verified.last_read == position, position
+    if is_repeated and position != segment.verified.last_rechecked:
         yield from segment.warm(position, size)
         if not has_valid_crc(segment.file.pread(size, position)):
             raise segment.corrupt(NoBatchError(position, _WRONG_CRC))
-        segment.crc_verified_position = position
+        segment.verified.last_rechecked = position

@@ -30,6 +30,7 @@ from minikafka.server.log.reading.integrity import (
 )
 from minikafka.server.log.reading.lookups import RecordPosition, first_at_or_after, latest
 from minikafka.server.log.reading.requests import BatchRange, NoBatches, ReadOutcome, ReadRequest
+from minikafka.server.log.segments.indexing import find_offset, indexed_position, load_offset_index
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 
@@ -151,11 +152,11 @@ class LogReader:
             end_offset = yield from self._end_of_read(segment, position + size, request.max_offset)
             aborted = yield from self._aborted(offset, end_offset)
         yield from segment.warm(position, size)
-        if is_sealed or position < segment.preexisting_bytes:
+        if is_sealed or position < segment.verified.preexisting_bytes:
             size = yield from self.verifier.intact_size(segment, position, size)
             yield from verify_if_read_again(segment, position, first_size)
         is_passed = is_sealed and position + size == segment.size
-        if is_passed and len(segment._index or ()) > _SMALL_INDEX_ENTRIES:
+        if is_passed and len(segment.indexes.offsets or ()) > _SMALL_INDEX_ENTRIES:
             segment.forget_indexes()
         return BatchRange(segment, position, size, first_size, reaches_end, aborted)
 
@@ -181,7 +182,8 @@ class LogReader:
             return offset, NoBatches.AT_END
         if not request.admits(first_size):
             return offset, NoBatches.TOO_LARGE
-        size = _size_of_read(request, segment, range(position, end), first_size, first_offset)
+        readable = range(position, end)
+        size = yield from _size_of_read(request, segment, readable, first_size, first_offset)
         reaches_end = position + size == end and (segment is segments.active or end < segment.size)
         return offset, BatchRange(segment, position, size, first_size, reaches_end)
 
@@ -191,11 +193,11 @@ class LogReader:
         """
         segment = self._segments.at(offset)
         while True:
-            position, size, base_offset, _ = yield from segment.find_in_steps(offset)
-            if segment.preexisting_bytes and (not size or base_offset > offset):
+            position, size, base_offset, _ = yield from find_offset(segment, offset)
+            if segment.verified.preexisting_bytes and (not size or base_offset > offset):
                 # Either compaction has removed the offset, or a batch since the previous index
                 # entry has a corrupt base offset.
-                start = segment.index.lookup(offset - segment.base_offset)[1]
+                start = yield from indexed_position(segment, offset)
                 yield from self.verifier.check_headers(segment, start, position)
             following = None if size else self._segments.after(segment)
             if following is None:
@@ -266,11 +268,11 @@ class LogReader:
         a bound that is too low, aborted records would appear committed.
         """
         bound = min(max_offset, self._segments.end_offset(segment, self._log.log_end_offset))
-        index = segment.index
+        index = yield from load_offset_index(segment)
         at = bisect_left(index.positions, end)
         if at < len(index) and (offset := segment.base_offset + index.offsets[at]) < bound:
             with suppress(CorruptLogError):  # The damage fails only the reads that reach it.
-                if (yield from segment.find_in_steps(offset))[0] >= end:
+                if (yield from find_offset(segment, offset))[0] >= end:
                     return offset
         return bound
 
@@ -315,9 +317,9 @@ class LogReader:
 
 def _size_of_read(
     request: ReadRequest, segment: Segment, readable: range, first_size: int, first_offset: int
-) -> int:
+) -> Steps[int]:
     """Return how many of the `readable` bytes of a segment a read returns."""
-    index, max_bytes = segment.index, request.max_bytes
+    index, max_bytes = (yield from load_offset_index(segment)), request.max_bytes
     if request.offset_count > 0:
         last = max(request.offset, first_offset) + request.offset_count - segment.base_offset
         if (after := bisect_left(index.offsets, last) + 1) < len(index):

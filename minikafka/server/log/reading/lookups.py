@@ -15,10 +15,15 @@ from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, decode_records
 from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.formats.indexes import TimeEntry
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.segments.indexing import (
+    find_offset,
+    indexed_position,
+    load_timestamps,
+    time_entry,
+)
 from minikafka.server.log.segments.log_segments import LogSegments
-from minikafka.server.log.segments.segment import Segment, matches_time_entry
+from minikafka.server.log.segments.segment import Segment
 
 _SEARCH_STEP_BYTES = 8192
 """A search usually ends within the distance between two index entries."""
@@ -39,11 +44,11 @@ def first_at_or_after(
     (ms).
     """
     for segment in segments.all:
-        if not segment.has_timestamps:
-            yield from segment.load_timestamps_in_steps()
-        if segment.largest.timestamp >= timestamp:
-            offset = max((yield from _indexed_offset(segment, timestamp)), start_offset)
-            position = yield from _position_of(segments, segment, offset)
+        if not segment.indexes.has_timestamps:
+            yield from load_timestamps(segment)
+        if segment.indexes.largest.timestamp >= timestamp:
+            entry = yield from time_entry(segment, lambda index: index.lookup(timestamp))
+            position = yield from _position_of(segments, segment, max(entry.offset, start_offset))
             found = yield from _search(segment, position, timestamp, start_offset, max_record_bytes)
             if found is not None:
                 return found
@@ -56,33 +61,21 @@ def latest(segments: LogSegments, max_record_bytes: int) -> Steps[RecordPosition
     """
     newest = segments.all[0]
     for segment in segments.all:
-        if not segment.has_timestamps:
-            yield from segment.load_timestamps_in_steps()
-        if segment.largest.timestamp > newest.largest.timestamp:
+        if not segment.indexes.has_timestamps:
+            yield from load_timestamps(segment)
+        if segment.indexes.largest.timestamp > newest.indexes.largest.timestamp:
             newest = segment
-    timestamp, last_offset = newest.largest
+    timestamp, last_offset = newest.indexes.largest
     if timestamp < 0:
         return None
     position = yield from _position_of(segments, newest, last_offset)
     return (yield from _search(newest, position, timestamp, 0, max_record_bytes))
 
 
-def _indexed_offset(segment: Segment, timestamp: int) -> Steps[int]:
-    """Return the offset at which the time index lets a search for `timestamp` start."""
-    yield from segment.load_indexes()
-    known, relative = segment.time_index.lookup(timestamp)
-    entry = TimeEntry(known, segment.base_offset + relative)
-    if (known, relative) != (-1, 0) and not (yield from matches_time_entry(segment, entry)):
-        reason = f"no batch has timestamp {known} at offset {entry.offset}"
-        yield from segment.rebuild_indexes_in_steps(reason)
-        relative = segment.time_index.lookup(timestamp)[1]
-    return segment.base_offset + relative
-
-
 def _position_of(segments: LogSegments, segment: Segment, offset: int) -> Steps[int]:
     """Return the position of the index entry before `offset`, and free unneeded indexes."""
-    yield from segment.find_in_steps(offset)  # This rebuilds the index if the entry is wrong.
-    position = segment.index.lookup(offset - segment.base_offset)[1]
+    yield from find_offset(segment, offset)
+    position = yield from indexed_position(segment, offset)
     if segment is not segments.active:
         segment.forget_indexes()
     return position

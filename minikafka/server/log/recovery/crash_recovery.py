@@ -29,8 +29,10 @@ from minikafka.server.log.recovery.resumption import (
     restore_transaction_index,
 )
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
+from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.log_segments import index_of_segment
-from minikafka.server.log.segments.segment import MAX_RELATIVE_OFFSET, Segment
+from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET, SegmentIndexes
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -135,14 +137,14 @@ def recover(
 
 def _reset(segment: Segment) -> None:
     """Prepare a segment for being recovered from its start."""
-    segment.reset_indexes()
+    segment.indexes = SegmentIndexes(segment.base_offset)
     segment.transaction_index.replace([])
     segment.size = 0
 
 
 def _seal(loaded: LoadedLog, segment: Segment, next_base: int) -> Steps[None]:
     """Write the files that a roll writes, because the next recovery may start after `segment`."""
-    loaded.written_paths += [*segment.write_indexes(), loaded.snapshots.path(next_base)]
+    loaded.written_paths += [*write_indexes(segment), loaded.snapshots.path(next_base)]
     segment.forget_indexes()
     yield from loaded.snapshots.write(next_base, loaded.producers)
 
@@ -265,7 +267,9 @@ class SegmentRecovery:
         Afterwards, `segment.size` covers only the valid batches. `next_base` is the base offset of
         the next segment, and `following` is that segment's first batch.
         """
-        segment.preexisting_bytes = step_position = segment.size  # Recovery verifies the rest.
+        segment.verified.preexisting_bytes = step_position = (
+            segment.size
+        )  # Recovery verifies the rest.
         self._end_offset = end_offset
         previous: tuple[BatchHeader, memoryview] | None = None
         fault = None

@@ -15,6 +15,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import LEADER_EPOCHS, decode_leader_epochs
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
+from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import index_of_segment
 from minikafka.server.log.segments.segment import Segment
 
@@ -163,7 +164,7 @@ def _batch_reaching(segments: Sequence[Segment], offset: int) -> Steps[BatchHead
             continue
         yield
         try:
-            position, size, _, _ = yield from segment.find_in_steps(offset)
+            position, size, _, _ = yield from find_offset(segment, offset)
             if size:
                 return next(segment.headers(position))[1]
         except CorruptLogError as fault:

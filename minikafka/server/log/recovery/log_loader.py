@@ -36,7 +36,10 @@ from minikafka.server.log.recovery.leader_epoch_recovery import (
     verified_leader_epochs,
 )
 from minikafka.server.log.recovery.resumption import is_resumable
-from minikafka.server.log.segments.segment import MAX_RELATIVE_OFFSET, Segment
+from minikafka.server.log.segments.indexing import load_indexes, load_offset_index
+from minikafka.server.log.segments.rebuilding import rebuild_indexes
+from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
 from minikafka.server.log.writing.snapshotter import delete_superseded
 from minikafka.server.settings.topic import TopicSettings
 
@@ -120,7 +123,7 @@ def load(
     if is_resumable(segments[-1]):
         # The first append would otherwise load or even rebuild large indexes without yielding.
         with suppress(CorruptLogError):  # The damage is logged, and fails the reads that reach it.
-            yield from segments[-1].load_indexes()
+            yield from load_indexes(segments[-1])
     return loaded
 
 
@@ -205,7 +208,9 @@ def attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) ->
             status.modified_ms,
             has_transaction_index=stem + TRANSACTION_INDEX_SUFFIX in names,
         )
-        segment.indexes_written = stem + INDEX_SUFFIX in names and stem + TIME_INDEX_SUFFIX in names
+        segment.indexes.is_written = (
+            stem + INDEX_SUFFIX in names and stem + TIME_INDEX_SUFFIX in names
+        )
         segments.append(segment)
     return segments
 
@@ -221,7 +226,11 @@ def _replace_lost_transaction_indexes(
     indexed = set(_offsets_of(names, INDEX_SUFFIX))
     for segment in loaded.segments:
         index = segment.transaction_index
-        if segment.preexisting_bytes and segment.base_offset not in indexed and not index.exists:
+        if (
+            segment.verified.preexisting_bytes
+            and segment.base_offset not in indexed
+            and not index.exists
+        ):
             index.open_or_create().close()
             loaded.written_paths.append(index.path)
             yield
@@ -260,18 +269,18 @@ def _end_offset(segment: Segment, may_have_gaps: bool) -> Steps[int]:
     `CorruptLogError` if the file does not end with a complete batch, or if it has offset gaps that
     are not allowed.
     """
-    if segment.size and not segment.indexes_written:
-        yield from segment.load_indexes()  # This rebuilds the missing files.
-    relative, position = segment.index.lookup(MAX_RELATIVE_OFFSET)
+    if segment.size and not segment.indexes.is_written:
+        yield from load_indexes(segment)  # This rebuilds the missing files.
+    relative, position = (yield from load_offset_index(segment)).lookup(MAX_RELATIVE_OFFSET)
     expected = segment.base_offset + relative if relative >= 0 else -1
     try:
         return (yield from _end_offset_from(segment, position, expected, may_have_gaps))
     except NoBatchError as fault:
         if relative < 0 or fault.position > position:
             raise segment.corrupt(fault) from fault
-        yield from segment.rebuild_indexes_in_steps(str(fault))
+        yield from rebuild_indexes(segment, str(fault))
     try:
-        position = segment.index.lookup(MAX_RELATIVE_OFFSET)[1]
+        position = (yield from load_offset_index(segment)).lookup(MAX_RELATIVE_OFFSET)[1]
         return (yield from _end_offset_from(segment, position, -1, may_have_gaps))
     except NoBatchError as fault:
         raise segment.corrupt(fault) from fault

@@ -17,6 +17,7 @@ from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, TIME_INDEX_
 from minikafka.server.log.formats.transaction_index import ENTRY_BYTES, decode_aborted
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.segments.segment_indexes import SegmentIndexes
 
 MIN_SEGMENT_BYTES = 64 << 10
 """A smaller segment is always recovered from its start, which takes a few milliseconds at most."""
@@ -53,10 +54,11 @@ def restore_indexes(segment: Segment, offset: int, index_interval_bytes: int) ->
     if last_indexed > timestamp or (may_be_torn and last_indexed < timestamp):
         # The time index may have lost its end, so index the batches after its last entry again.
         index.truncate(relative_offset + 1)
-    segment.reset_indexes((yield from _timestamp_at(segment, index, 0)))
-    segment.use_indexes(index, time_index)
-    segment.largest = TimeEntry(timestamp, segment.base_offset + relative_offset)
+    first = yield from _timestamp_at(segment, index, 0)
     segment.size = index.positions[-1] if index else 0
+    indexes = segment.indexes = SegmentIndexes(segment.base_offset, segment.size)
+    indexes.offsets, indexes.times = index, time_index
+    indexes.set_timestamps(first, TimeEntry(timestamp, segment.base_offset + relative_offset))
     return (yield from _index_up_to(segment, offset, index_interval_bytes))
 
 

@@ -7,7 +7,7 @@ from minikafka.records.batch import ATTRIBUTES_AT, HEADER_BYTES, MAGIC, BatchHea
 from minikafka.records.crc import crc32c
 from minikafka.server.log.formats.batches import NoBatchError, check_header
 from minikafka.server.log.formats.blocks import BLOCK_BYTES
-from minikafka.server.log.segments.segment import MAX_RELATIVE_OFFSET
+from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
 
 Read = Callable[[int, int], bytes]
 """A function that reads bytes from a file, given (size, position), like `DataFile.pread`."""

@@ -11,6 +11,12 @@ from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
 from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX, SWAP_SUFFIX, SegmentFiles
 from minikafka.server.log.leader_epochs import NO_EPOCH
+from minikafka.server.log.segments.indexing import (
+    find_offset,
+    largest_below,
+    load_indexes,
+    load_timestamps,
+)
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.segment import ROLL_TIME_UNKNOWN, Segment
 from minikafka.server.settings.topic import TopicSettings
@@ -118,8 +124,8 @@ class LogSegments:
     def largest_timestamp(self) -> int:
         """Return the largest record timestamp in the log, or -1 if there is none."""
         for segment in self.all:
-            segment.load_timestamps()
-        return max(segment.largest.timestamp for segment in self.all)
+            run_to_completion(load_timestamps(segment))
+        return max(segment.indexes.largest.timestamp for segment in self.all)
 
     def from_offset(self, offset: int) -> list[Segment]:
         """Return the segment that contains `offset` and all later segments.
@@ -173,7 +179,7 @@ class LogSegments:
         following = self.after(segment)
         if following is not None and following.base_offset <= offset:
             return segment.size
-        position, found_size, _, _ = yield from segment.find_in_steps(offset)
+        position, found_size, _, _ = yield from find_offset(segment, offset)
         if found_size:
             # Many consumers read up to the same high watermark, so cache its position.
             self._known_position = (offset, segment, position)
@@ -191,8 +197,8 @@ class LogSegments:
         segment = self.active
         return (
             segment.size + size <= self.segment_bytes
-            and last_offset <= segment.last_offset_limit
-            and (timestamp if segment.first_timestamp >= 0 else wall_ms) <= segment.roll_at
+            and last_offset <= segment.indexes.last_offset_limit
+            and (timestamp if segment.indexes.first_timestamp >= 0 else wall_ms) <= segment.roll_at
         )
 
     def is_roll_due(self, header: BatchHeader, last_offset: int, size: int, wall_ms: int) -> bool:
@@ -203,11 +209,11 @@ class LogSegments:
         """
         active = self.active
         if not active.size:
-            return last_offset > active.last_offset_limit
+            return last_offset > active.indexes.last_offset_limit
         if active.roll_at == ROLL_TIME_UNKNOWN:
             # An append must not fail after its data has been written.
-            run_to_completion(active.load_indexes())
-            self.set_roll_limits(active.first_timestamp)
+            run_to_completion(load_indexes(active))
+            self.set_roll_limits(active.indexes.first_timestamp)
         return not self.has_space(header.max_timestamp, last_offset, size, wall_ms)
 
     def set_roll_limits(self, first_timestamp: int) -> None:
@@ -226,10 +232,10 @@ class LogSegments:
             longest = min(settings.segment_jitter_ms, segment_ms)
             jitter_ms = int(self._random.random() * longest)
         began = first_timestamp if first_timestamp >= 0 else segment.created_ms
-        segment.first_timestamp = first_timestamp
+        segment.indexes.first_timestamp = first_timestamp
         segment.roll_at = began + segment_ms - jitter_ms
         index_bytes = settings.segment_index_bytes
-        segment.index_entries_max = max(
+        segment.indexes.entries_max = max(
             1, min(index_bytes // OFFSET_ENTRY_BYTES, index_bytes // TIME_ENTRY_BYTES - 1)
         )
 
@@ -253,15 +259,17 @@ class LogSegments:
         count = bisect_right(self.base_offsets, offset)
         kept, dropped = self.all[:count], self.all[count:]
         last = kept[-1]
-        end_offset = last.truncate(offset)
+        run_to_completion(load_indexes(last))
+        position, size, base_offset, _ = run_to_completion(find_offset(last, offset))
+        last.truncate(offset, position, largest_below(last, offset, position))
         self.truncation_count += 1
         # Delete the last segment first, so that a crash cannot leave a gap.
         self._delete(dropped[::-1])
-        is_old = last.preexisting_bytes > 0
+        is_old = last.verified.preexisting_bytes > 0
         self.pending.add(partial(last.transaction_index.truncate, offset, has_old_batches=is_old))
         self.pending.add(last.truncate_file)
         self._use(kept)
-        return end_offset
+        return min(offset, base_offset) if size else offset
 
     def reset_to(self, base_offset: int, remove_derived_files: Callable[[], None]) -> None:
         """Delete all segments and create an empty segment at `base_offset`.
@@ -302,7 +310,7 @@ class LogSegments:
             has_transaction_index=cleaned.transaction_index.exists,
             file_suffix=SWAP_SUFFIX,
         )
-        segment.indexes_written = segment.transaction_index.is_verified = True
+        segment.indexes.is_written = segment.transaction_index.is_verified = True
         cleaned.close()
         for index in (cleaned.transaction_index, segment.transaction_index):
             if not index.exists and self._disk.exists(index.path):

@@ -8,8 +8,9 @@ is not empty, and it is then replaced by an empty segment.
 from collections.abc import Callable, Sequence
 
 from minikafka.runtime.disk import Disk
-from minikafka.runtime.slices import Steps
+from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.segments.indexing import load_timestamps
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.topic import TopicSettings
@@ -81,8 +82,8 @@ def load_ages(segments: LogSegments, log_start_offset: int, wall_ms: int) -> Ste
     for segment in candidates:
         later_bytes -= segment.size
         if not 0 <= settings.retention_bytes <= later_bytes:
-            yield from segment.load_timestamps_in_steps()
-            if wall_ms - segment.largest.timestamp <= settings.retention_ms:
+            yield from load_timestamps(segment)
+            if wall_ms - segment.indexes.largest.timestamp <= settings.retention_ms:
                 return
 
 
@@ -91,7 +92,7 @@ def largest_timestamp(disk: Disk, segment: Segment) -> int:
 
     If the segment has no timestamps, return the modification time of its file.
     """
-    segment.load_timestamps()
-    if segment.largest.timestamp >= 0:
-        return segment.largest.timestamp
+    run_to_completion(load_timestamps(segment))
+    if segment.indexes.largest.timestamp >= 0:
+        return segment.indexes.largest.timestamp
     return disk.stat(segment.files.path(LOG_SUFFIX)).modified_ms

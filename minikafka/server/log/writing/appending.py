@@ -15,6 +15,7 @@ from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.log_state import LogState
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
+from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.writing.snapshotter import Snapshotter
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
@@ -169,9 +170,11 @@ class LogAppender:
             del recent[next(iter(recent))]
         recent[base_offset] = segment.size
         last_offset = base_offset + header.last_offset_delta
-        segment.batch_appended(
-            last_offset, header.max_timestamp, len(batch), segments.index_interval_bytes
+        # This is `segment.batch_appended`, without the extra call.
+        segment.indexes.add(
+            last_offset, header.max_timestamp, segment.size, segments.index_interval_bytes
         )
+        segment.size += len(batch)
         self._log.log_end_offset = last_offset + 1
         self._snapshotter.batch_count += 1
         if header.producer_id < 0:
@@ -223,7 +226,7 @@ class LogAppender:
             return
         segments.pending.finish()
         sealed = segments.active
-        unflushed.add(*sealed.write_indexes())
+        unflushed.add(*write_indexes(sealed))
         self._snapshotter.begin(base_offset)
         try:
             segments.add(base_offset)

@@ -11,6 +11,7 @@ from minikafka.server.log.log_state import LogState
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.recovery.resumption import is_resumable
+from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
@@ -90,8 +91,8 @@ class Snapshotter:
         self._segments.pending.finish()
         active = self._segments.active
         if is_resumable(active):
-            if not active.indexes_written:
-                self._unflushed.add(*active.write_indexes(trim=False))
+            if not active.indexes.is_written:
+                self._unflushed.add(*write_indexes(active, trim=False))
             self.begin(self._log.log_end_offset)
         self.batch_count, self._position = 0, active.size
         await self._unflushed.flush()

@@ -33,6 +33,7 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
 from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segments.indexing import load_indexes
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.cleaner_pace import CleanerPace
@@ -249,7 +250,7 @@ def _load_for_check(directory: LogDirectory, log: PartitionLog) -> Steps[None]:
     """Load what is needed to check whether a log is due for compaction, and to roll it."""
     yield from load_timestamps(log, directory.checkpoints.first_dirty(log))
     if _may_roll_early(log):
-        yield from log.segments.active.load_indexes()
+        yield from load_indexes(log.segments.active)
 
 
 def is_open(directory: LogDirectory, log: PartitionLog) -> bool:

@@ -1,0 +1,179 @@
+"""Loads, searches and writes the offset index and the time index of a segment.
+
+These files have no checksums, so each entry that is used is compared with its batch. If they
+disagree, or if a file is missing, the caller waits for `rebuilding`. A sealed segment may drop its
+indexes during any pause, so ask for them again after one.
+"""
+
+from collections.abc import Callable, Iterable
+
+from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
+from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.server.log.formats.batches import (
+    NoBatchError,
+    batch_holding,
+    find_batch,
+)
+from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
+from minikafka.server.log.formats.segment_files import (
+    INDEX_SUFFIX,
+    TIME_INDEX_SUFFIX,
+)
+from minikafka.server.log.segments.rebuilding import rebuild_indexes
+from minikafka.server.log.segments.segment import Segment
+
+_SEARCH_STEP_BYTES = 8192
+_SEARCH_READ_BYTES = _SEARCH_STEP_BYTES + 4096
+"""A search for a batch reads up to 4096 bytes beyond the last header that it examines."""
+
+
+def load_offset_index(segment: Segment) -> Steps[OffsetIndex]:
+    while segment.indexes.offsets is None:
+        data = yield from _read_index_file(segment, INDEX_SUFFIX, "offset")
+        if data is not None and segment.indexes.offsets is None:
+            segment.indexes.offsets = OffsetIndex.decode(data)
+    return segment.indexes.offsets
+
+
+def load_time_index(segment: Segment) -> Steps[TimeIndex]:
+    while segment.indexes.times is None:
+        data = yield from _read_index_file(segment, TIME_INDEX_SUFFIX, "time")
+        if data is not None and segment.indexes.times is None:
+            segment.indexes.times = TimeIndex.decode(data)
+    return segment.indexes.times
+
+
+def _read_index_file(segment: Segment, kind: str, name: str) -> Steps[bytes | None]:
+    """Return an index file's contents. If it is missing, rebuild the indexes and return None."""
+    if not segment.size:
+        return b""
+    yield segment.files.prefetch(kind)
+    try:
+        return segment.files.read(kind)
+    except FileNotFoundError:
+        yield from rebuild_indexes(segment, f"the {name} index is missing")
+        return None
+
+
+def load_indexes(segment: Segment) -> Steps[None]:
+    """Load the segment's timestamps, its offset index and its time index into memory."""
+    yield from load_offset_index(segment)
+    yield from load_timestamps(segment)
+    yield from load_time_index(segment)
+
+
+def load_timestamps(segment: Segment) -> Steps[None]:
+    """Load the first and the largest timestamp, without keeping indexes that were not loaded."""
+    if segment.indexes.has_timestamps:
+        return
+    had_indexes = segment.indexes.offsets is not None
+    largest = yield from time_entry(segment, TimeIndex.last)
+    first = (yield from segment.header_at(0)).max_timestamp if segment.size else NO_TIMESTAMP
+    # If the time index is empty, scan the headers. Kafka uses the file's age instead.
+    position = 0 if largest.timestamp < 0 else segment.size
+    while position < segment.size and not segment.indexes.has_timestamps:
+        yield
+        block = yield from segment.read_block(position)
+        largest, position = _largest_of(segment, largest, block.headers), block.end
+    if not segment.indexes.has_timestamps:  # An append or a rebuild may have been faster.
+        segment.indexes.set_timestamps(first, largest)
+    if not had_indexes:
+        segment.forget_indexes()
+
+
+def write_indexes(segment: Segment, *, trim: bool = True) -> list[str]:
+    """Write the segment's index files, and trim preallocated space from its `.log` file.
+
+    Pass `trim=False` if the segment stays active. Return the paths that need a flush.
+    """
+    if trim:
+        segment.trim()
+    run_to_completion(load_indexes(segment))
+    indexes, files = segment.indexes, segment.files
+    offsets, times = indexes.loaded()
+    segment.transaction_index.write_missing()
+    times.add(indexes.largest.timestamp, indexes.largest.offset - segment.base_offset)
+    written = [files.path(INDEX_SUFFIX), files.path(TIME_INDEX_SUFFIX)]
+    files.disk.replace(written[0], offsets.encode())
+    files.disk.replace(written[1], times.encode())
+    indexes.is_written = True
+    return written
+
+
+def find_offset(segment: Segment, offset: int) -> Steps[tuple[int, int, int, int]]:
+    """Locate the first batch whose last offset is at least `offset`.
+
+    Return the batch's (position, size, base offset, last offset), or (segment size, 0, offset,
+    offset) if there is no such batch. Raises `CorruptLogError` if the `.log` file is corrupt.
+    """
+    try:
+        return (yield from _search(segment, offset))
+    except NoBatchError as fault:
+        reason = str(fault)
+    yield from rebuild_indexes(segment, reason)
+    try:
+        return (yield from _search(segment, offset))
+    except NoBatchError as fault:
+        raise segment.corrupt(fault) from fault
+
+
+def _search(segment: Segment, offset: int) -> Steps[tuple[int, int, int, int]]:
+    """Locate a batch with the current offset index. Raises `NoBatchError` at a mismatch."""
+    index, base_offset = (yield from load_offset_index(segment)), segment.base_offset
+    likely = index.batch_reaching(offset - base_offset)
+    if likely is not None:  # This shortcut needs one small read instead of two.
+        yield from segment.warm(likely[1], HEADER_BYTES)
+        found = batch_holding(segment.file, offset, likely[1], base_offset + likely[0])
+        if found is not None:
+            return found
+    relative, position = index.lookup(offset - base_offset)
+    expected, step_count = base_offset + relative if relative >= 0 else -1, 0
+    while True:
+        yield from segment.warm(position, _SEARCH_READ_BYTES)
+        stop = min(position + _SEARCH_STEP_BYTES, segment.size)
+        found = find_batch(segment.file, offset, position, segment.size, expected, stop)
+        if found[1] or found[0] >= segment.size:
+            return found
+        position, expected, step_count = found[0], -1, step_count + 1
+        if step_count > 2:  # Only an unusually sparse index leaves this much to search.
+            yield
+
+
+def indexed_position(segment: Segment, offset: int) -> Steps[int]:
+    """Return the position of the last index entry up to `offset`. `find_offset` checks it."""
+    return (yield from load_offset_index(segment)).lookup(offset - segment.base_offset)[1]
+
+
+def time_entry(
+    segment: Segment, select: Callable[[TimeIndex], tuple[int, int]]
+) -> Steps[TimeEntry]:
+    """Return the time index entry that `select` chooses, after comparing it with its batch."""
+    timestamp, relative = select((yield from load_time_index(segment)))
+    if (timestamp, relative) != (NO_TIMESTAMP, 0):
+        offset = segment.base_offset + relative
+        position, size, base_offset, _ = yield from find_offset(segment, offset)
+        is_present = size and base_offset <= offset
+        if not is_present or (yield from segment.header_at(position)).max_timestamp != timestamp:
+            reason = f"no batch has timestamp {timestamp} at offset {offset}"
+            yield from rebuild_indexes(segment, reason)
+            timestamp, relative = select((yield from load_time_index(segment)))
+    return TimeEntry(timestamp, segment.base_offset + relative)
+
+
+def largest_below(segment: Segment, offset: int, end: int) -> TimeEntry:
+    """Return the largest timestamp of the batches below `offset`, which end at the byte `end`."""
+    offsets, times = segment.indexes.loaded()
+    timestamp, relative_offset = times.last_below(offset - segment.base_offset)
+    indexed = TimeEntry(timestamp, segment.base_offset + relative_offset)
+    # The time index is brought up to date whenever the offset index gets an entry.
+    position = offsets.lookup(offset - segment.base_offset - 1)[1]
+    return _largest_of(segment, indexed, segment.headers(position, end))
+
+
+def _largest_of(
+    segment: Segment, largest: TimeEntry, headers: Iterable[tuple[int, BatchHeader]]
+) -> TimeEntry:
+    for _, header in headers:
+        if header.max_timestamp > largest.timestamp and segment.indexes.can_hold(header):
+            largest = TimeEntry(header.max_timestamp, header.last_offset)
+    return largest
