@@ -78,8 +78,8 @@ class Job(Generic[ResultT]):
     def _run_slice(self, schedule: Schedule, on_done: Callable[[], object]) -> None:
         if self.has_ended:
             return
-        began_ns = slice_clock_ns()
-        while self._wait is None:
+        began_ns, wait = slice_clock_ns(), self._wait
+        while wait is None:
             try:
                 self._advance()
             except Exception as error:  # noqa: BLE001  # `result` raises it.
@@ -87,10 +87,10 @@ class Job(Generic[ResultT]):
             if self.has_ended:
                 on_done()
                 return
-            if self._wait is None and is_slice_over(began_ns):
+            if (wait := self._wait) is None and is_slice_over(began_ns):
                 self.run(schedule, on_done)
                 return
-        wait, self._wait = self._wait, None
+        self._wait = None
         wait().add_done_callback(lambda _: self.run(schedule, on_done))
 
 

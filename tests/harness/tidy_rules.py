@@ -299,8 +299,9 @@ def pausing(module: Module) -> Iterator[Offence]:
         match node:
             case ast.arg(name, ast.Subscript(ast.Name("Steps"))):
                 variables.add(name)
-            case ast.Assign([target], value) if is_steps(value):
-                variables.add(ast.unparse(target))
+    for node in module.nodes:
+        if isinstance(node, ast.Assign) and is_steps(node.value):
+            variables.update(map(ast.unparse, node.targets))
     for node in module.nodes:
         match node:
             case ast.Name("StopIteration"):
