@@ -20,6 +20,7 @@ from minikafka.protocol.codec import decode_in_steps
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, TooManyElements
 from minikafka.runtime.garbage import GarbageBound
 from minikafka.runtime.slices import Steps, in_slices
+from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.dispatch.context import ControllerContext, NodeContext
 from minikafka.server.dispatch.handlers import Api, Result, respond
 from minikafka.server.dispatch.merged_response import MergedResponse
@@ -202,9 +203,10 @@ class WideRequests:
             # in a reference cycle. A separate task keeps the whole request out of that cycle.
             serving = self._serve_part(_api_for_part(api, context, part), context, part)
             response = await context.services.scope.spawn(serving, f"serve {api.key.name}")
-            await in_slices(
-                iter(()) if response is None else merged.add(response, continued_levels)
-            )
+            if response is None:
+                await let_loop_poll()
+            else:
+                await in_slices(merged.add(response, continued_levels))
             if merged.size_bytes > max_bytes:
                 raise ProtocolError(
                     f"the {api.key.name} response would have more than {max_bytes} bytes "
