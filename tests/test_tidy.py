@@ -80,7 +80,6 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/runtime/local_disk.py", rules.imports, "ThreadPoolExecutor", _OPTIONAL),
     ("minikafka/server/regex/pattern.py", rules.pausing, "Stop", "pure code cannot use runtime"),
     ("minikafka/runtime/jobs.py", rules.exceptions, "Exception", "`Job.result` raises it"),
-    ("*/log_cleaner.py", rules.pausing, "steps", "it is still to be converted"),
     ("minikafka/runtime/watchdog.py", rules.exceptions, "Exception", _PERIODIC),
     ("minikafka/server/dispatch/dispatcher.py", rules.exceptions, "Exception", _SUPERVISION),
     ("minikafka/server/dispatch/long_responses.py", rules.exceptions, "Exception", _SUPERVISION),

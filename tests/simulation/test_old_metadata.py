@@ -6,7 +6,6 @@ from harness.simulated_quorum import METADATA_LOG, Violation, values
 
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.runtime.slices import run_to_completion
-from minikafka.server.log.recovery import resumption
 from minikafka.server.log.recovery.crash_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.raft_core import leader as raft_leader
@@ -19,7 +18,7 @@ FREQUENT_SNAPSHOTS = {"metadata_log_max_record_bytes_between_snapshots": "3000"}
 
 @pytest.fixture(autouse=True)
 def small_segments_are_resumed(monkeypatch):
-    monkeypatch.setattr(resumption, "MIN_SEGMENT_BYTES", 1)
+    monkeypatch.setattr("minikafka.server.log.producers.snapshots.MIN_SEGMENT_BYTES", 1)
 
 
 @pytest.fixture

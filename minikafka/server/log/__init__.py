@@ -8,11 +8,30 @@
                         leader-epoch-checkpoint          the start offset of each leader epoch
                         partition.metadata               the topic id
 
-`partition_log` implements the log of one partition with the help of `segments`, `appending`,
-`reading`, `leader_epochs`, `producers` and `unflushed_files`. `log_loader` opens a log, and
-`recovery` repairs it after a crash. `retention` selects the segments to delete, and `compaction`
-removes superseded records. `jobs` says what happens when such jobs meet. `directory` manages a log
-directory with its lock, checkpoints and clean shutdown marker.
+Start at `partition_log`. Each group below imports only later groups, and the members of a group do
+not import each other. import-linter enforces this order.
+
+    directories/    a log directory with its lock and checkpoints, and moves between directories
+    compaction/     removes superseded records
+    repair          replaces the corrupt data of an offline log
+
+    jobs            says what happens when compaction, retention, truncation and a move meet
+
+    partition_log   the log of one partition, which keeps the following parts consistent
+
+    writing/        appends, flushes and takes snapshots
+    reading/        finds and verifies batches, timestamps and aborted transactions
+    recovery/       opens a log, and truncates its damaged tail after a crash
+
+    producers/      sequence numbers and open transactions, with their snapshots
+
+    segments/       a segment with its indexes, the list of segments, and retention
+
+    formats/        the names and the encodings of the files
+    leader_epochs   the start offset of each leader epoch
+    log_state       the offsets that a log shares with its parts
+
+    errors          the exceptions, and which disk errors are only shortages
 
 Reads and writes are synchronous because they use the page cache, while fsync is asynchronous. A
 disk failure raises `OSError`, and the caller then takes the directory offline, unless it is only a

@@ -28,7 +28,7 @@ from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.producers.replay import has_producer_batches, rebuild_producers
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.log_reader import LogReader
-from minikafka.server.log.recovery.crash_recovery import LoadedLog
+from minikafka.server.log.recovery.crash_recovery import LoadedLog, LoadOptions
 from minikafka.server.log.recovery.log_loader import load
 from minikafka.server.log.segments.indexing import find_offset, load_indexes, write_indexes
 from minikafka.server.log.segments.log_segments import LogSegments
@@ -36,7 +36,7 @@ from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.retention import deletable_counts
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.writing.appending import LogAppender
-from minikafka.server.log.writing.snapshotter import Snapshotter, delete_superseded
+from minikafka.server.log.writing.snapshotter import Snapshotter
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
 from minikafka.server.settings.topic import TopicSettings
 
@@ -148,9 +148,7 @@ class PartitionLog:
         """
         if not disk.exists(directory_path):
             disk.mkdir(directory_path)
-        loaded = yield from load(
-            disk,
-            directory_path,
+        options = LoadOptions(
             clean=clean,
             recovery_point=recovery_point,
             log_start_offset=log_start_offset,
@@ -160,6 +158,7 @@ class PartitionLog:
             may_have_gaps=was_compacted or "compact" in settings.cleanup_policy,
             keep_below=keep_below,
         )
+        loaded = yield from load(disk, directory_path, options)
         segments = LogSegments(disk, directory_path, loaded.segments, settings, random, wall_ms)
         log = cls(disk, directory_path, topic, partition, segments, loaded)
         log.may_have_gaps = was_compacted
@@ -217,7 +216,7 @@ class PartitionLog:
         """
         with self._change() as pending:
             segment = self.segments.replace(old, cleaned)
-            pending.add(partial(delete_superseded, self._snapshots, self.segments.all))
+            pending.add(partial(self._snapshots.delete_superseded, self.segments.all))
         return segment
 
     @contextmanager

@@ -16,11 +16,11 @@ from minikafka.records.batch import (
     NO_SEQUENCE,
     NO_TIMESTAMP,
     BatchHeader,
+    encode_batch,
 )
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import run_to_completion
-from minikafka.server.log.compaction.batch_filter import empty_batch
 from minikafka.server.log.formats.segment_files import (
     CLEANED_SUFFIX,
     INDEX_SUFFIX,
@@ -30,8 +30,8 @@ from minikafka.server.log.formats.segment_files import (
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
-from minikafka.server.log.recovery.log_loader import attach_segments
 from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
+from minikafka.server.log.segments.discovery import attach_segments, list_files
 from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.rebuilding import DEFAULT_INDEX_INTERVAL_BYTES
 from minikafka.server.log.segments.segment import Segment
@@ -75,7 +75,7 @@ class LogRepair:
 
         Raises `OSError` if a read fails.
         """
-        names = {status.name: status for status in self._disk.scan(self._directory)}
+        names = list_files(self._disk, self._directory)
         segments = attach_segments(self._disk, self._directory, names)
         losses: list[Loss] = []
         for segment, following in pairwise([*segments, None]):
@@ -230,23 +230,22 @@ def _copy(source: Segment, target: Segment, start: int, end: int) -> None:
 
 
 def _placeholder(first_offset: int, end_offset: int, epoch: int) -> bytes:
-    return empty_batch(
-        BatchHeader(
-            base_offset=first_offset,
-            batch_length=0,
-            partition_leader_epoch=epoch,
-            magic=MAGIC,
-            crc=0,
-            attributes=0,
-            last_offset_delta=end_offset - first_offset - 1,
-            base_timestamp=NO_TIMESTAMP,
-            max_timestamp=NO_TIMESTAMP,
-            producer_id=NO_PRODUCER_ID,
-            producer_epoch=NO_PRODUCER_EPOCH,
-            base_sequence=NO_SEQUENCE,
-            record_count=0,
-        )
+    header = BatchHeader(
+        base_offset=first_offset,
+        batch_length=0,
+        partition_leader_epoch=epoch,
+        magic=MAGIC,
+        crc=0,
+        attributes=0,
+        last_offset_delta=end_offset - first_offset - 1,
+        base_timestamp=NO_TIMESTAMP,
+        max_timestamp=NO_TIMESTAMP,
+        producer_id=NO_PRODUCER_ID,
+        producer_epoch=NO_PRODUCER_EPOCH,
+        base_sequence=NO_SEQUENCE,
+        record_count=0,
     )
+    return encode_batch(header, b"")
 
 
 def _abort_marker(last: BatchHeader, offset: int, epoch: int) -> bytes:

@@ -19,7 +19,7 @@ from minikafka.records.record import decode_records
 from minikafka.server.log.formats.batches import batch_holding
 from minikafka.server.log.formats.indexes import OffsetIndex
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX
-from minikafka.server.log.recovery.log_loader import attach_segments
+from minikafka.server.log.segments.discovery import attach_segments, list_files
 from minikafka.server.log.segments.log_segments import index_of_segment
 from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.metadata.features import KRAFT_VERSION
@@ -86,7 +86,7 @@ def _inspect_directory(check: CompatibilityCheck, disk: Disk, directory: str) ->
     if (found := newest_snapshot(disk, directory)) is not None:
         offset, _, snapshot = found
         _add_snapshot(check, offset, snapshot)
-    segments = attach_segments(disk, directory, {each.name: each for each in disk.scan(directory)})
+    segments = attach_segments(disk, directory, list_files(disk, directory))
     with suppress(CorruptRecordError):
         for segment in segments[max(0, index_of_segment(segments, offset)) :]:
             with closing(segment):

@@ -19,7 +19,7 @@ from minikafka.server.log import partition_log
 from minikafka.server.log.producers import snapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.log_reader import LogReader
-from minikafka.server.log.recovery import crash_recovery, resumption
+from minikafka.server.log.recovery import crash_recovery
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.writing import snapshotter
 from minikafka.server.raft_core.vote_handler import VoteHandler
@@ -89,7 +89,7 @@ _PROBES: Final = (
         "log snapshot taken",
         snapshotter.Snapshotter,
         "take",
-        begins=lambda owner: resumption.is_resumable(owner._segments.active),
+        begins=lambda owner: snapshots.is_resumable(owner._segments.active),
     ),
     _Probe(
         "producer snapshot written in steps",
@@ -129,7 +129,7 @@ def frequent_snapshots() -> Iterator[None]:
     """
     with ExitStack() as stack:
         for owner, name, value in (
-            (resumption, "MIN_SEGMENT_BYTES", 1),
+            (snapshots, "MIN_SEGMENT_BYTES", 1),
             (snapshotter, "DUE_BATCH_COUNT", 2),
             (snapshots, "PRODUCERS_PER_STEP", 2),
             (maintenance, "MAX_BACKLOG_BATCHES", 0),

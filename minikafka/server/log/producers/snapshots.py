@@ -13,7 +13,7 @@ at each segment's base offset, and the newest one or two.
 """
 
 import logging
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import starmap
 from struct import Struct
 from struct import error as StructError
@@ -24,6 +24,7 @@ from minikafka.runtime.jobs import Job, start_eagerly
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.producers.entry import NO_OFFSET, NO_SEQUENCE, CachedBatch, ProducerState
 from minikafka.server.log.producers.state import PRODUCERS_PER_STEP, ProducerStates
+from minikafka.server.log.segments.segment import Segment
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -32,6 +33,9 @@ _PREFIX = Struct(">hI")
 _COUNT = Struct(">i")
 _ENTRY = Struct(">qhiqiqiq")
 _SEQUENCES = 2**31
+
+MIN_SEGMENT_BYTES = 64 << 10
+"""A smaller segment is always recovered from its start, which takes a few milliseconds at most."""
 
 SUFFIX = ".snapshot"
 
@@ -108,6 +112,11 @@ def _entry(
         )
         entry.may_have_earlier_batches = True
     return entry
+
+
+def is_resumable(segment: Segment) -> bool:
+    """Return whether recovery may resume at a snapshot inside `segment` (ADR 64)."""
+    return segment.size >= MIN_SEGMENT_BYTES
 
 
 class ProducerSnapshots:
@@ -203,11 +212,14 @@ class ProducerSnapshots:
         for found in [found for found in self.offsets if found > offset]:
             self._remove(found)
 
-    def keep_only(self, segment_bases: Iterable[int], newest_count: int) -> None:
-        """Delete all producer state snapshots except the `newest_count` newest and those at a
-        segment's base offset.
+    def delete_superseded(self, segments: Sequence[Segment]) -> None:
+        """Delete all snapshots except the newest and those at a segment's base offset.
+
+        A large active segment keeps two, for recovery and truncation. The newest may be above the
+        checkpointed recovery point, or cover records that are not committed yet.
         """
-        wanted = {*segment_bases, *self.offsets[-newest_count:]}
+        newest_count = 2 if is_resumable(segments[-1]) else 1
+        wanted = {*(segment.base_offset for segment in segments), *self.offsets[-newest_count:]}
         for found in [found for found in self.offsets if found not in wanted]:
             self._remove(found)
 

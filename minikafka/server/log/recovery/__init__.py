@@ -1,1 +1,1 @@
-"""Opens a log, and recovers it if the broker did not shut down cleanly."""
+"""Opens a log, and recovers it if the broker did not shut down cleanly. Start at `log_loader`."""

@@ -6,13 +6,13 @@ data was flushed, and is verified on first use.
 
 From there on, recovery checks each batch's CRC, and rebuilds the indexes, the producer state and
 the leader epochs. It truncates the log at the first torn or corrupt batch and deletes all later
-segments. The removed data is saved next to the log (see `damage.cut_files`).
+segments. The removed data is saved next to the log (see `cut_files`).
 """
 
 import logging
+from typing import NamedTuple
 
 from minikafka.records.batch import BatchHeader
-from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError, is_shortage
 from minikafka.server.log.formats.batches import NoBatchError, scan_batches
@@ -20,24 +20,37 @@ from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.producers.replay import rebuild_producers
-from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.producers.snapshots import ProducerSnapshots, is_resumable
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.recovery.cut_files import CutBytes, CutFiles, examine_cut
-from minikafka.server.log.recovery.resumption import (
-    is_resumable,
-    restore_indexes,
-    restore_transaction_index,
-)
+from minikafka.server.log.recovery.resumption import restore_indexes, restore_transaction_index
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.log_segments import index_of_segment
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET, SegmentIndexes
+from minikafka.server.settings.topic import TopicSettings
 
 _LOG = logging.getLogger("minikafka.log")
 
 _LAST_OFFSET_LIMIT = 2**63
 _STEP_BYTES = 16 << 10
+
+
+class LoadOptions(NamedTuple):
+    """What is known about a log before it is loaded. See `PartitionLog.open_in_steps`.
+
+    `may_have_gaps` is true for compacted logs, in which offsets may be missing.
+    """
+
+    clean: bool
+    recovery_point: int
+    log_start_offset: int
+    settings: TopicSettings
+    producer_expiration_ms: int
+    wall_ms: int
+    may_have_gaps: bool
+    keep_below: int
 
 
 class LoadedLog:
@@ -64,30 +77,17 @@ class LoadedLog:
         self.written_paths: list[str] = []
 
 
-def recover(
-    disk: Disk,
-    directory: str,
-    loaded: LoadedLog,
-    *,
-    recovery_point: int,
-    log_start_offset: int,
-    index_interval_bytes: int,
-    may_have_gaps: bool,
-    keep_below: int,
-    wall_ms: int,
-) -> Steps[None]:
+def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Steps[None]:
     """Recover a log after a crash: verify the batches that may not have been flushed, and truncate
     the log at the first damage.
 
     Raises `CorruptLogError` instead of truncating below the offset `keep_below`, unless the only
     damage is an incomplete batch at the end of the last segment.
     """
-    cut_files = CutFiles(disk, directory, wall_ms)
     segments, snapshots = loaded.segments, loaded.snapshots
-    first = max(0, index_of_segment(segments, recovery_point))
-    known_epoch = loaded.leader_epochs.latest
-    recovery = SegmentRecovery(loaded, index_interval_bytes, may_have_gaps, known_epoch)
-    end = yield from recovery.resume(segments[first], recovery_point, wall_ms)
+    first = max(0, index_of_segment(segments, options.recovery_point))
+    recovery = SegmentRecovery(loaded, options)
+    end = yield from recovery.resume(segments[first], options.recovery_point, options.wall_ms)
     # Later snapshots may describe batches that are about to be truncated.
     snapshots.delete_above(end)
     loaded.leader_epochs.truncate_from_end(end)
@@ -97,19 +97,19 @@ def recover(
             segments,
             loaded.producers,
             snapshots,
-            log_start_offset=log_start_offset,
+            log_start_offset=options.log_start_offset,
             end_offset=end,
-            wall_ms=wall_ms,
+            wall_ms=options.wall_ms,
         )
     for at in range(first, len(segments)):
         segment = segments[at]
         if at > first:
-            if segment.base_offset != end and not may_have_gaps:
+            if segment.base_offset != end and not options.may_have_gaps:
                 reason = (
                     f"the log ends at offset {end}, but the next segment starts at "
                     f"{segment.base_offset}"
                 )
-                if end < keep_below:
+                if end < options.keep_below:
                     raise CorruptLogError(segment.files.path(LOG_SUFFIX), 0, reason)
                 yield from _drop_from(cut_files, segments, at, reason)
                 break
@@ -125,7 +125,7 @@ def recover(
         if fault is not None:
             cut = yield from examine_cut(segment.file, segment.size, segment.base_offset)
             # A file that only ends early may have been copied while it was being written.
-            if end < keep_below and not (cut.is_torn and segment is segments[-1]):
+            if end < options.keep_below and not (cut.is_torn and segment is segments[-1]):
                 raise CorruptLogError(segment.files.path(LOG_SUFFIX), segment.size, fault)
             yield from _drop_from(
                 cut_files, segments, at + 1, "the log was truncated before this segment"
@@ -219,14 +219,12 @@ class SegmentRecovery:
     one.
     """
 
-    def __init__(
-        self, loaded: LoadedLog, index_interval_bytes: int, may_have_gaps: bool, known_epoch: int
-    ) -> None:
+    def __init__(self, loaded: LoadedLog, options: LoadOptions) -> None:
         self._loaded = loaded
         # This is the newest leader epoch in the checkpoint, or -1 if there is none.
-        self._known_epoch = known_epoch
-        self._index_interval_bytes = index_interval_bytes
-        self._may_have_gaps = may_have_gaps
+        self._known_epoch = loaded.leader_epochs.latest
+        self._index_interval_bytes = options.settings.index_interval_bytes
+        self._may_have_gaps = options.may_have_gaps
         self._end_offset = 0
         self._epoch = NO_EPOCH
 

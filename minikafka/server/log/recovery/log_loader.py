@@ -1,8 +1,14 @@
 """Opens the files of a log, and runs recovery if the broker did not shut down cleanly.
 
-The loader first removes the leftovers of an interrupted deletion or compaction, and completes an
-interrupted segment swap. After a clean shutdown, it then reads only the producer snapshot, the last
-index entry and the batch headers after that entry. After a crash, it calls `recovery`.
+`load` runs these stages:
+
+1. `segments.discovery` lists the segments. It removes the leftovers of an interrupted deletion or
+   compaction, and completes an interrupted segment swap.
+2. After a clean shutdown, the last index entry and the batch headers after it give the log end
+   offset, and `producers.replay` loads the producer state from its snapshot.
+3. After a crash, `crash_recovery` derives both from the batches instead. It skips the flushed ones
+   with `resumption`, and saves a damaged tail with `cut_files` before it truncates that tail.
+4. `leader_epoch_recovery` checks the leader epoch checkpoint against the remaining batches.
 
 minikafka is stricter than Kafka in two cases where Kafka silently loses data. An invalid log tail
 is recovered even after a clean shutdown. A missing producer snapshot causes the producer state to
@@ -15,95 +21,70 @@ from contextlib import suppress
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.formats.batches import NoBatchError, scan_batches, walk_headers
+from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.segment_files import (
-    CLEANED_SUFFIX,
-    DELETED_SUFFIX,
     INDEX_SUFFIX,
-    LOG_SUFFIX,
-    SWAP_SUFFIX,
-    TIME_INDEX_SUFFIX,
-    TRANSACTION_INDEX_SUFFIX,
 )
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.replay import rebuild_producers
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
-from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.producers.snapshots import ProducerSnapshots, is_resumable
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.recovery.crash_recovery import LoadedLog, recover
+from minikafka.server.log.recovery.crash_recovery import LoadedLog, LoadOptions, recover
+from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.leader_epoch_recovery import (
     read_leader_epochs,
     verified_leader_epochs,
 )
-from minikafka.server.log.recovery.resumption import is_resumable
+from minikafka.server.log.segments.discovery import (
+    attach_segments,
+    list_files,
+    offsets_of,
+    remove_leftovers,
+)
 from minikafka.server.log.segments.indexing import load_indexes, load_offset_index
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
-from minikafka.server.log.writing.snapshotter import delete_superseded
-from minikafka.server.settings.topic import TopicSettings
 
 _LOG = logging.getLogger("minikafka.log")
 
-_OFFSET_DIGITS = 20
 _HEADERS_PER_STEP = 256
 
 
-def load(
-    disk: Disk,
-    directory: str,
-    *,
-    clean: bool,
-    recovery_point: int,
-    log_start_offset: int,
-    settings: TopicSettings,
-    producer_expiration_ms: int,
-    wall_ms: int,
-    may_have_gaps: bool,
-    keep_below: int = 0,
-) -> Steps[LoadedLog]:
+def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
     """Open the files of one log and repair them if necessary.
 
-    `may_have_gaps` is true for compacted logs, in which offsets may be missing. Raises
-    `CorruptLogError` for problems that truncation must not fix: an old message format, an
-    unreadable sealed segment, or damage before the offset `keep_below`.
+    Raises `CorruptLogError` for problems that truncation must not fix: an old message format, an
+    unreadable sealed segment, or damage before the offset `options.keep_below`.
     """
-    names = {status.name: status for status in disk.scan(directory)}
-    yield from _remove_leftovers(disk, directory, names)
+    log_start_offset, wall_ms = options.log_start_offset, options.wall_ms
+    names = list_files(disk, directory)
+    yield from remove_leftovers(disk, directory, names)
     segments = attach_segments(disk, directory, names)
     epochs = read_leader_epochs(disk, directory)
     loaded = LoadedLog(
         segments,
         epochs or LeaderEpochs(),
-        ProducerStates(producer_expiration_ms),
-        ProducerSnapshots(disk, directory, _offsets_of(names, SNAPSHOT_SUFFIX)),
+        ProducerStates(options.producer_expiration_ms),
+        ProducerSnapshots(disk, directory, offsets_of(names, SNAPSHOT_SUFFIX)),
         log_start_offset,
     )
     if not segments:
-        reserved_bytes = settings.segment_bytes if settings.preallocate else 0
+        reserved_bytes = options.settings.segment_bytes if options.settings.preallocate else 0
         segments.append(Segment.create(disk, directory, log_start_offset, wall_ms, reserved_bytes))
         loaded.snapshots.delete_above(-1)
         loaded.leader_epochs.clear()
         return loaded
     loaded.snapshots.delete_below(segments[0].base_offset)
-    if clean and not (yield from _ends_with_whole_batch(segments[-1], loaded, may_have_gaps)):
-        clean, recovery_point = False, segments[-1].base_offset
-    if not clean:
-        yield from recover(
-            disk,
-            directory,
-            loaded,
-            recovery_point=recovery_point,
-            log_start_offset=log_start_offset,
-            index_interval_bytes=settings.index_interval_bytes,
-            may_have_gaps=may_have_gaps,
-            keep_below=keep_below,
-            wall_ms=wall_ms,
-        )
+    if options.clean and not (yield from _ends_with_whole_batch(loaded, options.may_have_gaps)):
+        options = options._replace(clean=False, recovery_point=segments[-1].base_offset)
+    if not options.clean:
+        yield from recover(loaded, options, CutFiles(disk, directory, wall_ms))
     yield from _replace_lost_transaction_indexes(loaded, names)
     loaded.snapshots.delete_above(loaded.log_end_offset)
-    if clean:
-        delete_superseded(loaded.snapshots, segments)
+    if options.clean:
+        loaded.snapshots.delete_superseded(segments)
         loaded.replayed_count = yield from rebuild_producers(
             segments,
             loaded.producers,
@@ -131,88 +112,11 @@ def load_moved(
     disk: Disk, directory: str, epochs: LeaderEpochs, producers: ProducerStates, end_offset: int
 ) -> LoadedLog:
     """Attach the files of a log that was just closed and renamed, whose state is still known."""
-    names = {status.name: status for status in disk.scan(directory)}
-    run_to_completion(_remove_leftovers(disk, directory, names))
-    snapshots = ProducerSnapshots(disk, directory, _offsets_of(names, SNAPSHOT_SUFFIX))
+    names = list_files(disk, directory)
+    run_to_completion(remove_leftovers(disk, directory, names))
+    snapshots = ProducerSnapshots(disk, directory, offsets_of(names, SNAPSHOT_SUFFIX))
     segments = attach_segments(disk, directory, names)
     return LoadedLog(segments, epochs, producers, snapshots, end_offset)
-
-
-# -- finding the files ----------------------------------------------------------------------------
-
-
-def _remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -> Steps[None]:
-    """Delete the files that an interrupted segment deletion or compaction left in a partition
-    directory.
-
-    A `.log.swap` file is a fully written compacted segment, so it is kept. It replaces the segments
-    that it was built from, and its offset and time indexes are rebuilt later.
-    """
-    for name in [name for name in names if name.endswith(LOG_SUFFIX + SWAP_SUFFIX)]:
-        yield from _finish_swap(disk, directory, names, names[name])
-    for name in list(names):
-        if name.endswith((DELETED_SUFFIX, CLEANED_SUFFIX, SWAP_SUFFIX, ".tmp")):
-            disk.unlink(f"{directory}/{names.pop(name).name}")
-            yield
-    logs = set(_offsets_of(names, LOG_SUFFIX))
-    for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX):
-        for base in _offsets_of(names, suffix):
-            if base not in logs:
-                _LOG.warning(
-                    "%s/%020d%s: deleted this index because its segment has no .log file",
-                    directory,
-                    base,
-                    suffix,
-                )
-                disk.unlink(f"{directory}/{base:020d}{suffix}")
-                del names[f"{base:020d}{suffix}"]
-
-
-def _finish_swap(
-    disk: Disk, directory: str, names: dict[str, FileStatus], swap: FileStatus
-) -> Steps[None]:
-    base = int(swap.name[:_OFFSET_DIGITS])
-    path = f"{directory}/{swap.name}"
-    end = base + 1
-    file = disk.open(path, create=False)
-    try:
-        for _, header, _ in scan_batches(file, path, swap.size):
-            end = header.next_offset
-            yield
-    except NoBatchError as fault:
-        raise CorruptLogError(path, fault.position, fault.reason) from fault
-    finally:
-        file.close()
-    for name in list(names):
-        replaced = name[:_OFFSET_DIGITS].isdigit() and base <= int(name[:_OFFSET_DIGITS]) < end
-        if replaced and name.endswith((LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX)):
-            disk.unlink(f"{directory}/{name}")
-            del names[name]
-    for final in (f"{base:020d}{TRANSACTION_INDEX_SUFFIX}", f"{base:020d}{LOG_SUFFIX}"):
-        if (found := names.pop(final + SWAP_SUFFIX, None)) is not None:
-            disk.rename(f"{directory}/{found.name}", f"{directory}/{final}")
-            names[final] = FileStatus(final, found.size, found.modified_ms, is_directory=False)
-
-
-def attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) -> list[Segment]:
-    """Create a `Segment` for each `.log` file in `names`, in order, without opening the files."""
-    segments = []
-    for base in sorted(_offsets_of(names, LOG_SUFFIX)):
-        stem = f"{base:020d}"
-        status = names[stem + LOG_SUFFIX]
-        segment = Segment(
-            disk,
-            directory,
-            base,
-            status.size,
-            status.modified_ms,
-            has_transaction_index=stem + TRANSACTION_INDEX_SUFFIX in names,
-        )
-        segment.indexes.is_written = (
-            stem + INDEX_SUFFIX in names and stem + TIME_INDEX_SUFFIX in names
-        )
-        segments.append(segment)
-    return segments
 
 
 def _replace_lost_transaction_indexes(
@@ -223,7 +127,7 @@ def _replace_lost_transaction_indexes(
     Kafka rebuilds all indexes of a segment whose offset index is missing, so operators delete them
     together.
     """
-    indexed = set(_offsets_of(names, INDEX_SUFFIX))
+    indexed = set(offsets_of(names, INDEX_SUFFIX))
     for segment in loaded.segments:
         index = segment.transaction_index
         if (
@@ -236,20 +140,12 @@ def _replace_lost_transaction_indexes(
             yield
 
 
-def _offsets_of(names: dict[str, FileStatus], suffix: str) -> list[int]:
-    length = _OFFSET_DIGITS + len(suffix)
-    return [
-        int(name[:_OFFSET_DIGITS])
-        for name in names
-        if len(name) == length and name.endswith(suffix) and name[:_OFFSET_DIGITS].isdigit()
-    ]
-
-
 # -- finding the log end offset after a clean shutdown --------------------------------------------
 
 
-def _ends_with_whole_batch(active: Segment, loaded: LoadedLog, may_have_gaps: bool) -> Steps[bool]:
+def _ends_with_whole_batch(loaded: LoadedLog, may_have_gaps: bool) -> Steps[bool]:
     """Return whether the log ends with a complete batch. If so, set the log end offset."""
+    active = loaded.segments[-1]
     # Suppress the repair hint, because recovery handles this damage.
     active.is_corruption_logged = True
     try:

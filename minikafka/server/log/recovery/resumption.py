@@ -19,15 +19,8 @@ from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import SegmentIndexes
 
-MIN_SEGMENT_BYTES = 64 << 10
-"""A smaller segment is always recovered from its start, which takes a few milliseconds at most."""
-
 _ENTRIES_PER_STEP = 20_000
 _SECTOR_BYTES = 512
-
-
-def is_resumable(segment: Segment) -> bool:
-    return segment.size >= MIN_SEGMENT_BYTES
 
 
 def restore_indexes(segment: Segment, offset: int, index_interval_bytes: int) -> Steps[BatchHeader]:

@@ -4,16 +4,13 @@ A snapshot leaves the same files as a clean shutdown: the active segment's index
 snapshot at the log end offset, and flushed data. `resumption` reads them after a crash.
 """
 
-from collections.abc import Sequence
 from functools import partial
 
 from minikafka.server.log.log_state import LogState
-from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.producers.snapshots import ProducerSnapshots, is_resumable
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.recovery.resumption import is_resumable
 from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.log_segments import LogSegments
-from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
 
 DUE_BATCH_COUNT = 1000
@@ -97,14 +94,4 @@ class Snapshotter:
         self.batch_count, self._position = 0, active.size
         await self._unflushed.flush()
         if not self._unflushed.is_closed:
-            delete_superseded(self._snapshots, self._segments.all)
-
-
-def delete_superseded(snapshots: ProducerSnapshots, segments: Sequence[Segment]) -> None:
-    """Delete the producer snapshots that neither recovery nor a truncation is likely to need.
-
-    A large active segment keeps two. The newest may be above the checkpointed recovery point, or
-    cover records that are not committed yet.
-    """
-    newest_count = 2 if is_resumable(segments[-1]) else 1
-    snapshots.keep_only((segment.base_offset for segment in segments), newest_count)
+            self._snapshots.delete_superseded(self._segments.all)

@@ -20,7 +20,7 @@ from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.records.errors import MissingExtraError, OversizedRecordError
 from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
 from minikafka.runtime.disk import Disk
-from minikafka.runtime.slices import Steps
+from minikafka.runtime.slices import Steps, at_pace
 from minikafka.runtime.tasks import Scope
 from minikafka.server.log.compaction.dirty_range import (
     DirtySpan,
@@ -159,10 +159,8 @@ class LogCleaner:
             if directory is None or partition.retired:
                 continue
             try:
-                for wait in log.reader.consistently(partial(_load_for_check, directory, log)):
-                    await (pace.rest() if wait is None else wait())
-                    if not is_open(directory, log):
-                        raise LogChangedError("the log was closed")
+                loading = log.reader.consistently(partial(_load_for_check, directory, log))
+                await at_pace(loading, pace, partial(_require_open, directory, log))
                 dirty = self._dirty_span(partition, log, directory, wall_ms)
             except Exception as error:  # noqa: BLE001  # One log must not affect the rest.
                 self._failed(log, directory, error)
@@ -218,9 +216,7 @@ class LogCleaner:
                 log.segments.size_bytes,
                 size_before,
             )
-        for _ in keys.clear():
-            if pace.is_over(0):
-                await pace.rest()
+        await at_pace(keys.clear(), pace)
 
     def _failed(self, log: PartitionLog, directory: LogDirectory, error: Exception) -> None:
         """Report why a log was not compacted, and decide when to try it again."""
@@ -251,6 +247,11 @@ def _load_for_check(directory: LogDirectory, log: PartitionLog) -> Steps[None]:
     yield from load_timestamps(log, directory.checkpoints.first_dirty(log))
     if _may_roll_early(log):
         yield from load_indexes(log.segments.active)
+
+
+def _require_open(directory: LogDirectory, log: PartitionLog) -> None:
+    if not is_open(directory, log):
+        raise LogChangedError("the log was closed")
 
 
 def is_open(directory: LogDirectory, log: PartitionLog) -> bool:

@@ -1,0 +1,109 @@
+"""Finds the segments in a log's directory, and completes or undoes an interrupted change."""
+
+import logging
+
+from minikafka.runtime.disk import Disk, FileStatus
+from minikafka.runtime.slices import Steps
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.formats.batches import NoBatchError, scan_batches
+from minikafka.server.log.formats.segment_files import (
+    CLEANED_SUFFIX,
+    DELETED_SUFFIX,
+    INDEX_SUFFIX,
+    LOG_SUFFIX,
+    SWAP_SUFFIX,
+    TIME_INDEX_SUFFIX,
+    TRANSACTION_INDEX_SUFFIX,
+)
+from minikafka.server.log.segments.segment import Segment
+
+_LOG = logging.getLogger("minikafka.log")
+
+_OFFSET_DIGITS = 20
+
+
+def list_files(disk: Disk, directory: str) -> dict[str, FileStatus]:
+    return {status.name: status for status in disk.scan(directory)}
+
+
+def remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -> Steps[None]:
+    """Delete the files that an interrupted segment deletion or compaction left in a partition
+    directory.
+
+    A `.log.swap` file is a fully written compacted segment, so it is kept. It replaces the segments
+    that it was built from, and its offset and time indexes are rebuilt later.
+    """
+    for name in [name for name in names if name.endswith(LOG_SUFFIX + SWAP_SUFFIX)]:
+        yield from _finish_swap(disk, directory, names, names[name])
+    for name in list(names):
+        if name.endswith((DELETED_SUFFIX, CLEANED_SUFFIX, SWAP_SUFFIX, ".tmp")):
+            disk.unlink(f"{directory}/{names.pop(name).name}")
+            yield
+    logs = set(offsets_of(names, LOG_SUFFIX))
+    for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX):
+        for base in offsets_of(names, suffix):
+            if base not in logs:
+                _LOG.warning(
+                    "%s/%020d%s: deleted this index because its segment has no .log file",
+                    directory,
+                    base,
+                    suffix,
+                )
+                disk.unlink(f"{directory}/{base:020d}{suffix}")
+                del names[f"{base:020d}{suffix}"]
+
+
+def _finish_swap(
+    disk: Disk, directory: str, names: dict[str, FileStatus], swap: FileStatus
+) -> Steps[None]:
+    base = int(swap.name[:_OFFSET_DIGITS])
+    path = f"{directory}/{swap.name}"
+    end = base + 1
+    file = disk.open(path, create=False)
+    try:
+        for _, header, _ in scan_batches(file, path, swap.size):
+            end = header.next_offset
+            yield
+    except NoBatchError as fault:
+        raise CorruptLogError(path, fault.position, fault.reason) from fault
+    finally:
+        file.close()
+    for name in list(names):
+        replaced = name[:_OFFSET_DIGITS].isdigit() and base <= int(name[:_OFFSET_DIGITS]) < end
+        if replaced and name.endswith((LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX)):
+            disk.unlink(f"{directory}/{name}")
+            del names[name]
+    for final in (f"{base:020d}{TRANSACTION_INDEX_SUFFIX}", f"{base:020d}{LOG_SUFFIX}"):
+        if (found := names.pop(final + SWAP_SUFFIX, None)) is not None:
+            disk.rename(f"{directory}/{found.name}", f"{directory}/{final}")
+            names[final] = FileStatus(final, found.size, found.modified_ms, is_directory=False)
+
+
+def attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) -> list[Segment]:
+    """Create a `Segment` for each `.log` file in `names`, in order, without opening the files."""
+    segments = []
+    for base in sorted(offsets_of(names, LOG_SUFFIX)):
+        stem = f"{base:020d}"
+        status = names[stem + LOG_SUFFIX]
+        segment = Segment(
+            disk,
+            directory,
+            base,
+            status.size,
+            status.modified_ms,
+            has_transaction_index=stem + TRANSACTION_INDEX_SUFFIX in names,
+        )
+        segment.indexes.is_written = (
+            stem + INDEX_SUFFIX in names and stem + TIME_INDEX_SUFFIX in names
+        )
+        segments.append(segment)
+    return segments
+
+
+def offsets_of(names: dict[str, FileStatus], suffix: str) -> list[int]:
+    length = _OFFSET_DIGITS + len(suffix)
+    return [
+        int(name[:_OFFSET_DIGITS])
+        for name in names
+        if len(name) == length and name.endswith(suffix) and name[:_OFFSET_DIGITS].isdigit()
+    ]
