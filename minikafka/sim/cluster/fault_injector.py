@@ -204,7 +204,9 @@ class FaultInjector:
             node.disk.fail(kind.removeprefix("failing "), LOG_DIR, error=errno.EIO)
         else:
             assert kind == "wall jump", kind
-            node.machine.wall_offset_s += (random() - 0.5) * 7_200
+            offset_s = node.machine.wall_offset_s + (random() - 0.5) * 7_200
+            # A broker that is an hour behind rejects all records (message.timestamp.after.max.ms).
+            node.machine.wall_offset_s = max(offset_s, -3_500)
 
     def _others(self, machine: str) -> list[str]:
         if self.clients_are_peers:

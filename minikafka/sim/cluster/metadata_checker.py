@@ -8,8 +8,9 @@ node's disk and compares them with those of the first node that committed them. 
 replays the records into a metadata image that the other checkers use.
 """
 
+import sys
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 from uuid import UUID
 
@@ -148,14 +149,28 @@ class MetadataChecker:
                 f"replayed: {error}"
             )
             self._findings.violate("committed metadata is consistent with earlier records", message)
-        # A change of the voters is committed by a majority of the new voters.
-        safe = [voter for voter in self._voters if self._is_durable_on(voter, batch)]
-        if len(safe) * 2 <= len(self._voters):
+        safe = [node for node in self._nodes if self._is_durable_on(node, batch)]
+        if not any(
+            2 * len(set(safe) & set(voters)) > len(voters) for voters in self._voter_sets(node_id)
+        ):
             message = (
                 f"node {node_id} committed offset {known.next_offset - 1}, but the record is "
-                f"durable only on voters {safe}"
+                f"durable only on nodes {safe}"
             )
             self._findings.violate("committed metadata is durable", message)
+
+    def _voter_sets(self, node_id: int) -> Iterator[list[int]]:
+        """Yield the committed voters, and those of any later change in a node's log.
+
+        A change takes effect when it is appended, so the new voters also commit earlier records.
+        """
+        yield self._voters
+        reader = LogReader(self._nodes[node_id].disk, DIRECTORY)
+        reader.rewind(self.end_offset)
+        for batch in reader.below(sys.maxsize):
+            for message in _control_messages(batch):
+                if isinstance(message, VotersRecord):
+                    yield list(voter_set_of(message).ids)
 
     def _is_durable_on(self, voter: int, batch: Batch) -> bool:
         disk = self._nodes[voter].disk
@@ -176,19 +191,23 @@ class MetadataChecker:
             "wall_ms": header.max_timestamp,
         }
         delta = MetadataDelta()
-        records = decode_records(batch.data)
         if header.is_control:
             version = None
-            for record in records:
-                control = decode_control_record(record.key or b"", record.value or b"")
-                message = None if control is None else control[1]
+            for message in _control_messages(batch):
                 if isinstance(message, KRaftVersionRecord):
                     version = message.kraft_version
                 elif isinstance(message, VotersRecord):
                     self._voters = list(voter_set_of(message).ids)
             self._loader.skip_control_batch(**batch_fields, kraft_version=version)
         else:
+            records = decode_records(batch.data)
             decoded = [decode_record(record.value or b"")[0] for record in records]
             self._loader.replay_batch(decoded, **batch_fields, delta=delta)
         for follow in self.after:
             follow(self.image, delta)
+
+
+def _control_messages(batch: Batch) -> Iterator[object]:
+    for record in decode_records(batch.data) if batch.header.is_control else ():
+        if control := decode_control_record(record.key or b"", record.value or b""):
+            yield control[1]
