@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from minikafka.records.batch import BatchHeader
 from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import LogReader
@@ -28,7 +29,12 @@ def watch_producer_state(
         _check(log, findings, has_expired)
 
     def truncate_and_check(self: PartitionLog, offset: int, producers: Any = None) -> None:
-        truncate_to(self, offset, producers)
+        try:
+            truncate_to(self, offset, producers)
+        except OSError as error:
+            if is_shortage(error):  # The log stays in use.
+                _check(self, findings, has_expired)
+            raise
         _check(self, findings, has_expired)
 
     directory_class: Any = LogDirectory

@@ -10,6 +10,7 @@ from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
+from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.node.broker import Broker
 from minikafka.server.raft_runtime.manager import RaftManager
 from minikafka.server.replication.partition import Partition
@@ -187,3 +188,10 @@ def partitions_of(broker: Broker) -> Collection[Partition]:
     logs = broker._log_directories
     replicas = None if logs is None else logs.replicas
     return () if replicas is None else replicas._by_name.values()
+
+
+def directories_of(broker: Broker) -> Collection[LogDirectory]:
+    """Return the broker's online log directories. The result is empty until they are loaded."""
+    logs = broker._log_directories
+    replicas = None if logs is None else logs.replicas
+    return () if replicas is None else replicas.log_manager.online_directories

@@ -18,7 +18,7 @@ from minikafka.records.record import decode_records
 from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, watch_log_messages
 from minikafka.sim.cluster.parameters import Random, pick
-from minikafka.sim.cluster.watcher import partitions_of
+from minikafka.sim.cluster.watcher import directories_of, partitions_of
 from minikafka.sim.combined.ledger import COPIES, Entry
 from minikafka.sim.combined.world import INTACT, World
 from minikafka.sim.runner import Part, Patches
@@ -28,10 +28,12 @@ from minikafka_client.aborted_transactions import AbortedTransactions
 STAYS_DELETED: Final = "deleted records stay deleted"
 NOT_DELETED: Final = "only retention and DeleteRecords delete records"
 LAST_VALUE: Final = "each key has its last value"
+COMPACTED: Final = "no key repeats below the cleaner offset"
 NO_FALSE_ALARM: Final = "no damage is reported unless a file was damaged"
 _DAMAGE: Final = re.compile(
     "rebuilding the|corrupt|not match the log|invalid rec|damaged", re.IGNORECASE
 )
+_FEW_BYTES: Final = 300
 _MANY_BYTES: Final = 1 << 20
 
 
@@ -84,17 +86,32 @@ class _Replica:
             if lost := list(filter(world.ledger.survives_compaction, gone)):
                 world.findings.violate(NOT_DELETED, f"{self.name} has lost {lost[:3]}")
 
+    def _first_dirty(self) -> int:
+        """Return the offset up to which the cleaner believes that it has compacted the replica."""
+        log, broker = self.partition.log, self._world.cluster.nodes[self._node_id].broker
+        for directory in directories_of(broker) if broker else ():
+            offset = directory.checkpoints.first_dirty(log)
+            if log in directory.logs.values() and offset <= log.log_end_offset:
+                return offset
+        return 0
+
     async def check_records(self, client: ProtocolClient) -> None:
-        partition, offset = self.partition, 0
+        partition, offset, first_dirty = self.partition, 0, self._first_dirty()
+        # Short reads depend on more index entries.
+        max_bytes = _FEW_BYTES if self._world.is_damaged else _MANY_BYTES
         last: dict[bytes | None, Entry] = {}
         while (offset := max(offset, partition.log.log_start_offset)) < partition.high_watermark:
             if partition.retired:
                 return
             try:
-                offset, entries = await self.fetch(client, offset, _MANY_BYTES)
-                last |= {entry.record.key: entry for entry in entries}
+                offset, entries = await self.fetch(client, offset, max_bytes)
             except KafkaError:
                 await asyncio.sleep(0.2)
+                continue
+            for entry in entries:
+                if entry.offset < first_dirty and (older := last.get(entry.record.key)):
+                    self._world.findings.violate(COMPACTED, f"{self.name} has {older} and {entry}")
+                last[entry.record.key] = entry
         for key, entry in last.items():
             newest = entry.log.newest[key]
             if newest is not entry and not self._world.ledger.is_deleted(newest):
@@ -121,7 +138,7 @@ async def auditor(world: World, name: str, random: Random) -> None:
             start, end = replica.partition.log.log_start_offset, replica.partition.high_watermark
             offset = pick(random, range(start, max(start, end) + 1))
             with suppress(KafkaError):
-                await replica.fetch(client, offset, pick(random, (300, _MANY_BYTES)))
+                await replica.fetch(client, offset, pick(random, (_FEW_BYTES, _MANY_BYTES)))
 
 
 class Audit(Part):

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from minikafka.sim.combined import audit, operations, readers, storage_faults, windows, writers
 from minikafka.sim.combined.pauses import ShortSlices, SlowMoves
-from minikafka.sim.combined.storage_faults import aim, shortage
+from minikafka.sim.combined.storage_faults import aim, coordinator_write, log_change, shortage
 from minikafka.sim.combined.world import Action, ClientMain, Clients, Settings, World
 from minikafka.sim.node import LOG_DIR
 from minikafka.sim.runner import Part
@@ -202,9 +202,10 @@ FAULTS: Final = {
     "full data disk": FaultSpec(partial(shortage, errno.ENOSPC, ("append", "mkdir"))),
     "no inodes": FaultSpec(partial(shortage, errno.ENOSPC, ("create", "mkdir"))),
     "failed data disk": FaultSpec(storage_faults.failed_data_disk, weight=1.5),
-    "aimed shortage": FaultSpec(partial(aim, storage_faults.full_disk), weight=2),
-    "aimed error": FaultSpec(partial(aim, storage_faults.disk_error), weight=1.5),
-    "aimed crash": FaultSpec(partial(aim, storage_faults.crash), weight=2),
+    "aimed shortage": FaultSpec(partial(aim, log_change, storage_faults.full_disk), weight=2),
+    "aimed error": FaultSpec(partial(aim, log_change, storage_faults.disk_error), weight=1.5),
+    "aimed crash": FaultSpec(partial(aim, log_change, storage_faults.crash), weight=2),
+    "aimed outage": FaultSpec(partial(aim, coordinator_write, storage_faults.outage), at_most=2),
     "delete derived files": FaultSpec(storage_faults.delete_derived_files, at_most=2),
     "rot derived files": FaultSpec(storage_faults.rot_derived_files, weight=1.5),
     "lose replicas": FaultSpec(storage_faults.lose_replicas, (PEERS,), weight=1.5, at_most=2),

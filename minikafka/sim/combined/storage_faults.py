@@ -31,6 +31,8 @@ _DERIVED_FILES: Final = (
 )
 _SHUTDOWN_TIMEOUT_S: Final = 3.0
 
+Rarity = Callable[[BrokerNode, str, str], float]
+"""Returns the probability of striking at a disk call, which is higher for rarer calls."""
 Strike = Callable[[World, BrokerNode, str, Random], None]
 """Starts a fault in one log directory of a node."""
 
@@ -69,16 +71,16 @@ async def failed_data_disk(world: World, random: Random) -> None:
 # -- faults in the middle of rare changes ---------------------------------------------------------
 
 
-async def aim(strike: Strike, world: World, random: Random) -> None:
-    """Wait up to two seconds for a truncation, swap, deletion or move, and strike inside it.
+async def aim(rarity: Rarity, strike: Strike, world: World, random: Random) -> None:
+    """Wait up to two seconds for a rare change, and strike inside it.
 
     A fault at a random time would almost never fall between the disk calls of such a change.
     """
 
     def watch(node: BrokerNode, operation: str, path: str) -> None:
-        if struck.is_set() or operation not in ("truncate", "rename"):
+        if struck.is_set() or not path.startswith(_ANY_DATA_DIR):
             return
-        if path.startswith(_ANY_DATA_DIR) and random() < _rarity(node, operation, path):
+        if (share := rarity(node, operation, path)) and random() < share:
             struck.set()
             world.log_event(f"{strike.__name__} of {node.machine.name} at {operation} {path}")
             world.findings.reach("fault inside a rare change")
@@ -97,14 +99,21 @@ async def aim(strike: Strike, world: World, random: Random) -> None:
         await asyncio.sleep(0.5)
 
 
-def _rarity(node: BrokerNode, operation: str, path: str) -> float:
-    """Return the probability of striking at a disk call, which is higher for rarer calls."""
+def log_change(node: BrokerNode, operation: str, path: str) -> float:
+    """Aim at a truncation, swap, deletion or move."""
+    if operation not in ("truncate", "rename"):
+        return 0.0
     if path.endswith("-future"):
         return 0.7
     if operation == "rename":
         return 0.15 if path.endswith((".log", ".log.cleaned", ".log.swap")) else 0.0
     file = node.disk.names.find(path)
     return 0.7 if path.endswith(".log") and isinstance(file, FileNode) and file.data else 0.0
+
+
+def coordinator_write(node: BrokerNode, operation: str, path: str) -> float:
+    """Aim at the append for an offset commit, a rebalance or a step of a transaction."""
+    return 0.3 if operation == "append" and "/__" in path and path.endswith(".log") else 0.0
 
 
 def full_disk(world: World, node: BrokerNode, path: str, random: Random) -> None:
@@ -119,6 +128,14 @@ def disk_error(world: World, node: BrokerNode, path: str, random: Random) -> Non
 
 def crash(world: World, node: BrokerNode, path: str, random: Random) -> None:
     node.disk.crash_at(1 + int(random() * 10), power="fsync" in world.parts)
+
+
+def outage(world: World, node: BrokerNode, path: str, random: Random) -> None:
+    """Kill a node for about as long as a consumer's session lasts."""
+    kept_down = world.cluster.fault_injector.kept_down
+    kept_down[node] += 1
+    world.loop.at(world.loop.now + 1 + random(), partial(kept_down.subtract, [node]))
+    node.disk.crash_at(1, power=False)
 
 
 # -- faults while a broker is down ----------------------------------------------------------------
@@ -164,13 +181,18 @@ async def delete_derived_files(world: World, random: Random) -> None:
 
 
 async def rot_derived_files(world: World, random: Random) -> None:
-    """Flip a bit in up to two indexes or producer snapshots."""
+    """Flip a bit in a few or many indexes or producer snapshots."""
     async with _stopped_broker(world, random) as node_id:
         node = world.cluster.nodes[node_id]
         paths = _files(node, pick(random, (".index", ".txnindex", ".snapshot")))
-        sizes = {path: size for path in paths if (size := len(node.disk.names.file(path).data))}
-        for path in sorted(sizes, key=lambda _: random())[:2]:
-            position, bit = int(random() * sizes[path]), int(random() * 8)
+        for path in sorted(paths, key=lambda _: random())[: pick(random, (2, 20))]:
+            data = node.disk.names.file(path).data
+            if not any(data):
+                continue
+            bits = [divmod(number, 8) for number in range(8 * len(data))]
+            # Clearing a bit leaves a plausible number, whereas setting one rarely does.
+            ones = [(position, bit) for position, bit in bits if data[position] >> bit & 1]
+            position, bit = pick(random, pick(random, (bits, ones)))
             world.log_event(f"bit {bit} of byte {position} flips in {path}")
             world.is_damaged = True
             node.disk.flip(path, position, 1 << bit)

@@ -10,6 +10,7 @@ from minikafka.sim.combined.readers import consumer_options
 from minikafka.sim.combined.world import API_TIMEOUT_MS, TIMEOUTS, World
 from minikafka_client import Consumer, Producer
 from minikafka_client.errors import ProducerFenced, TransactionAborted, TransactionOutcomeUnknown
+from minikafka_client.fetched import TopicPartition
 
 EXPIRY_MS: Final = 1_000
 _KEYS: Final = (b"k0", b"k1", b"k2", b"\0\0\0\0", b"\0\0\0\1")
@@ -42,6 +43,9 @@ async def _write(
         record_id = world.unique(name).encode()
         key = record_id if random() < unique_share else pick(random, _KEYS)
         value = None if random() < 0.1 else b"." * int(random() * max_bytes)
+        if random() < unique_share / 2 and (keys := _recent_keys(world, topic)):
+            # Only a key that is never written again can show that its tombstone was lost.
+            key, value = pick(random, keys), None
         sent[record_id] = topic
         headers = [(ID_HEADER, record_id)]
         deliveries[record_id] = producer.send(topic, value, key=key, headers=headers)
@@ -51,6 +55,11 @@ async def _write(
             raise result
         world.ledger.acknowledge(record_id, result.offset)
     await world.pause(random)
+
+
+def _recent_keys(world: World, topic: str) -> list[bytes]:
+    keys = world.log_of(TopicPartition(topic, 0)).newest if topic in world.image.topics else ()
+    return [key for key in keys if key and key not in _KEYS][-8:]
 
 
 async def _sometimes_expire(world: World, random: Random) -> None:
