@@ -94,7 +94,8 @@ def aborted_records_supersede_committed_ones(patch: Patch) -> None:
     def blindly(self: Compaction) -> Any:
         with pytest.MonkeyPatch.context() as within:
             aborted_records_are_retained(within)
-            return iter(list(note(self)))
+            steps = list(note(self))
+        yield from steps
 
     patch.setattr(Compaction, "build_offset_map", blindly)
 

@@ -7,6 +7,7 @@ import pytest
 
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, RECOVERY_POINTS, decode_offsets
 from minikafka.server.node.broker import Broker
@@ -26,7 +27,7 @@ async def test_a_stop_while_the_logs_load(tmp_path, monkeypatch, was_clean):
 
     def interrupt_and_open(*arguments, **options):
         starting.cancel()
-        yield asyncio.get_running_loop().create_future
+        yield let_loop_poll
         return (yield from open_log(*arguments, **options))
 
     broker, open_log = new_broker(), LogDirectory.open_log_in_steps

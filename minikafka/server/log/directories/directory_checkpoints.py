@@ -20,7 +20,7 @@ from typing import NamedTuple
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
-from minikafka.server.log.errors import is_shortage
+from minikafka.server.log.errors import tolerating_shortage
 from minikafka.server.log.formats.checkpoints import (
     CLEANER_OFFSETS,
     HIGH_WATERMARKS,
@@ -163,11 +163,8 @@ class DirectoryCheckpoints:
         """
         for file in self._files:
             if file.has_removals:
-                try:
+                with tolerating_shortage():
                     await file.write()
-                except OSError as error:
-                    if not is_shortage(error):
-                        raise
 
     # -- progress of the open logs ----------------------------------------------------------------
 

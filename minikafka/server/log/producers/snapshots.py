@@ -7,7 +7,7 @@ A snapshot is written at each segment roll, at a clean shutdown and in the backg
     int64 producer id · int16 epoch · int32 last sequence · int64 last offset · int32 offset delta
     · int64 timestamp · int32 coordinator epoch · int64 first offset of the open transaction
 
-Only each producer's last data batch is stored. The `recovery` module finds earlier batches in the
+Only each producer's last data batch is stored. The `replay` module finds earlier batches in the
 log. The file name is the first offset that the snapshot does not cover. The log keeps the snapshot
 at each segment's base offset, and the newest one or two.
 """
