@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from conformance.recordings import golden_logs
+from unit.log.making import largest_timestamp
 
 from minikafka.records.batch import has_valid_crc, read_header
 from minikafka.runtime.local_disk import LocalDisk
@@ -154,9 +155,7 @@ def test_every_batch_is_served_as_kafka_stored_it(data: Path, name: str, clean: 
     assert found == expected
     if expected:
         assert log.log_end_offset == expected[-1][4] + 1
-        assert log.segments.largest_timestamp() == max(
-            batch["maxTimestamp"] for batch in BATCHES[name]
-        )
+        assert largest_timestamp(log) == max(batch["maxTimestamp"] for batch in BATCHES[name])
 
 
 @pytest.mark.parametrize("name", NAMES)

@@ -8,7 +8,7 @@ from itertools import count
 from typing import NamedTuple
 
 import pytest
-from unit.log.making import NOW_MS, append, batch, marker, stored
+from unit.log.making import NOW_MS, append, batch, largest_timestamp, marker, stored
 
 from minikafka.records.batch import walk
 from minikafka.runtime.slices import run_to_completion
@@ -131,6 +131,6 @@ def assert_matches_replay(log: PartitionLog) -> None:
     ]
     markers = {header.base_offset for _, header in walk(data) if header.is_control}
     assert {each.last_offset for each in entries} <= markers
-    assert log.segments.largest_timestamp() == max(timestamps, default=-1)
+    assert largest_timestamp(log) == max(timestamps, default=-1)
     for timestamp in (0, None):
         assert bool(run_to_completion(log.reader.search_by_time(timestamp))) == bool(data)

@@ -7,7 +7,7 @@ from pathlib import Path
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
-from unit.log.making import NOW_MS, append, batch, headers, marker, open_log
+from unit.log.making import NOW_MS, append, batch, headers, largest_timestamp, marker, open_log
 
 from minikafka.records.batch import read_header
 
@@ -211,7 +211,7 @@ class LogMachine(RuleBasedStateMachine):
         stamps = [
             one.header.max_timestamp for one in self.batches if one.header.base_offset >= base
         ]
-        assert self.log.segments.largest_timestamp() == max(stamps, default=-1)
+        assert largest_timestamp(self.log) == max(stamps, default=-1)
 
 
 def whole_batches(data: bytes) -> list[bytes]:

@@ -4,6 +4,7 @@
                         00000000000000000000.index       offset → position, one entry per 4 KiB
                         00000000000000000000.timeindex   timestamp → offset
                         00000000000000000000.txnindex    aborted transactions, if there are any
+                        00000000000000000000.txncrc      their checksum, which Kafka does not have
                         00000000000000000000.snapshot    producer state before that offset
                         leader-epoch-checkpoint          the start offset of each leader epoch
                         partition.metadata               the topic id

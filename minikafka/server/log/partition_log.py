@@ -110,7 +110,9 @@ class PartitionLog:
             self, segments, self.leader_epochs, self.producers, self.snapshotter, self._unflushed
         )
         self.append = self._appender.append
-        self.reader = LogReader(self, segments, self.leader_epochs, self._snapshots)
+        self.reader = LogReader(
+            self, segments, self.leader_epochs, self._snapshots, self._unflushed.add
+        )
         self.read = self.reader.read
         self.producers.earlier_batches = self.reader.earlier_batches
 
@@ -274,6 +276,7 @@ class PartitionLog:
             return self.producers
         segment = segments.at(offset)
         yield from load_indexes(segment)
+        yield from segment.transaction_index.load()
         _, _, base_offset, _ = yield from find_offset(segment, offset)
         if not (yield from has_producer_batches(segments.all, offset)):
             return self.producers

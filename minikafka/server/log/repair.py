@@ -22,6 +22,7 @@ from minikafka.records.control import EndTransactionMarker, end_transaction_batc
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.formats.segment_files import (
+    CHECKSUM_SUFFIX,
     CLEANED_SUFFIX,
     INDEX_SUFFIX,
     LOG_SUFFIX,
@@ -211,9 +212,7 @@ class LogRepair:
             raise
         finally:
             new.close()
-        for path in map(segment.files.path, (INDEX_SUFFIX, TIME_INDEX_SUFFIX)):
-            if disk.exists(path):
-                disk.unlink(path)
+        segment.files.remove((INDEX_SUFFIX, TIME_INDEX_SUFFIX, CHECKSUM_SUFFIX))
         for kind in (LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX):
             disk.fsync_dir_now(self._directory)
             disk.rename(new.files.path(kind), segment.files.path(kind))

@@ -4,7 +4,7 @@ import errno
 import uuid
 from collections.abc import Sequence
 
-from unit.log.making import NOW_MS, batch, marker, settings
+from unit.log.making import NOW_MS, batch, largest_timestamp, marker, settings
 
 from long_runs.crashes.scenarios import Step
 from minikafka.records.batch import BatchHeader, has_valid_crc, read_header, walk
@@ -366,9 +366,7 @@ def check_derived(log: PartitionLog, found: list[bytes]) -> None:
         )
     stamps = [read_header(one).max_timestamp for one in found]
     if stamps:
-        require(
-            log.segments.largest_timestamp() >= max(stamps), "the largest timestamp is too small"
-        )
+        require(largest_timestamp(log) >= max(stamps), "the largest timestamp is too small")
 
 
 def aborted(found: list[bytes]) -> list[tuple[int, int, int, int]]:

@@ -11,6 +11,7 @@ from minikafka.records.builder import build_batch
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segments.indexing import load_timestamps
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.topic import TopicSettings
 
@@ -144,3 +145,9 @@ def headers(data: bytes) -> list[BatchHeader]:
 def record_at(log: PartitionLog, timestamp: int | None) -> Any:
     """Return the first record at or after `timestamp`, or the latest record for None."""
     return run_to_completion(log.reader.search_by_time(timestamp))
+
+
+def largest_timestamp(log: PartitionLog) -> int:
+    for segment in log.segments.all:
+        run_to_completion(load_timestamps(segment))
+    return max(segment.indexes.largest.timestamp for segment in log.segments.all)

@@ -17,6 +17,7 @@ from minikafka.server.log.compaction.compaction_pass import compact
 from minikafka.server.log.compaction.dirty_range import dirty_span, is_due
 from minikafka.server.log.compaction.offset_map import ENTRY_BYTES, RECENT_KEYS_MAX, OffsetMap
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
+from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
 
@@ -158,7 +159,7 @@ async def test_abort_marker_is_kept_if_the_index_lacks_its_transaction(bench: Be
     end_transaction(bench.log, 7, 0, committed=False)
     put(bench.log, ("b", "1"))
     await bench.clean()
-    bench.log.segments.all[0].transaction_index.replace([])
+    bench.log.segments.all[0].transaction_index.replace(AbortedEntries())
     for days in (1, 3):
         await bench.clean(wall_ms=NOW_MS + days * DAY_MS)
     assert shape(bench.log) == [(0, 0, 0), (1, 1, 1), (2, 2, 1)]

@@ -143,11 +143,14 @@ def test_zeros_at_the_end_of_the_index_hide_no_abort_around_the_damage(tmp_path)
 @pytest.mark.parametrize(
     ("field", "bits"), [(MARKER_TYPE, 1), (MARKER_TYPE, 8), (PRODUCER_ID, 1), (ATTRIBUTES, 0x20)]
 )
-def test_corrupt_commit_marker_does_not_abort_its_transaction(tmp_path, field, bits):
+@pytest.mark.parametrize("has_checksum", [False, True])
+def test_corrupt_commit_marker_does_not_abort_its_transaction(tmp_path, field, bits, has_checksum):
     write_log(tmp_path, [sent(0)], commit(), [sent(1), abort()], field=field, bits=bits)
+    if not has_checksum:
+        (tmp_path / f"{0:020d}.txncrc").unlink()
     log = open_log(tmp_path, clean=True)
     with pytest.raises(CorruptLogError):
-        aborted(log, 0, 4)
+        log.read(1, 1000, max_offset=4, min_one_batch=True)
     assert aborted(log, 0, 4) == [(7, 2, 3)]
 
 

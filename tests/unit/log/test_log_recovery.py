@@ -7,7 +7,17 @@ import zlib
 from pathlib import Path
 
 import pytest
-from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, record_at, stored
+from unit.log.making import (
+    NOW_MS,
+    append,
+    batch,
+    headers,
+    largest_timestamp,
+    marker,
+    open_log,
+    record_at,
+    stored,
+)
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.records.batch import read_header
@@ -36,7 +46,7 @@ def state(log: PartitionLog) -> dict[str, object]:
         "segments": log.segments.base_offsets,
         "epochs": log.leader_epochs.entries(),
         "producers": producers,
-        "largest": log.segments.largest_timestamp(),
+        "largest": largest_timestamp(log),
         "latest": record_at(log, None),
         "stable": log.last_stable_offset(log.log_end_offset),
         "aborted": log.reader.aborted_transactions(0, log.log_end_offset),
@@ -78,7 +88,7 @@ def test_appends_continue_after_a_clean_shutdown(directory: Path) -> None:
     made = batch(5, producer=(7, 0, 35), timestamp=NOW_MS + 1000)
     assert log.producers.check(read_header(made)) is None
     assert append(log, made, epoch=0) == 35
-    assert log.segments.largest_timestamp() == NOW_MS + 1004
+    assert largest_timestamp(log) == NOW_MS + 1004
     log.close()
     again = open_log(directory, clean=True, **SMALL)
     assert again.log_end_offset == 40
@@ -259,10 +269,7 @@ def test_missing_index_is_rebuilt(directory: Path, suffix: str) -> None:
     again = open_log(directory, clean=True, **SMALL)
     assert state(again) == before
     again.close()
-    stems = [name.removesuffix(suffix) for name in written if name.endswith(suffix)]
-    created = {f"{stem}.txnindex" for stem in stems if suffix == ".index"} - set(written)
-    assert set(files(directory)) == set(written) | created
-    assert not any((directory / name).stat().st_size for name in created)
+    assert set(files(directory)) == set(written)
 
 
 def test_wrong_index_is_detected_and_rebuilt(

@@ -6,7 +6,17 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, record_at, stored
+from unit.log.making import (
+    NOW_MS,
+    append,
+    batch,
+    headers,
+    largest_timestamp,
+    marker,
+    open_log,
+    record_at,
+    stored,
+)
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import ATTRIBUTES_AT, has_valid_crc, read_header, rewrite_crc
@@ -279,7 +289,7 @@ def test_truncation_removes_whole_batches_and_their_derived_state(tmp_path: Path
     assert stored(log) == before[: len(stored(log))]
     assert headers(stored(log))[-1].last_offset == 49
     assert log.producers.entries[7].last_sequence == 49
-    assert log.segments.largest_timestamp() == NOW_MS + 9 + 4
+    assert largest_timestamp(log) == NOW_MS + 9 + 4
     assert log.end_offset_for_epoch(1) == (1, 50)
     assert append(log, batch(5, producer=(7, 0, 50)), epoch=9) == 50
     assert log.leader_epochs.entries() == [(0, 0), (1, 25), (9, 50)]
@@ -411,7 +421,7 @@ def test_the_latest_record_is_the_first_with_the_largest_timestamp(tmp_path: Pat
     entry = record_at(log, None)
     assert entry is not None
     assert (entry.offset, entry.timestamp) == (3, NOW_MS + 90)
-    assert log.segments.largest_timestamp() == NOW_MS + 90
+    assert largest_timestamp(log) == NOW_MS + 90
 
 
 async def test_a_flush_covers_what_was_appended_before_it(tmp_path: Path) -> None:

@@ -89,7 +89,7 @@ def transactions(aborted: set[int]) -> Iterable[memoryview]:
 
 
 @pytest.mark.parametrize(("offset", "expected"), [(0, [10]), (COUNT - 2, [])])
-async def test_committed_read_replays_only_what_it_returns(
+async def test_committed_read_does_not_replay_a_segment_with_a_checksum(
     old: OldLog, offset: int, expected: list[int]
 ) -> None:
     old.write(transactions({5}))
@@ -243,3 +243,88 @@ def test_paused_read_learns_of_an_index_that_another_read_repaired(
     reader.release_memory()
     (restored,) = reader.aborted_transactions(1400, 1402)
     assert run_to_completion(paused) == [restored]
+
+
+def first_offsets(old: OldLog) -> list[int]:
+    return [each.first_offset for each in old.log.reader.aborted_transactions(0, 2 * COUNT)]
+
+
+def abort(old: OldLog, producer_id: int) -> None:
+    append(old.log, batch(producer=(producer_id, 0, 0), transactional=True))
+    append(old.log, marker(producer_id, 0, committed=False))
+
+
+def reopen(old: OldLog) -> None:
+    old.log.close()
+    old.restart()
+
+
+@pytest.mark.parametrize("damage", ["flipped", "zeroed", "shortened", "missing"])
+@pytest.mark.parametrize("then", ["nothing", "append", "truncate", "roll"])
+def test_damaged_transaction_index_never_gets_a_valid_checksum(old, caplog, damage, then):
+    old.restart()
+    for producer_id in range(3):
+        abort(old, producer_id)
+    old.log.close()
+    data = old.mount.read_bytes(path := FIRST + ".txnindex")
+    old.mount.unlink(path)
+    if damage != "missing":
+        changed = {"flipped": data[:9] + b"\x08" + data[10:], "zeroed": bytes(len(data))}
+        old.mount.replace(path, changed.get(damage, data[:ENTRY_BYTES]))
+    old.restart()
+    if then == "append":
+        abort(old, 3)
+    elif then == "truncate":
+        old.log.truncate_to(4)
+    elif then == "roll":
+        old.log.roll(NOW_MS)
+    reopen(old)
+    assert first_offsets(old) == list(range(0, old.log.log_end_offset, 2))
+    assert "rebuilding the transaction index" in caplog.text
+
+
+@pytest.mark.parametrize("change", ["append", "append and lose the entry", "truncate"])
+def test_checksum_that_another_broker_has_outdated_is_not_used(old, caplog, change):
+    old.restart()
+    abort(old, 0)
+    abort(old, 1)
+    reopen(old)
+    kinds = (".txncrc", ".txnindex") if "lose" in change else (".txncrc",)
+    outdated = {kind: old.mount.read_bytes(FIRST + kind) for kind in kinds}
+    if change == "truncate":
+        old.log.truncate_to(2)
+    else:
+        abort(old, 2)
+    old.log.close()
+    for kind, data in outdated.items():
+        old.mount.replace(FIRST + kind, data)
+    old.restart()
+    assert first_offsets(old) == list(range(0, old.log.log_end_offset, 2))
+    assert ("ERROR" in caplog.text) == ("lose" in change)
+
+
+def test_segment_without_a_checksum_is_replayed_once_for_all_readers(old, caplog):
+    old.write(transactions({5}))
+    old.mount.unlink(FIRST + ".txncrc")
+    old.restart()
+    list(zip_longest(*(old.locate(offset, aborted=True) for offset in (0, 900, 1800))))
+    assert 1 < old.read_bytes / old.log.segments.size_bytes < 2
+    old.restart()
+    assert first_offsets(old) == [10]
+    assert old.read_bytes == ENTRY_BYTES
+    assert "ERROR" not in caplog.text
+
+
+@pytest.mark.parametrize("end_offset", [4, COUNT])
+def test_rebuild_follows_a_truncation_and_new_aborts(old, end_offset):
+    old.write(transactions({1, 5}))
+    old.mount.unlink(FIRST + ".txncrc")
+    old.mount.unlink(f"/t-0/{COUNT:020d}.log")
+    old.restart()
+    paused = old.log.reader.aborted_transactions_in_steps(0, 2 * COUNT)
+    for _ in range(20):
+        next(paused)
+    old.log.truncate_to(end_offset)
+    abort(old, 8)
+    found = [each.first_offset for each in run_to_completion(paused)]
+    assert found == [offset for offset in (2, 10) if offset < end_offset] + [end_offset]

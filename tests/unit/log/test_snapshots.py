@@ -130,13 +130,15 @@ async def test_recovery_reads_only_the_batches_after_the_snapshot(node, step_ms)
     before = node.state()
     for _ in range(2):  # The first recovery must keep what the second one needs.
         assert sum(node.crash()) < 100
+        node.log.reader.aborted_transactions(0, COUNT)
+        assert node.take_count() == 0
         assert node.state() == before
 
 
 @pytest.mark.parametrize(
     "path",
     [
-        *(SEGMENT + suffix for suffix in (".index", ".timeindex", ".txnindex")),
+        *(SEGMENT + suffix for suffix in (".index", ".timeindex", ".txnindex", ".txncrc")),
         f"/d/t-0/{COUNT + 4:020}.snapshot",
         "/d/t-0/leader-epoch-checkpoint",
     ],

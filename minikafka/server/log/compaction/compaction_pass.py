@@ -241,7 +241,7 @@ class Compaction:
                 if retained is not None:
                     yield from writer.add(header.last_offset, *retained)
         yield writer.write()
-        cleaned.transaction_index.store(self._transactions.transaction_index)
+        cleaned.transaction_index.replace(self._transactions.transaction_index)
         self._transactions.transaction_index = AbortedEntries()
         write_indexes(cleaned)
 

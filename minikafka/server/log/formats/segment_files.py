@@ -1,4 +1,4 @@
-"""The files that belong to one segment. Their names are the same as in Kafka.
+"""The files that belong to one segment. Kafka has the same files, except for `.txncrc`.
 
 00000000000000000000.log           the 20-digit base offset and the file type
 00000000000000000000.log.deleted   deleted, and removed after `file.delete.delay.ms`
@@ -18,7 +18,8 @@ LOG_SUFFIX = ".log"
 INDEX_SUFFIX = ".index"
 TIME_INDEX_SUFFIX = ".timeindex"
 TRANSACTION_INDEX_SUFFIX = ".txnindex"
-KINDS = (LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX)
+CHECKSUM_SUFFIX = ".txncrc"
+KINDS = (LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, CHECKSUM_SUFFIX)
 
 DELETED_SUFFIX = ".deleted"
 CLEANED_SUFFIX = ".cleaned"
@@ -90,8 +91,8 @@ class SegmentFiles:
             else:
                 yield path + DELETED_SUFFIX
 
-    def remove(self) -> None:
+    def remove(self, kinds: tuple[str, ...] = KINDS) -> None:
         """Remove the segment's files immediately."""
-        for path in map(self.path, KINDS):
+        for path in map(self.path, kinds):
             with suppress(FileNotFoundError):
                 self.disk.unlink(path)

@@ -6,19 +6,30 @@ Entries are ordered by marker offset, and the file normally exists only if it ha
 
 A consumer with `read_committed` isolation receives the producer id and first offset of each entry
 that overlaps its fetch. It then drops that producer's records up to the marker (KIP-98).
+
+The format has no checksum, so minikafka keeps one in a `.txncrc` file, which Kafka ignores. It has
+the uint32 CRC-32C of the entries, and the int64 size of the `.log` file that they describe. A
+segment that has neither file has no aborted transactions (ADR 66).
 """
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from enum import Enum, auto
 from struct import Struct
 from typing import NamedTuple
 
-from minikafka.runtime.disk import DataFile
+from minikafka.records.crc import crc32c
 from minikafka.runtime.slices import Steps, run_to_completion
-from minikafka.server.log.formats.segment_files import TRANSACTION_INDEX_SUFFIX, SegmentFiles
+from minikafka.server.log.formats.segment_files import (
+    CHECKSUM_SUFFIX,
+    TRANSACTION_INDEX_SUFFIX,
+    SegmentFiles,
+)
 
 _ENTRY = Struct(">hqqqq")
+_CHECKSUM = Struct(">Iq")
+TRANSACTION_FILES = (CHECKSUM_SUFFIX, TRANSACTION_INDEX_SUFFIX)
 _VERSION = 0
 ENTRY_BYTES = _ENTRY.size
 _STEP_BYTES = 4096 * ENTRY_BYTES
@@ -35,16 +46,12 @@ class AbortedTransaction(NamedTuple):
 
 
 class AbortedEntries:
-    """The entries of a transaction index. They stay encoded, which takes a sixth of the memory.
+    """The entries of a transaction index. They stay encoded, in a sixth of the memory."""
 
-    `is_ordered` is false if an entry has an unknown version or is out of order.
-    """
-
-    __slots__ = ("data", "is_ordered")
+    __slots__ = ("data",)
 
     def __init__(self) -> None:
         self.data = bytearray()
-        self.is_ordered = True
 
     def __len__(self) -> int:
         return len(self.data) // ENTRY_BYTES
@@ -57,96 +64,122 @@ class AbortedEntries:
 
     def insert(self, transaction: AbortedTransaction) -> None:
         """Add an entry at its place in the order of the markers."""
-        at = bisect_left(range(len(self)), transaction.last_offset, key=self._marker_offset)
+        at = self.count_below(transaction.last_offset)
         self.data[at * ENTRY_BYTES : at * ENTRY_BYTES] = encode_aborted(transaction)
 
-    def add_stored(self, data: bytes) -> None:
-        """Add the whole entries in a part of an index file, and check their order."""
-        data = data[: len(data) - len(data) % ENTRY_BYTES]
-        previous = self._marker_offset(len(self) - 1) if self.data else -1
-        for version, _, _, marker_offset, _ in _ENTRY.iter_unpack(data):
-            if version != _VERSION or marker_offset <= previous:
-                self.is_ordered = False
-            previous = marker_offset
-        self.data += data
+    def count_below(self, offset: int) -> int:
+        """Return the number of entries whose marker is below `offset`."""
+        return bisect_left(range(len(self)), offset, key=self._marker_offset)
 
-    def ends_before(self, offset: int) -> bool:
-        return not self.data or self._marker_offset(len(self) - 1) < offset
-
-    def between(self, start: int, end: int = _NO_LIMIT) -> Iterator[AbortedTransaction]:
-        """Yield the transactions whose markers have offsets in [start, end)."""
-        count = len(self)
-        if not self.ends_before(start):
-            for at in range(bisect_left(range(count), start, key=self._marker_offset), count):
-                if (entry := self[at]).last_offset >= end:
-                    return
-                yield entry
+    def from_offset(self, offset: int) -> Iterator[AbortedTransaction]:
+        """Yield the transactions whose marker is at or after `offset`."""
+        return map(self.__getitem__, range(self.count_below(offset), len(self)))
 
     def _marker_offset(self, at: int) -> int:
         offset: int = _ENTRY.unpack_from(self.data, at * ENTRY_BYTES)[3]
-        return offset
+        return offset or _NO_LIMIT  # A power failure can leave zeros at the end of the file.
+
+
+class Trust(Enum):
+    """What is known about the entries of a transaction index."""
+
+    CHECKSUMMED = auto()
+    """The checksum of the right entries is known, and each load compares the file with it."""
+    UNKNOWN = auto()
+    """No checksum describes the `.log` file, for example because Kafka has written to it."""
+    WRONG = auto()
+    """A load has found that the file does not match its checksum."""
+    SALVAGED = auto()
+    """A rebuild has stopped at a damaged batch. The result is used until the next restart."""
 
 
 class TransactionIndex:
-    """The transaction index of one segment. Only readers load its file into memory.
+    """The transaction index of one segment. Appends update its checksum without loading it.
 
-    `exists` is true if the file exists. `is_verified` is true once all entries from an earlier run
-    have been checked against the batches (see `aborted_transactions`).
+    The entries are the first `_valid_bytes` of the file, if it `exists`, followed by `_unwritten`.
+    All abort markers of the segment are below `_end_offset`, however wrong the file may be.
     """
 
-    __slots__ = ("_files", "_loaded", "_size_limit", "_unwritten", "exists", "is_verified")
+    __slots__ = (
+        "_crc",
+        "_end_offset",
+        "_files",
+        "_loaded",
+        "_unwritten",
+        "_valid_bytes",
+        "exists",
+        "trust",
+    )
 
     def __init__(self, files: SegmentFiles, *, exists: bool) -> None:
         self._files = files
         self._loaded: AbortedEntries | None = None
-        self._unwritten = b""
-        # Between `hide_from` and `truncate`, only this many bytes of the file are valid.
-        self._size_limit = _NO_LIMIT
+        self._valid_bytes, self._unwritten, self._crc = _NO_LIMIT, b"", 0
+        self._end_offset = _NO_LIMIT if exists else 0
         self.exists = exists
-        self.is_verified = False
+        self.trust = Trust.UNKNOWN if exists else Trust.CHECKSUMMED
 
     @property
     def path(self) -> str:
         return self._files.path(TRANSACTION_INDEX_SUFFIX)
 
     @property
-    def is_incomplete(self) -> bool:
-        """Whether the file lacks entries because a write failed."""
-        return bool(self._unwritten)
-
-    def open_or_create(self) -> DataFile:
-        """Open the file of an index that may have lost entries, and create it if it is missing.
-
-        Readers verify and rebuild only an index whose file exists, even if that file is empty.
-        """
-        file = self._files.disk.open(self.path)
-        self.exists = True
-        return file
+    def needs_rebuild(self) -> bool:
+        """Whether the entries that `load` has just returned must not be used."""
+        return self.trust in (Trust.UNKNOWN, Trust.WRONG)
 
     def has_none_from(self, offset: int) -> bool:
         """Return whether it is known without I/O that no abort marker is at or after `offset`."""
-        if self._loaded is None:
-            return not (self.exists or self._unwritten)
-        return self._loaded.ends_before(offset)
+        return offset >= self._end_offset
+
+    def note_log_end(self, offset: int) -> None:
+        self._end_offset = min(self._end_offset, offset)
+
+    def read_checksum(self, log_bytes: int) -> None:
+        """Adopt the stored checksum if it was written when the `.log` file had `log_bytes`."""
+        with suppress(FileNotFoundError):
+            data = self._files.read(CHECKSUM_SUFFIX)
+            self._crc, size = _CHECKSUM.unpack(data) if len(data) == _CHECKSUM.size else (0, -1)
+            self.trust = Trust.CHECKSUMMED if size == log_bytes else Trust.UNKNOWN
+            self._end_offset = _NO_LIMIT
+
+    def distrust(self) -> None:
+        """Create an empty file without a checksum, so that this or a later run rebuilds it."""
+        self._files.disk.open(self.path).close()
+        self.exists, self.trust, self._end_offset = True, Trust.UNKNOWN, _NO_LIMIT
+
+    def copy_checksum(self, source: "TransactionIndex") -> None:
+        self._crc, self.trust = source._crc, source.trust
 
     def load(self) -> Steps[AbortedEntries]:
-        """Return the transactions that were aborted in this segment, reading the file if needed."""
-        if self._loaded is not None:
-            return self._loaded
-        entries = AbortedEntries()
-        while self.exists:
-            yield self._files.prefetch(TRANSACTION_INDEX_SUFFIX, len(entries.data), _STEP_BYTES)
-            if self._loaded is not None:
-                return self._loaded
-            with closing(self._files.disk.open(self.path, create=False)) as file:
-                data = file.pread(_STEP_BYTES, len(entries.data))
-            data = data[: self._size_limit - len(entries.data)]
-            entries.add_stored(data)
-            if len(data) < _STEP_BYTES:
-                break
-        entries.add_stored(self._unwritten)
-        self._loaded = entries
-        return entries
+        """Return the entries, reading the file if needed. Check `needs_rebuild` afterwards."""
+        entries, crc = AbortedEntries(), 0
+        while self._loaded is None:
+            position = len(entries.data)
+            if self.exists:
+                yield self._files.prefetch(TRANSACTION_INDEX_SUFFIX, position, _STEP_BYTES)
+            data = self._read(position)
+            entries.data += data
+            crc = crc32c(data, crc)
+            if len(data) < _STEP_BYTES and self._loaded is None:
+                entries.data += self._unwritten
+                crc = crc32c(self._unwritten, crc)
+                if crc != self._crc and not self.needs_rebuild:
+                    self.trust = Trust.WRONG
+                self._use(entries, crc)
+        return self._loaded
+
+    def _read(self, position: int) -> bytes:
+        if not self.exists or position >= self._valid_bytes:
+            return b""
+        with closing(self._files.disk.open(self.path, create=False)) as file:
+            data = file.pread(min(_STEP_BYTES, self._valid_bytes - position), position)
+        return data[: len(data) - len(data) % ENTRY_BYTES]
+
+    def _use(self, entries: AbortedEntries, crc: int) -> None:
+        self._loaded, self._crc = entries, crc
+        if self.trust is Trust.CHECKSUMMED:
+            self._end_offset = entries[-1].last_offset + 1 if entries else 0
 
     def entries(self) -> list[AbortedTransaction]:
         """Decode all entries at once. This call blocks, so it is meant for offline tools."""
@@ -157,79 +190,73 @@ class TransactionIndex:
         self._loaded = None
 
     def append(self, transaction: AbortedTransaction) -> None:
-        """Add an aborted transaction to the segment's transaction index, after its abort marker has
-        been written to the log.
+        """Add an entry after its abort marker has been written to the log.
 
-        If the write raises `OSError`, the entry stays in memory, and the file is incomplete until
-        `write_missing` succeeds.
+        If the write raises `OSError`, the entry stays in memory until `write_missing` succeeds.
         """
+        data = encode_aborted(transaction)
         if self._loaded is not None:
-            self._loaded.append(transaction)
-        self._unwritten += encode_aborted(transaction)
+            self._loaded.data += data
+        self._unwritten += data
+        self._crc, self._end_offset = crc32c(data, self._crc), transaction.last_offset + 1
         self.write_missing()
 
+    def replace(self, entries: AbortedEntries, trust: Trust = Trust.CHECKSUMMED) -> bool:
+        """Replace the entries in memory, and return whether they differ. Call `write` next."""
+        crc = crc32c(entries.data)
+        is_changed = crc != self._crc
+        if is_changed or not (entries and self.exists):
+            self._valid_bytes, self._unwritten = 0, bytes(entries.data)
+        self.trust = trust
+        self._use(entries, crc)
+        return is_changed
+
+    def hide_from(self, offset: int) -> None:
+        """Remove the entries whose marker is at or after `offset` in memory.
+
+        This only reads the file, and changes nothing if that fails. Call `truncate_file` next.
+        """
+        if not self.has_none_from(offset):
+            entries = run_to_completion(self.load())
+            written_bytes = len(entries.data) - len(self._unwritten)
+            del entries.data[entries.count_below(offset) * ENTRY_BYTES :]
+            self._valid_bytes = min(written_bytes, len(entries.data))
+            self._unwritten = bytes(entries.data[written_bytes:])
+            self._use(entries, crc32c(entries.data))
+
+    def truncate_file(self) -> None:
+        """Remove the entries that are no longer valid from the file. This needs no free space."""
+        if not self._valid_bytes and self.has_none_from(0):
+            self._files.remove(TRANSACTION_FILES)
+            self.exists = False
+        elif self.exists and self._valid_bytes != _NO_LIMIT:
+            with closing(self._files.disk.open(self.path, create=False)) as file:
+                file.truncate(self._valid_bytes)
+        self._valid_bytes = _NO_LIMIT
+
     def write_missing(self) -> None:
-        """Append the entries that the transaction index file still lacks."""
+        """Bring the `.txnindex` file up to date."""
+        if self._unwritten and not self._valid_bytes:
+            self._files.disk.replace(self.path, self._unwritten)
+            self.exists, self._valid_bytes, self._unwritten = True, _NO_LIMIT, b""
+        self.truncate_file()
         if self._unwritten:
             with closing(self._files.disk.open(self.path)) as file:
                 file.truncate(file.size - file.size % ENTRY_BYTES if self.exists else 0)
                 file.append((self._unwritten,))
             self.exists, self._unwritten = True, b""
 
-    def replace(self, transactions: Iterable[AbortedTransaction]) -> None:
-        """Replace the contents of the transaction index. An empty index has no file."""
-        entries = AbortedEntries()
-        entries.data += b"".join(map(encode_aborted, transactions))
-        self.store(entries)
-        self.forget()
+    def write(self, log_bytes: int) -> list[str]:
+        """Bring both files up to date, and return the paths that need a flush.
 
-    def store(self, entries: AbortedEntries) -> None:
-        """Like `replace`, for entries that are already encoded."""
-        if entries:
-            self._files.disk.replace(self.path, bytes(entries.data))
-        elif self.exists:
-            self._files.disk.unlink(self.path)
-        self.exists, self._loaded, self._unwritten = bool(entries), entries, b""
-        self._size_limit = _NO_LIMIT
-
-    def hide_from(self, offset: int) -> None:
-        """Hide the aborted transactions whose marker is at or after `offset` from readers.
-
-        This only reads the file, and changes nothing if that fails. Call `truncate` next.
+        An index that is not trusted gets a checksum file too, so that its loss is noticed.
         """
-        if self.exists:
-            with closing(self._files.disk.open(self.path, create=False)) as file:
-                self._size_limit = _count_below(file, offset) * ENTRY_BYTES
-        self._forget_from(offset)
-
-    def _forget_from(self, offset: int) -> None:
-        self.forget()
-        kept = [each for each in decode_aborted(self._unwritten) if each.last_offset < offset]
-        self._unwritten = b"".join(map(encode_aborted, kept))
-
-    def truncate(self, offset: int, *, has_old_batches: bool) -> None:
-        """Remove the aborted transactions whose marker is at or after `offset` from the file.
-
-        If batches from an earlier run remain, even an empty file stays until it has been verified.
-        """
-        self._forget_from(offset)
-        if self.exists:
-            with closing(self._files.disk.open(self.path, create=False)) as file:
-                file.truncate(_count_below(file, offset) * ENTRY_BYTES)
-            if not file.size and (self.is_verified or not has_old_batches):
-                self._files.disk.unlink(self.path)
-                self.exists = False
-        self._size_limit = _NO_LIMIT
-
-
-def _count_below(file: DataFile, offset: int) -> int:
-    """Return the number of entries in an index file whose marker is below `offset`."""
-
-    def is_beyond(at: int) -> bool:
-        _, _, first, last, _ = _ENTRY.unpack(file.pread(ENTRY_BYTES, at * ENTRY_BYTES))
-        return not first < last < offset  # A power failure can leave zeros at the end of the file.
-
-    return bisect_left(range(file.size // ENTRY_BYTES), True, key=is_beyond)
+        self.write_missing()
+        if self.has_none_from(0):
+            return []
+        data = _CHECKSUM.pack(self._crc, log_bytes if self.trust is Trust.CHECKSUMMED else -1)
+        self._files.disk.replace(self._files.path(CHECKSUM_SUFFIX), data)
+        return list(map(self._files.path, TRANSACTION_FILES))
 
 
 def encode_aborted(transaction: AbortedTransaction) -> bytes:

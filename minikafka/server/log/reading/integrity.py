@@ -1,16 +1,16 @@
 """Verifies the data that already existed when a log was opened, before serving it to clients.
 
-A batch's CRC does not cover its base offset or leader epoch, and the indexes have no checksums.
-However, this data is redundant and can be cross-checked. Offsets and epochs increase from batch to
-batch, each index entry refers to a batch, and aborted transactions can be derived from the batches.
-On a mismatch, the broker logs an error and either rebuilds the index or fails the read with
-`CORRUPT_MESSAGE`. Data that this process wrote itself is trusted.
+A batch's CRC does not cover its base offset or leader epoch. However, offsets increase from batch
+to batch, and the leader epoch cache knows each epoch. On a mismatch, the broker logs an error and
+fails the read with `CORRUPT_MESSAGE`. Data that this process wrote itself is trusted.
 """
 
 import weakref
+from contextlib import suppress
 
 from minikafka.records.batch import has_valid_crc
 from minikafka.runtime.slices import Steps
+from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.blocks import Block
 from minikafka.server.log.leader_epochs import LeaderEpochs
@@ -31,6 +31,10 @@ class BatchVerifier:
         self._log: LogState = weakref.proxy(log)  # A cycle would keep a closed log in memory.
         self._segments = segments
         self._epochs = epochs
+
+    def end_offset(self, segment: Segment) -> int:
+        """Return the offset below which all batches of `segment` must lie."""
+        return self._segments.end_offset(segment, self._log.log_end_offset)
 
     def intact_size(self, segment: Segment, start: int, size: int) -> Steps[int]:
         """Return how many of the `size` bytes at `start` precede the first batch with a wrong CRC.
@@ -54,15 +58,25 @@ class BatchVerifier:
         while (position := segment.verified.first_unverified(position)) < stop:
             position = (yield from self._read_ordered(segment, position, stop)).end
 
+    def read_intact(self, segment: Segment, start: int) -> Steps[Block]:
+        """Read and check the block at `start`, even if it has been verified before.
+
+        The block ends before a batch with a wrong CRC. Raises the errors of `intact_size`.
+        """
+        block = yield from self._read_ordered(segment, start, segment.size)
+        end = yield from _check_crcs(segment, block, start)
+        return block._replace(end=end, headers=[each for each in block.headers if each[0] < end])
+
     def _read_ordered(self, segment: Segment, start: int, stop: int) -> Steps[Block]:
         yield  # Pause first, because one request can ask for thousands of unverified ranges.
         block = yield from segment.read_block(start, stop)
         headers = block.headers
         if block.end < segment.size:
             # The following batch can reveal a wrong offset in the last one.
-            headers = [*headers, (block.end, (yield from segment.header_at(block.end)))]
+            with suppress(CorruptLogError):
+                headers = [*headers, (block.end, (yield from segment.header_at(block.end)))]
         next_offset, epochs = segment.base_offset, self._epochs
-        end_offset = self._segments.end_offset(segment, self._log.log_end_offset)
+        end_offset = self.end_offset(segment)
         for at, header in headers:
             offset = header.base_offset
             if offset < next_offset:

@@ -23,7 +23,10 @@ from minikafka.server.log.log_state import LogState
 from minikafka.server.log.producers.entry import CachedBatch, ProducerState
 from minikafka.server.log.producers.replay import earlier_batches
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
-from minikafka.server.log.reading.aborted_transactions import AbortedTransactionFinder
+from minikafka.server.log.reading.aborted_transactions import (
+    TransactionIndexRebuilder,
+    find_aborted,
+)
 from minikafka.server.log.reading.integrity import (
     BatchVerifier,
     verify_if_read_again,
@@ -59,15 +62,7 @@ NOTHING = LogRead(None, 0)
 class LogReader:
     """The read-only operations of a log."""
 
-    __slots__ = (
-        "_finder",
-        "_is_closed",
-        "_log",
-        "_segments",
-        "_snapshots",
-        "_trusted_from",
-        "verifier",
-    )
+    __slots__ = ("_is_closed", "_log", "_segments", "rebuilder", "verifier")
 
     def __init__(
         self,
@@ -75,25 +70,23 @@ class LogReader:
         segments: LogSegments,
         leader_epochs: LeaderEpochs,
         snapshots: ProducerSnapshots,
+        on_written: Callable[..., None],
     ) -> None:
         self._log = log
         self._segments = segments
         self.verifier = BatchVerifier(log, segments, leader_epochs)
-        self._snapshots = snapshots
-        self._trusted_from = log.log_end_offset
-        self._finder: AbortedTransactionFinder | None = None
+        self.rebuilder = TransactionIndexRebuilder(segments, snapshots, self.verifier, on_written)
+        segments.active.transaction_index.note_log_end(log.log_end_offset)
         self._is_closed = False
         self.release_memory()  # Opening the log may have read sealed segments.
 
     def close(self) -> None:
         """Fail the reads that are paused, because the log's files are being closed."""
-        self._is_closed, self._finder = True, None
+        self._is_closed = True
         self._segments.version += 1
 
     def release_memory(self) -> None:
         """Free the indexes of the sealed segments. Readers load them again on demand."""
-        if self._finder is not None:  # It must survive, because paused reads share its replays.
-            self._finder.forget_scans()
         for segment in self._segments.all[:-1]:
             segment.forget_indexes()
 
@@ -287,15 +280,7 @@ class LogReader:
         return self.consistently(lambda: self._aborted(from_offset, to_offset))
 
     def _aborted(self, from_offset: int, to_offset: int) -> Steps[list[AbortedTransaction]]:
-        segments, active = self._segments, self._segments.active
-        is_new = from_offset >= max(self._trusted_from, active.base_offset)
-        if is_new and active.transaction_index.has_none_from(from_offset):
-            return []
-        if self._finder is None or self._finder.version != segments.version:
-            self._finder = AbortedTransactionFinder(
-                self._log, segments, self._snapshots, self._trusted_from
-            )
-        return (yield from self._finder.find(from_offset, to_offset))
+        return find_aborted(self._segments, self.rebuilder, from_offset, to_offset)
 
     def search_by_time(self, timestamp: int | None) -> Steps[RecordPosition | None]:
         """Return the first record whose timestamp is at least `timestamp` (ms), or None.

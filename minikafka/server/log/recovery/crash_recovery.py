@@ -18,6 +18,7 @@ from minikafka.server.log.errors import CorruptLogError, is_shortage
 from minikafka.server.log.formats.batches import NoBatchError, scan_batches
 from minikafka.server.log.formats.markers import read_marker
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.producers.replay import rebuild_producers
 from minikafka.server.log.producers.snapshots import ProducerSnapshots, is_resumable
@@ -138,7 +139,8 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
 def _reset(segment: Segment) -> None:
     """Prepare a segment for being recovered from its start."""
     segment.indexes = SegmentIndexes(segment.base_offset)
-    segment.transaction_index.replace([])
+    segment.transaction_index.replace(AbortedEntries())
+    segment.transaction_index.truncate_file()
     segment.size = 0
 
 

@@ -40,6 +40,7 @@ from minikafka.server.log.segments.discovery import (
     attach_segments,
     list_files,
     offsets_of,
+    read_checksums,
     remove_leftovers,
 )
 from minikafka.server.log.segments.indexing import load_indexes, load_offset_index
@@ -62,6 +63,7 @@ def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
     names = list_files(disk, directory)
     yield from remove_leftovers(disk, directory, names)
     segments = attach_segments(disk, directory, names)
+    yield from read_checksums(segments, names)
     epochs = read_leader_epochs(disk, directory)
     loaded = LoadedLog(
         segments,
@@ -116,6 +118,7 @@ def load_moved(
     run_to_completion(remove_leftovers(disk, directory, names))
     snapshots = ProducerSnapshots(disk, directory, offsets_of(names, SNAPSHOT_SUFFIX))
     segments = attach_segments(disk, directory, names)
+    run_to_completion(read_checksums(segments, names))
     return LoadedLog(segments, epochs, producers, snapshots, end_offset)
 
 
@@ -133,9 +136,9 @@ def _replace_lost_transaction_indexes(
         if (
             segment.verified.preexisting_bytes
             and segment.base_offset not in indexed
-            and not index.exists
+            and index.has_none_from(0)
         ):
-            index.open_or_create().close()
+            index.distrust()
             loaded.written_paths.append(index.path)
             yield
 

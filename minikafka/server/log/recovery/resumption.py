@@ -7,6 +7,7 @@ batches and their aborted transactions are verified on first use, as after a cle
 """
 
 from collections.abc import Sequence
+from contextlib import closing
 from operator import lt
 
 from minikafka.records.batch import BatchHeader
@@ -100,8 +101,11 @@ def restore_transaction_index(
     Such an entry may be torn, so an entry stays only if it describes a transaction that had ended
     at `offset`.
     """
-    file = segment.transaction_index.open_or_create()
-    try:
+    index = segment.transaction_index
+    index.read_checksum(segment.size)  # It was written with the snapshot.
+    if not index.exists:
+        return
+    with closing(segment.files.disk.open(index.path, create=False)) as file:
         size, last_offset = 0, segment.base_offset - 1
         while entries := decode_aborted(file.pread(ENTRY_BYTES, size)):
             entry = entries[0]
@@ -111,5 +115,3 @@ def restore_transaction_index(
             size, last_offset = size + ENTRY_BYTES, entry.last_offset
             yield
         file.truncate(size)
-    finally:
-        file.close()

@@ -7,6 +7,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import NoBatchError, scan_batches
 from minikafka.server.log.formats.segment_files import (
+    CHECKSUM_SUFFIX,
     CLEANED_SUFFIX,
     DELETED_SUFFIX,
     INDEX_SUFFIX,
@@ -40,6 +41,10 @@ def remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -
             disk.unlink(f"{directory}/{names.pop(name).name}")
             yield
     logs = set(offsets_of(names, LOG_SUFFIX))
+    for base in sorted(set(offsets_of(names, CHECKSUM_SUFFIX)) - logs):
+        # Kafka and earlier releases leave this file behind when they delete a segment.
+        disk.unlink(f"{directory}/{base:020d}{CHECKSUM_SUFFIX}")
+        yield
     for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX):
         for base in offsets_of(names, suffix):
             if base not in logs:
@@ -73,7 +78,8 @@ def _finish_swap(
         if replaced and name.endswith((LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX)):
             disk.unlink(f"{directory}/{name}")
             del names[name]
-    for final in (f"{base:020d}{TRANSACTION_INDEX_SUFFIX}", f"{base:020d}{LOG_SUFFIX}"):
+    for kind in (CHECKSUM_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX):
+        final = f"{base:020d}{kind}"
         if (found := names.pop(final + SWAP_SUFFIX, None)) is not None:
             disk.rename(f"{directory}/{found.name}", f"{directory}/{final}")
             names[final] = FileStatus(final, found.size, found.modified_ms, is_directory=False)
@@ -98,6 +104,14 @@ def attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) ->
         )
         segments.append(segment)
     return segments
+
+
+def read_checksums(segments: list[Segment], names: dict[str, FileStatus]) -> Steps[None]:
+    """Read the checksums of the transaction indexes, before anything is appended to them."""
+    for segment in segments:
+        if f"{segment.base_offset:020d}{CHECKSUM_SUFFIX}" in names:
+            yield segment.files.prefetch(CHECKSUM_SUFFIX)
+            segment.transaction_index.read_checksum(segment.size)
 
 
 def offsets_of(names: dict[str, FileStatus], suffix: str) -> list[int]:

@@ -91,9 +91,9 @@ def write_indexes(segment: Segment, *, trim: bool = True) -> list[str]:
     run_to_completion(load_indexes(segment))
     indexes, files = segment.indexes, segment.files
     offsets, times = indexes.loaded()
-    segment.transaction_index.write_missing()
     times.add(indexes.largest.timestamp, indexes.largest.offset - segment.base_offset)
     written = [files.path(INDEX_SUFFIX), files.path(TIME_INDEX_SUFFIX)]
+    written += segment.transaction_index.write(segment.size)
     files.disk.replace(written[0], offsets.encode())
     files.disk.replace(written[1], times.encode())
     indexes.is_written = True

@@ -10,12 +10,12 @@ from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
 from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX, SWAP_SUFFIX, SegmentFiles
+from minikafka.server.log.formats.transaction_index import TRANSACTION_FILES
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.segments.indexing import (
     find_offset,
     largest_below,
     load_indexes,
-    load_timestamps,
 )
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.segment import ROLL_TIME_UNKNOWN, Segment
@@ -121,12 +121,6 @@ class LogSegments:
     def size_bytes(self) -> int:
         return sum(segment.size for segment in self.all)
 
-    def largest_timestamp(self) -> int:
-        """Return the largest record timestamp in the log, or -1 if there is none."""
-        for segment in self.all:
-            run_to_completion(load_timestamps(segment))
-        return max(segment.indexes.largest.timestamp for segment in self.all)
-
     def from_offset(self, offset: int) -> list[Segment]:
         """Return the segment that contains `offset` and all later segments.
 
@@ -139,7 +133,7 @@ class LogSegments:
         segments, with_aborted = self.all, self._with_aborted
         if with_aborted is None:
             indexes = enumerate(segment.transaction_index for segment in self.all[:-1])
-            with_aborted = [at for at, index in indexes if index.exists or index.is_incomplete]
+            with_aborted = [at for at, index in indexes if not index.has_none_from(0)]
             self._with_aborted = with_aborted
         first = bisect_left(with_aborted, bisect_right(self.base_offsets, offset) - 1)
         for at in range(first, len(with_aborted)):
@@ -265,8 +259,7 @@ class LogSegments:
         self.truncation_count += 1
         # Delete the last segment first, so that a crash cannot leave a gap.
         self._delete(dropped[::-1])
-        is_old = last.verified.preexisting_bytes > 0
-        self.pending.add(partial(last.transaction_index.truncate, offset, has_old_batches=is_old))
+        self.pending.add(last.transaction_index.truncate_file)
         self.pending.add(last.truncate_file)
         self._use(kept)
         return min(offset, base_offset) if size else offset
@@ -296,7 +289,7 @@ class LogSegments:
         The files of `cleaned` must already be flushed. The change takes effect when they all have
         the suffix `.swap`. A crash leaves a prefix of the renames, because directory operations are
         persisted in order. Kafka uses the same names and order, so either broker can complete the
-        other's swap (see `log_loader`).
+        other's swap (see `discovery`).
         """
         at = self.all.index(old[0])
         assert self.all[at : at + len(old)] == list(old), "the replaced segments must be adjacent"
@@ -310,11 +303,10 @@ class LogSegments:
             has_transaction_index=cleaned.transaction_index.exists,
             file_suffix=SWAP_SUFFIX,
         )
-        segment.indexes.is_written = segment.transaction_index.is_verified = True
+        segment.indexes.is_written = True
+        segment.transaction_index.copy_checksum(cleaned.transaction_index)
         cleaned.close()
-        for index in (cleaned.transaction_index, segment.transaction_index):
-            if not index.exists and self._disk.exists(index.path):
-                self._disk.unlink(index.path)  # An earlier pass failed and could not clean up.
+        segment.files.remove(TRANSACTION_FILES)  # An earlier pass may have failed to clean up.
         cleaned.files.rename(SWAP_SUFFIX)
         # The log owns the files from now on, so discarding `cleaned` must not find them.
         cleaned.files = SegmentFiles(

@@ -4,6 +4,7 @@ from minikafka.records.batch import NO_TIMESTAMP, BatchHeader
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
 
 MAX_RELATIVE_OFFSET = 2**31 - 1
+_NOT_LOADED = "the indexes must be loaded"
 _NO_TIME_ENTRY = TimeEntry(NO_TIMESTAMP, -1)
 
 
@@ -47,8 +48,8 @@ class SegmentIndexes:
         self.last_offset_limit = base_offset + MAX_RELATIVE_OFFSET
 
     def loaded(self) -> tuple[OffsetIndex, TimeIndex]:
-        if self.offsets is None or self.times is None:
-            raise AssertionError("the indexes must be loaded")
+        assert self.offsets is not None, _NOT_LOADED
+        assert self.times is not None, _NOT_LOADED
         return self.offsets, self.times
 
     def add(self, last_offset: int, timestamp: int, position: int, interval: int) -> None:
@@ -64,7 +65,9 @@ class SegmentIndexes:
             largest = self.largest = TimeEntry(timestamp, last_offset)
         if position - self._entry_position > interval:
             self._entry_position = position
-            offsets, times = self.loaded()
+            offsets, times = self.offsets, self.times
+            assert offsets is not None, _NOT_LOADED
+            assert times is not None, _NOT_LOADED
             offsets.add(last_offset - self._base_offset, position)
             times.add(largest.timestamp, largest.offset - self._base_offset)
             if len(offsets.offsets) >= self.entries_max:
