@@ -12,6 +12,7 @@ from itertools import pairwise
 
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segments import indexing
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.kinds import LONG_MAX
 
@@ -40,7 +41,7 @@ def load_timestamps(log: PartitionLog, first_dirty: int) -> Steps[None]:
     """Load the segment timestamps that `dirty_span` needs, so that it does not read the disk."""
     if log.settings.min_compaction_lag_ms > 0 or log.settings.max_compaction_lag_ms < LONG_MAX:
         for segment in log.segments.from_offset(first_dirty)[:-1]:
-            yield from load_timestamps(segment)
+            yield from indexing.load_timestamps(segment)
 
 
 def dirty_span(
@@ -68,7 +69,7 @@ def dirty_span(
         if following.base_offset > stable:
             break
         if settings.min_compaction_lag_ms > 0:
-            run_to_completion(load_timestamps(segment))
+            run_to_completion(indexing.load_timestamps(segment))
             if max(segment.indexes.largest.timestamp, segment.written_ms) > youngest:
                 break
         span.dirty_bytes += segment.size
@@ -107,7 +108,7 @@ def _first_timestamp(segments: Sequence[Segment], wall_ms: int) -> int:
     """
     earliest = wall_ms
     for segment in segments:
-        run_to_completion(load_timestamps(segment))
+        run_to_completion(indexing.load_timestamps(segment))
         if segment.indexes.first_timestamp > 0:
             earliest = min(earliest, segment.indexes.first_timestamp)
     return earliest
