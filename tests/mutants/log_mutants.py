@@ -11,16 +11,16 @@ from unittest.mock import patch
 
 import minikafka.server.log.formats.batches
 import minikafka.server.log.producers.snapshots
-import minikafka.server.log.reading.aborted_transactions
-import minikafka.server.log.reading.log_reader
 import minikafka.server.log.recovery.crash_recovery
-import minikafka.server.log.segments.segment
+import minikafka.server.log.segments.indexing
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.formats.batches import find_batch
+from minikafka.server.log.formats.transaction_index import TransactionIndex
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.reading.integrity import BatchVerifier
 from minikafka.server.log.recovery.crash_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.segment import Segment
@@ -92,9 +92,9 @@ def _find_without_index_check(
     return find_batch(file, offset, position, end, -1, stop)
 
 
-def _verify_nothing(segment: Segment, start: int, end: int, *_: Any) -> Any:
+def _verify_nothing(verifier: Any, segment: Segment, start: int, size: int) -> Any:
     yield
-    return end
+    return size
 
 
 CRASHES: dict[str, Mutant] = {
@@ -157,13 +157,9 @@ FLIPS: dict[str, Mutant] = {
         minikafka.server.log.producers.snapshots, "crc32c", lambda data: _AlwaysEqual(0)
     ),
     "index believed": _replace_with(
-        minikafka.server.log.segments.segment, "find_batch", _find_without_index_check
+        minikafka.server.log.segments.indexing, "find_batch", _find_without_index_check
     ),
-    "preexisting batches believed": _replace_with(
-        minikafka.server.log.reading.log_reader, "verify_preexisting", _verify_nothing
-    ),
-    "transaction index believed": _replace_with(
-        minikafka.server.log.reading.aborted_transactions, "_is_unverified", lambda segment: False
-    ),
+    "preexisting batches believed": _replace_with(BatchVerifier, "intact_size", _verify_nothing),
+    "transaction index believed": _replace_with(TransactionIndex, "needs_rebuild", False),
 }
 """The mutants that the bit flip tests must detect."""

@@ -24,6 +24,7 @@ _DERIVED_FILES: Final = (
     *(3 * [_INDEXES]),
     (".snapshot",),
     (".timeindex",),
+    (".txnindex",),
     ("leader-epoch-checkpoint",),
     ("recovery-point-offset-checkpoint",),
     ("replication-offset-checkpoint",),
@@ -184,7 +185,7 @@ async def rot_derived_files(world: World, random: Random) -> None:
     """Flip a bit in a few or many indexes or producer snapshots."""
     async with _stopped_broker(world, random) as node_id:
         node = world.cluster.nodes[node_id]
-        paths = _files(node, pick(random, (".index", ".txnindex", ".snapshot")))
+        paths = _files(node, pick(random, (".index", ".txnindex", ".txncrc", ".snapshot")))
         for path in sorted(paths, key=lambda _: random())[: pick(random, (2, 20))]:
             data = node.disk.names.file(path).data
             if not any(data):
