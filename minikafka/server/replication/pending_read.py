@@ -105,6 +105,7 @@ def read_or_pause(
         if pending.serves(log, request):
             return pending.result(request) if pending.state is ReadState.DONE else pending
         pending.abandon()
+        log.reader.require_open()
     outcome = start_eagerly(log.reader.locate_once(request))
     if isinstance(outcome, Job):
         outcome.cancel()  # The caller may never proceed, and the first step is cheap to repeat.

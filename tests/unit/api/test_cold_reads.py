@@ -152,6 +152,12 @@ async def test_outcome_of_a_read_in_a_truncated_log_is_not_reused(
     assert not pending.serves(log, request)
 
 
+async def test_pending_read_does_not_start_over_in_a_closed_log(cold: ColdBroker) -> None:
+    exchange = cold.fetch({0: 10})
+    cold.log().reader.close()
+    assert (await answers(exchange))[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
 async def test_disk_error_in_a_pending_read_is_reported(cold: ColdBroker) -> None:
     exchange = cold.fetch({0: 10})
     cold.disk.fail("pread")

@@ -94,9 +94,9 @@ class LogReader:
         """Run the steps that `start` returns, and start over if segments are truncated, deleted or
         replaced during a pause. Raises `NOT_LEADER_OR_FOLLOWER` if the log is closed during one.
         """
-        return restarting(start, self._segments, self._require_open)
+        return restarting(start, self._segments, self.require_open)
 
-    def _require_open(self) -> None:
+    def require_open(self) -> None:
         if self._is_closed:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
