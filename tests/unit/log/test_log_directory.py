@@ -140,6 +140,22 @@ async def test_periodic_checkpoints_are_used_by_recovery(tmp_path: Path) -> None
     await again.close(clean=False)
 
 
+async def test_clock_that_is_set_back_does_not_keep_deleted_files(tmp_path: Path) -> None:
+    formatted(tmp_path)
+    directory = opened(tmp_path)
+    log, _ = create(directory, "t"), create(directory, "u")
+    append(log, batch(10))
+    log.roll(NOW_MS)
+    log.advance_log_start(10)
+    log.delete_old_segments(NOW_MS, 10)
+    directory.schedule_delete("u", 0, UNIQUE, wall_ms=NOW_MS, delay_ms=1000)
+    for step_ms, remain in ((1, True), (3_600_000, False)):
+        await directory.purge(NOW_MS - step_ms)
+        for path in (directory.path, log.directory):
+            assert any("delete" in name for name in directory.disk.listdir(path)) == remain
+    await directory.close(clean=False)
+
+
 async def test_segments_deleted_after_a_quiet_time_are_removed_when_due(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)

@@ -42,6 +42,7 @@ from minikafka.server.log.formats.checkpoints import (
 )
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segments.indexing import find_offset
+from minikafka.server.log.segments.log_segments import grace_period
 from minikafka.server.settings.topic import TopicSettings
 
 _LOG = logging.getLogger("minikafka.log")
@@ -74,8 +75,8 @@ class LogDirectory:
         self.was_clean = False
         self._has_marker = False
         self.previous_broker_epoch = NO_BROKER_EPOCH
-        # Maps the path of each deleted partition directory to the time of its removal.
-        self._deleted: dict[str, int] = {}
+        # Maps the path of each deleted partition directory to its `grace_period`.
+        self._deleted: dict[str, range] = {}
         # These operations free the names of the logs that are gone, and have failed so far.
         self._pending: dict[TopicPartition, Callable[[], None]] = {}
         self.checkpoints = DirectoryCheckpoints(disk, path, self.logs)
@@ -170,7 +171,7 @@ class LogDirectory:
         self._remove_marker()
         disk, path = self.disk, self.path
         found, deleted, future = scan_partitions(disk, path, was_clean=self.was_clean)
-        self._deleted |= dict.fromkeys(deleted, wall_ms)
+        self._deleted |= dict.fromkeys(deleted, grace_period(wall_ms, 0))
         self.future_paths = {renamed_partition(path): path for path in future}
         present = {(each.topic, each.partition) for each in found}
         for key in set(map(renamed_partition, deleted)) - present:
@@ -334,7 +335,8 @@ class LogDirectory:
         key = topic, partition
 
         def rename() -> None:
-            self._deleted[self._rename(*key, unique, DELETE_SUFFIX)] = wall_ms + delay_ms
+            path = self._rename(*key, unique, DELETE_SUFFIX)
+            self._deleted[path] = grace_period(wall_ms, delay_ms)
             self.checkpoints.forget(key)
 
         self._pending[key] = rename
@@ -358,7 +360,7 @@ class LogDirectory:
         with suppress(FileNotFoundError), tolerating_shortage():
             self.disk.rename(path, deleted)
             path = deleted
-        self._deleted[path] = wall_ms
+        self._deleted[path] = grace_period(wall_ms, 0)
 
     def set_aside(self, topic: str, partition: int, unique: UUID) -> str:
         """Rename the directory of a partition that is not assigned to this broker, to mark it as
@@ -385,7 +387,7 @@ class LogDirectory:
 
     async def purge(self, wall_ms: int) -> None:
         """Remove the deleted partition directories and segments whose deletion delay has passed."""
-        due = [path for path, due_ms in self._deleted.items() if due_ms <= wall_ms]
+        due = [path for path, period in self._deleted.items() if wall_ms not in period]
         # Without its `-delete` directory, a log that still has a recovery point would look lost.
         await self.checkpoints.write_removals()
         if due:

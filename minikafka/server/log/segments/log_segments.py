@@ -82,8 +82,8 @@ class LogSegments:
         self._directory = directory
         self._random = random
         self._recently_read: tuple[Segment, ...] = ()
-        # Maps the path of each file that was renamed to `.deleted` to the time of its removal.
-        self.deleted_files: dict[str, int] = {}
+        # Maps the path of each file that was renamed to `.deleted` to its `grace_period`.
+        self.deleted_files: dict[str, range] = {}
         self.on_files_deleted: Callable[[], None] | None = None
         self.pending = PendingOperations()
         self.truncation_count = self.version = 0
@@ -329,15 +329,15 @@ class LogSegments:
 
         Data from these files that is still being sent to clients stays readable.
         """
-        due_ms = self.wall_ms + self.settings.file_delete_delay_ms
+        period = grace_period(self.wall_ms, self.settings.file_delete_delay_ms)
         if self.on_files_deleted is not None:
             self.on_files_deleted()
         for path in segment.files.delete():
-            self.deleted_files[path] = due_ms
+            self.deleted_files[path] = period
 
     async def purge(self, wall_ms: int) -> None:
         """Remove the files of segments deleted at least `file.delete.delay.ms` ago."""
-        due = {path: due_ms for path, due_ms in self.deleted_files.items() if due_ms <= wall_ms}
+        due = {path: period for path, period in self.deleted_files.items() if wall_ms not in period}
         if not due:
             return
         for path in due:
@@ -347,6 +347,14 @@ class LogSegments:
         except OSError:
             self.deleted_files.update(due)
             raise
+
+
+def grace_period(wall_ms: int, delay_ms: int) -> range:
+    """Return the wall clock times during which a file that is deleted at `wall_ms` stays on disk.
+
+    The lower bound keeps a clock that is set back from postponing the removal by that much.
+    """
+    return range(wall_ms - delay_ms, wall_ms + delay_ms)
 
 
 def _remove_suffix(segment: Segment) -> None:
