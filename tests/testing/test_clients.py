@@ -31,6 +31,15 @@ def test_code_for_the_blocking_clients_accepts_them(one, producer):
         assert isinstance(worker, blocking.ShareConsumer)
 
 
+def test_poll_waits_for_the_read_timeout_at_most(one, producer):
+    with connect(Consumer, one.bootstrap, "t", start="earliest") as consumer:
+        assert [record.value for record in consumer.poll(max_records=5)] == [b"first"]
+        consumer.read_timeout = 0
+        assert consumer.poll(timeout_ms=10) == []
+        with pytest.raises(WaitTimeout):
+            consumer.poll()
+
+
 @pytest.mark.parametrize("from_the_kit", [[Producer], [Consumer], [Producer, Consumer]])
 def test_a_transaction_may_mix_both_kinds_of_client(one, producer, from_the_kit):
     def client(kind, *topics, **options):
