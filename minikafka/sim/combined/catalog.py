@@ -112,6 +112,7 @@ PARTS: Final = {
     "auditor": PartSpec(0.6, _clients(audit.auditor, exits=True)),
     "slow reader": PartSpec(0.1, _clients(windows.slow_reader, 3, exits=True)),
     "consumer protocol": PartSpec(0.6),
+    "short sessions": PartSpec(0.7, lambda _: readers.ShortSessions()),
     "mixed protocols": PartSpec(0.4, needs=("consumer protocol",)),
     "transactions v1": PartSpec(0.2, prepare=operations.downgrade_transactions),
     "compression": PartSpec(0.2),
@@ -163,7 +164,7 @@ PARTS: Final = {
     "log snapshots": PartSpec(0.4),
     "dynamic voters": PartSpec(0.6),
     "short slices": PartSpec(0.5, ShortSlices),
-    "slow moves": PartSpec(0.5, lambda _: SlowMoves()),
+    "slow moves": PartSpec(0.5, SlowMoves),
     "windows": PartSpec(
         0.15,
         windows.WindowsRules,
@@ -208,6 +209,7 @@ FAULTS: Final = {
     "aimed outage": FaultSpec(partial(aim, coordinator_write, storage_faults.outage), at_most=2),
     "delete derived files": FaultSpec(storage_faults.delete_derived_files, at_most=2),
     "rot derived files": FaultSpec(storage_faults.rot_derived_files, weight=1.5),
+    "lower index entries": FaultSpec(storage_faults.lower_index_entries, at_most=2),
     "lose replicas": FaultSpec(storage_faults.lose_replicas, (PEERS,), weight=1.5, at_most=2),
 }
 

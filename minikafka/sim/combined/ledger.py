@@ -3,6 +3,7 @@
 Every record has a unique id in a header, because tombstones have no value and keys repeat.
 """
 
+import sys
 from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
@@ -10,7 +11,7 @@ from typing import Any, Final, Literal
 from minikafka.records.batch import BatchHeader
 from minikafka.records.record import Record, decode_records
 from minikafka.sim.cluster.cluster import SimCluster
-from minikafka.sim.cluster.log_files import Batch
+from minikafka.sim.cluster.log_files import Batch, LogReader
 from minikafka.sim.cluster.metadata_checker import TopicIdPartition
 from minikafka.sim.transactions.log_records import is_commit_marker
 from minikafka_client import ConsumerRecord, ShareRecord
@@ -180,13 +181,30 @@ class Ledger:
 
     def read(self, reader: str, record: AnyRecord) -> Entry | None:
         """Return the entry of a record that was read with read_committed, or report a violation."""
-        for entry in reversed(self.committed(id_of(record))):
+        for entry in filter(self._is_decided_commit, reversed(self._by_id.get(id_of(record), []))):
             known = entry.record
             if (known.offset, known.key, known.value) == (record.offset, record.key, record.value):
                 return entry
         found = self._by_id.get(id_of(record), "an unknown record")
         self._violate(ONLY_COMMITTED, f"{reader} got {found} at offset {record.offset}")
         return None
+
+    def _is_decided_commit(self, entry: Entry) -> bool:
+        """Return whether an entry is committed, or a replica has a commit marker for it.
+
+        As in Kafka, a restarted replica does not wait until its markers are replicated. That is
+        safe, because the coordinator sends markers only when its decision is final.
+        """
+        if entry.state != "open":
+            return entry.state == "committed"
+        for node in self._cluster.nodes.values():
+            reader = LogReader(node.disk, node.partition_dir(entry.log.name))
+            reader.rewind(entry.offset)
+            for batch in reader.below(sys.maxsize):
+                header = batch.header
+                if header.is_control and entry in entry.log.open.get(header.producer_id, ()):
+                    return is_commit_marker(batch)
+        return False
 
     def check_passed(self, reader: str, log: Log, passed: range, got: Container[int] = ()) -> None:
         """Check that a reader missed nothing in a range in which it got only the offsets `got`."""

@@ -25,11 +25,16 @@ class ShortSlices(Part):
 
 
 class SlowMoves(Part):
-    """Makes a move between log directories copy a few batches at a time."""
+    """Makes a move between log directories copy a few batches at a time, and sometimes stall."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self._random = world.loop.stream("slow moves").random
 
     def patches(self) -> Patches:
         def load(*logs: Any) -> Steps[None]:
-            yield lambda: asyncio.sleep(0.15)
+            stalls = self._random() < 0.15 and not self._world.is_calm
+            yield lambda: asyncio.sleep(2.0 if stalls else 0.15)
             yield from future_log.load_next_batches(*logs)
 
         return [

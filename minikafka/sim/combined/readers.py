@@ -5,11 +5,13 @@ A lone reader must get the records in order. A group may repeat records, but mus
 
 import asyncio
 from typing import Any, Final
+from unittest.mock import patch
 
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.topologies import rack_of
 from minikafka.sim.combined.ledger import MAIN, NONE_SKIPPED, AnyRecord, Entry, Log
 from minikafka.sim.combined.world import API_TIMEOUT_MS, TIMEOUTS, World
+from minikafka.sim.runner import Part, Patches
 from minikafka_client import Consumer, ResourceType, Service, ShareConsumer
 from minikafka_client.fetched import TopicPartition
 
@@ -17,6 +19,13 @@ IN_ORDER: Final = "a reader never moves back"
 SESSION_MS: Final = 1_500
 HEARTBEAT_MS: Final = 400
 _SHARE_GROUP: Final = "sharers"
+
+
+class ShortSessions(Part):
+    """Shortens the session that the SDK assumes when only the broker knows the timeout."""
+
+    def patches(self) -> Patches:
+        return [patch("minikafka_client.group.settings._SESSION_TIMEOUT_MS", SESSION_MS)]
 
 
 def consumer_options(world: World, random: Random, **own: Any) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
 
+from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.topologies import format_data_directory
 from minikafka.sim.combined.world import World
@@ -135,7 +136,7 @@ def outage(world: World, node: BrokerNode, path: str, random: Random) -> None:
     """Kill a node for about as long as a consumer's session lasts."""
     kept_down = world.cluster.fault_injector.kept_down
     kept_down[node] += 1
-    world.loop.at(world.loop.now + 1 + random(), partial(kept_down.subtract, [node]))
+    world.loop.at(world.loop.now + 1.3 + random(), partial(kept_down.subtract, [node]))
     node.disk.crash_at(1, power=False)
 
 
@@ -197,6 +198,17 @@ async def rot_derived_files(world: World, random: Random) -> None:
             world.log_event(f"bit {bit} of byte {position} flips in {path}")
             world.is_damaged = True
             node.disk.flip(path, position, 1 << bit)
+
+
+async def lower_index_entries(world: World, random: Random) -> None:
+    """Clear the highest bit of one offset in each offset index, which a random flip rarely does."""
+    async with _stopped_broker(world, random) as node_id:
+        node, world.is_damaged = world.cluster.nodes[node_id], True
+        for path in _files(node, ".index"):
+            data = node.disk.names.file(path).data
+            if last_bytes := [at for at in range(3, len(data), OFFSET_ENTRY_BYTES) if data[at]]:
+                position = pick(random, last_bytes)
+                node.disk.flip(path, position, 1 << data[position].bit_length() - 1)
 
 
 async def lose_replicas(world: World, random: Random) -> None:

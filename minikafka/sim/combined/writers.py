@@ -17,16 +17,20 @@ _KEYS: Final = (b"k0", b"k1", b"k2", b"\0\0\0\0", b"\0\0\0\1")
 """The keys that repeat. The last two equal the keys of transaction markers."""
 _LARGE_BYTES: Final = 140_000
 _COPY_PREFIX: Final = b"copy of "
+_COPY_TIMEOUT_MS: Final = 5_000
+"""As with the defaults, a transaction can survive an outage that ends its consumer's session."""
 
 
 class _RollbackError(Exception):
     """The application's own reason to abort a transaction."""
 
 
-def _producer(world: World, transactional_id: str | None = None) -> Producer:
+def _producer(
+    world: World, transactional_id: str | None = None, timeout_ms: int = 2_500
+) -> Producer:
     options: dict[str, Any] = {"delivery_timeout_ms": 4_000, **TIMEOUTS}
     if transactional_id is not None:
-        options |= {"transactional_id": transactional_id, "transaction_timeout_ms": 2_500}
+        options |= {"transactional_id": transactional_id, "transaction_timeout_ms": timeout_ms}
     if "compression" in world.parts:
         options["compression"] = "gzip"
     return Producer(world.cluster.bootstrap, **options)
@@ -123,12 +127,12 @@ async def copier(world: World, name: str, random: Random) -> None:
     )
     options = consumer_options(world, random, group="copiers", auto_commit_ms=None)
     async with (
-        _producer(world, name) as producer,
+        _producer(world, name, _COPY_TIMEOUT_MS) as producer,
         Consumer(world.cluster.bootstrap, MAIN, **options) as consumer,
     ):
         async for batch in consumer.batches():
             with suppress(_RollbackError, TransactionAborted, TransactionOutcomeUnknown):
-                async with producer.transaction(consumer, timeout_ms=API_TIMEOUT_MS):
+                async with producer.transaction(consumer, timeout_ms=_COPY_TIMEOUT_MS):
                     for record in batch:
                         ledger.read(name, record)
                         copy = copy_id(id_of(record), record.offset)
