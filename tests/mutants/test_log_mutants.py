@@ -3,12 +3,13 @@
 import pytest
 from long_runs.crashes.scenarios import AROUND_SNAPSHOTS, scenario
 from long_runs.crashes.trial import every_crash
-from long_runs.crashes.world import Broken
+from long_runs.crashes.world import Broken, World
 from long_runs.flips.run import run
 from mutants.log_mutants import CRASHES, FLIPS, SNAPSHOTS
+from unit.log.making import batch
 
+_NO_CRC = "no CRC check in recovery"
 _SEEDS = {
-    "no CRC check in recovery": 59,
     "index entry before append": 12,
     "epoch cache not truncated": 17,
     "producer snapshot kept at a truncation": 10,
@@ -20,7 +21,7 @@ _SEEDS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", CRASHES)
+@pytest.mark.parametrize("name", [name for name in CRASHES if name != _NO_CRC])
 async def test_planted_bug_is_found_by_crash_tests(name: str) -> None:
     first = _SEEDS.get(name, 1)
     with CRASHES[name](), pytest.raises(Broken):
@@ -32,6 +33,25 @@ async def test_planted_bug_is_found_by_crash_tests(name: str) -> None:
 async def test_planted_bug_is_found_by_crashes_around_snapshots(name: str) -> None:
     with SNAPSHOTS[name](), pytest.raises(Broken):
         await every_crash(1, AROUND_SNAPSHOTS, every_append=False, stride=7)
+
+
+@pytest.mark.slow
+async def test_missing_crc_check_is_found_by_a_page_lost_inside_a_batch() -> None:
+    """The random scenarios rarely need the CRC, because their segments are smaller than a page."""
+
+    async def lose_pages() -> None:
+        for seed in range(60):
+            world = World(seed, every_append=False)
+            world.log.segments.segment_bytes = 1 << 20
+            await world.run([("lead", 0, 0), ("append", 40, 1), ("flush", 0, 0)])
+            await world._write(batch(40, size=400))
+            world.disk.crash(power=True)
+            world.open(world.fresh())
+            world.check()
+
+    await lose_pages()
+    with CRASHES[_NO_CRC](), pytest.raises(Broken):
+        await lose_pages()
 
 
 async def _crash_all(seeds: range) -> None:
