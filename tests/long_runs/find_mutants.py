@@ -6,22 +6,38 @@ found within 300 seeds.
 """
 
 import argparse
+import json
 import logging
 import sys
 import time
+from pathlib import Path
 
-from simulation import cluster_mutants, mutants, queue_mutants, transaction_mutants
+from simulation import (
+    cluster_mutants,
+    combined_mutants,
+    mutants,
+    queue_mutants,
+    transaction_mutants,
+)
 from simulation.mutant import SEEDS
 
+from minikafka.sim.combined.workload import run_combined
+
+RECORDED = Path(__file__).parents[1] / "mutants" / "seeds.json"
 FAMILIES = {
     "broker": mutants.MUTANTS,
     "cluster": cluster_mutants.MUTANTS,
     "transactions": transaction_mutants.MUTANTS,
     "queues": queue_mutants.MUTANTS,
+    "combined": combined_mutants.MUTANTS,
 }
 MUTANTS = {
     f"{family}: {name}": each for family, found in FAMILIES.items() for name, each in found.items()
 }
+
+
+def recorded_seeds() -> dict[str, int]:
+    return json.loads(RECORDED.read_text())
 
 
 def main() -> int:
@@ -31,6 +47,15 @@ def main() -> int:
         "names", nargs="*", help="search only for bugs whose names contain one of these strings"
     )
     parser.add_argument("--first", type=int, default=0, help="the first seed to try (default: 0)")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument(
+        "--record",
+        action="store_true",
+        help="start at each bug's recorded seed, and record the seed that finds the bug",
+    )
+    mode.add_argument(
+        "--unforced", action="store_true", help="search with ordinary seeds of 'combined'"
+    )
     options = parser.parse_args()
     logging.basicConfig(level=logging.ERROR, handlers=[logging.NullHandler()])
     missed = 0
@@ -38,7 +63,11 @@ def main() -> int:
         if options.names and not any(part in name for part in options.names):
             continue
         started = time.process_time()
-        found = mutant.find(options.first)
+        first = recorded_seeds().get(name, options.first) if options.record else options.first
+        found = (mutant._replace(run=run_combined) if options.unforced else mutant).find(first)
+        if options.record and found is not None:
+            seeds = recorded_seeds() | {name: first + found[0] - 1}
+            RECORDED.write_text(json.dumps(seeds, indent=2, sort_keys=True) + "\n")
         seconds = time.process_time() - started
         output = (
             f"NOT FOUND in {SEEDS} seeds" if found is None else f"{found[0]:3}: {found[1][:110]}"

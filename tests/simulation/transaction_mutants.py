@@ -28,10 +28,10 @@ from minikafka.server.coordinators.runtime.latest_records import PendingRecord
 from minikafka.server.coordinators.transaction import ending, initialization
 from minikafka.server.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
 from minikafka.server.coordinators.transaction.transaction import TransactionState
-from minikafka.server.log.aborted_transactions import AbortedTransactionFinder
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.producers.unstable_transactions import UnstableTransactions
 from minikafka.server.log.producers.verification_state import VerificationState
+from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.sim.cluster.cluster import AVAILABLE, NO_EXCEPTION
 from minikafka.sim.transactions import group_checker
 from minikafka.sim.transactions.group_checker import EXACTLY_ONCE, OFFSETS, ONE_OWNER
@@ -105,9 +105,9 @@ def be_stable_before_the_marker_is(original: Any, transactions: Any, high_waterm
     return original(transactions, 1 << 62)
 
 
-@wrap(AbortedTransactionFinder, "find")
-def omit_aborts_begun_earlier(original: Any, finder: Any, start: int, end: int) -> Any:
-    found = yield from original(finder, start, end)
+@wrap(LogReader, "_aborted")
+def omit_aborts_begun_earlier(original: Any, reader: Any, start: int, end: int) -> Any:
+    found = yield from original(reader, start, end)
     return [each for each in found if each.first_offset >= start]
 
 

@@ -1,0 +1,193 @@
+"""Bugs that version 0.4.0 had, each of which shows only when several features and faults meet.
+
+Each mutant names the parts and faults that expose it, and its runs have no others.
+"""
+
+from bisect import bisect_left
+from functools import partial
+from typing import Any
+
+import pytest
+from simulation.mutant import Mutant, Plant
+
+from minikafka.server.controller_core.replicas import alter_partition
+from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
+from minikafka.server.log.compaction.compaction_pass import Compaction
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.reading.log_reader import LogReader
+from minikafka.server.log.segments.indexing import load_offset_index
+from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.replication.leader import isr_manager
+from minikafka.sim.cluster.metadata_changes import ONLINE
+from minikafka.sim.combined.audit import (
+    COMPACTED,
+    LAST_VALUE,
+    NO_FALSE_ALARM,
+    NOT_DELETED,
+    STAYS_DELETED,
+)
+from minikafka.sim.combined.catalog import PARTS
+from minikafka.sim.combined.ledger import NONE_SKIPPED, ONCE, ONLY_COMMITTED
+from minikafka.sim.combined.workload import run_combined
+from minikafka_client.consumer.committer import OffsetCommitter
+
+LOST = (NONE_SKIPPED, NOT_DELETED, "but records up to offset")
+WRONG_PRODUCERS = (ONLY_COMMITTED, "producer state", "has an open transaction")
+
+
+def mutant(plant: Plant, names: str, *symptoms: str, topology: str = "1") -> Mutant:
+    forced = names.split(", ")
+    omitted = [name for name in PARTS if name not in forced]
+    run = partial(run_combined, topology=topology, faults=(), forced=forced, omitted=omitted)
+    return Mutant(plant, run, symptoms)
+
+
+def move_without_gaps(patch: pytest.MonkeyPatch) -> None:
+    """Remember only in memory that a moved log has been compacted and flushed."""
+    replace = DirectoryCheckpoints.replace
+
+    def replace_others(self: Any, key: Any, offsets: Any, may_have_gaps: bool) -> None:
+        replace(self, key, offsets._replace(recovery_point=0, first_dirty=0), may_have_gaps=False)
+
+    patch.setattr(DirectoryCheckpoints, "replace", replace_others)
+    patch.setattr(DirectoryCheckpoints, "assume_gaps", lambda self, key: None)
+
+
+def move_without_log_start(patch: pytest.MonkeyPatch) -> None:
+    """Leave the start offset of a moved log to the next periodic checkpoint."""
+    replace = DirectoryCheckpoints.replace
+
+    def replace_others(self: Any, key: Any, offsets: Any, may_have_gaps: bool) -> None:
+        replace(self, key, offsets._replace(log_start_offset=0), may_have_gaps=may_have_gaps)
+
+    patch.setattr(DirectoryCheckpoints, "replace", replace_others)
+
+
+def inherit_cleaner_offset(patch: pytest.MonkeyPatch) -> None:
+    """Give a recreated topic the cleaner offset of its predecessor, and trust that offset."""
+    forget, first_dirty = DirectoryCheckpoints.forget, DirectoryCheckpoints.first_dirty
+
+    def forget_others(self: Any, key: Any) -> None:
+        if offset := self.offsets_of(key).first_dirty:
+            vars(self).setdefault("stale", {})[key] = offset
+        forget(self, key)
+
+    def own_or_stale(self: Any, log: PartitionLog) -> int:
+        stale = vars(self).get("stale", {})
+        return first_dirty(self, log) or stale.get((log.topic, log.partition), 0)
+
+    patch.setattr(DirectoryCheckpoints, "forget", forget_others)
+    patch.setattr(DirectoryCheckpoints, "first_dirty", own_or_stale)
+    patch.setattr(Compaction, "_has_missed_tombstone", lambda *_: False)
+
+
+def checkpoint_only_open_logs(patch: pytest.MonkeyPatch) -> None:
+    """Drop the checkpointed offsets of a log that cannot be opened."""
+    open_log = LogDirectory.open_log_in_steps
+
+    def open_or_forget(self: Any, *key: Any, **options: Any) -> Any:
+        try:
+            return (yield from open_log(self, *key, **options))
+        except OSError:
+            self.checkpoints.forget(key)
+            raise
+
+    patch.setattr(LogDirectory, "open_log_in_steps", open_or_forget)
+
+
+def write_epochs_inside_truncation(patch: pytest.MonkeyPatch) -> None:
+    """Replace the producer state of a truncated log only after a write that can fail."""
+    truncate_to = PartitionLog.truncate_to
+
+    def truncate(self: PartitionLog, offset: int, producers: Any = None) -> None:
+        truncate_to(self, offset, self.producers)
+        self._unflushed.write_leader_epochs(self.leader_epochs)
+        if producers is not None:
+            self.producers.replace_with(producers)
+
+    patch.setattr(PartitionLog, "truncate_to", truncate)
+
+
+def discard_swapped_segment(patch: pytest.MonkeyPatch) -> None:
+    """Let a failed compaction pass delete its new segment although old ones are already gone."""
+    replace = LogSegments.replace
+
+    def replace_and_keep_files(self: LogSegments, old: Any, cleaned: Any) -> Any:
+        segment = replace(self, old, cleaned)
+        cleaned.files = segment.files
+        return segment
+
+    patch.setattr(LogSegments, "replace", replace_and_keep_files)
+
+
+def trust_offset_index(patch: pytest.MonkeyPatch) -> None:
+    """End the search for aborted transactions at an index entry that no batch has confirmed."""
+
+    def end_of_read(self: LogReader, segment: Any, end: int, max_offset: int) -> Any:
+        index = yield from load_offset_index(segment)
+        at = bisect_left(index.positions, end)
+        return min([max_offset, *(segment.base_offset + each for each in index.offsets[at:][:1])])
+
+    patch.setattr(LogReader, "_end_of_read", end_of_read)
+
+
+def ignore_topic_id_of_offsets(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(TopicsView, "is_deleted", lambda self, topic_id: False)
+
+
+def ignore_failed_directories(patch: pytest.MonkeyPatch) -> None:
+    """Let the leader and the controller add a replica in a failed directory to the ISR."""
+    patch.setattr(isr_manager, "is_online_directory", lambda *_: True)
+    patch.setattr(alter_partition, "is_directory_online", lambda *_: True)
+
+
+def check_ownership_only_before_sending(patch: pytest.MonkeyPatch) -> None:
+    """Commit a transaction whose consumer lost a partition while the offsets were being sent."""
+    patch.setattr(OffsetCommitter, "ownership_check", lambda self: lambda: None)
+
+
+MUTANTS: dict[str, Mutant] = {
+    "moved log forgets its gaps": mutant(
+        move_without_gaps, "compaction, change policy, move log", *LOST, NO_FALSE_ALARM
+    ),
+    "moved log forgets its start": mutant(
+        move_without_log_start, "delete records, move log", STAYS_DELETED
+    ),
+    "unopened log forgets its start": mutant(
+        checkpoint_only_open_logs, "delete records, full data disk, kill", STAYS_DELETED
+    ),
+    "cleaner offset inherited": mutant(
+        inherit_cleaner_offset,
+        "compaction, second topic, recreate topic",
+        COMPACTED,
+        LAST_VALUE,
+        ONLY_COMMITTED,
+    ),
+    "failed truncation keeps the producers": mutant(
+        write_epochs_inside_truncation,
+        "transactor, depose, aimed shortage",
+        *WRONG_PRODUCERS,
+        topology="1+3",
+    ),
+    "failed swap discards the new segment": mutant(
+        discard_swapped_segment, "compaction, many keys, aimed error", *LOST
+    ),
+    "offset index trusted": mutant(
+        trust_offset_index, "transactor, checkpoints, lower index entries", ONLY_COMMITTED
+    ),
+    "offsets outlive their topic": mutant(
+        ignore_topic_id_of_offsets,
+        "member, second topic, recreate topic, refused writes, pause client",
+        "did not get",
+    ),
+    "offline replica joins the ISR": mutant(
+        ignore_failed_directories, "second topic, failed data disk", ONLINE, topology="1+3"
+    ),
+    "ownership not checked after the offsets": mutant(
+        check_ownership_only_before_sending,
+        "copier, consumer protocol, short sessions, aimed outage",
+        ONCE,
+    ),
+}
