@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from minikafka.protocol.types import Buffer
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka.runtime.slices import Wait
 
 
@@ -294,8 +295,8 @@ class Disk(Protocol):
         """Return the number of bytes available on the file system that contains `path`."""
         ...
 
-    def total_space(self, path: str) -> int:
-        """Return the total size in bytes of the file system that contains `path`."""
+    def space(self, path: str) -> DiskSpace:
+        """Return the free and total bytes and inodes of the file system that contains `path`."""
         ...
 
     def lock(self, path: str) -> Lock:

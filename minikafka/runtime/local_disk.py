@@ -23,6 +23,7 @@ from minikafka.runtime.descriptors import descriptor_shares, lacks_descriptors
 from minikafka.runtime.disk import FileStatus
 from minikafka.runtime.disk_calls import DiskCalls
 from minikafka.runtime.disk_progress import PROBE_FILE
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka.runtime.held_files import HeldFiles
 from minikafka.runtime.local_file import LocalFile, sync_if_exists
 from minikafka.runtime.open_files import InThread, OpenFiles
@@ -260,12 +261,11 @@ class LocalDisk:
             self._held.remove(path, partial(os.unlink, native_path(path)))
 
     def free_space(self, path: str) -> int:
-        with self.calls.blocking("free_space", path):
-            return disk_space(path)[0]
+        return self.space(path).free_bytes
 
-    def total_space(self, path: str) -> int:
-        with self.calls.blocking("total_space", path):
-            return disk_space(path)[1]
+    def space(self, path: str) -> DiskSpace:
+        with self.calls.blocking("free_space", path):
+            return disk_space(path)
 
     def lock(self, path: str) -> LocalLock:
         with self.calls.blocking("lock", path):

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from minikafka.runtime.disk import FileStatus
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka.runtime.held_files import HeldFiles
 from minikafka.sim.device import SimDevice
 from minikafka.sim.disk_jobs import DiskJobs
@@ -200,9 +201,8 @@ class Mount:
         self._require_alive()
         return max(0, self._disk.capacity - self._disk.used)
 
-    def total_space(self, path: str) -> int:
-        self._require_alive()
-        return self._disk.capacity
+    def space(self, path: str) -> DiskSpace:
+        return DiskSpace(self.free_space(path), self._disk.capacity)
 
     def lock(self, path: str) -> SimLock:
         """Lock the file at `path`. Raises `BlockingIOError` if the file is already locked."""

@@ -1,7 +1,7 @@
 """Tests a running broker whose disk fills up and is freed again, on a small real file system.
 
 Apache Kafka takes a full directory offline. minikafka only rejects writes with KAFKA_STORAGE_ERROR
-until there is free space again.
+until there is free space again. The reserve is turned off, so that the writes themselves fail.
 """
 
 import time
@@ -20,6 +20,7 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
 BATCH_BYTES = 50_000
+NO_RESERVE = {"minikafka.disk.reserve.bytes": "0"}
 
 pytestmark = pytest.mark.skipif(
     target() is Software.APACHE, reason="Apache Kafka takes the directory offline"
@@ -36,6 +37,7 @@ def disk(tmp_path: Path) -> Iterator[SmallDisk]:
 def broker(tmp_path: Path, disk: SmallDisk) -> Iterator[RunningBroker]:
     """A broker with its data on the small disk and its metadata log elsewhere."""
     settings = {
+        **NO_RESERVE,
         "log.dirs": str(disk.path / "data"),
         "metadata.log.dir": str(tmp_path / "metadata"),
         "replica.high.watermark.checkpoint.interval.ms": "100",
@@ -163,7 +165,7 @@ def test_topic_created_on_a_full_disk_works_once_space_is_freed(
 def test_metadata_changes_are_rejected_while_the_disk_is_full(
     tmp_path: Path, disk: SmallDisk
 ) -> None:
-    settings = {"log.dirs": str(disk.path / "data")}
+    settings = {**NO_RESERVE, "log.dirs": str(disk.path / "data")}
     with RunningBroker(tmp_path / "broker", settings) as broker:
         with Peer(broker.host, broker.port) as peer:
             topic = Topic.create(peer, "early")

@@ -232,7 +232,7 @@ def test_lock_is_exclusive(disk_root: DiskRoot) -> None:
 def test_free_and_total_space_are_reported(disk_root: DiskRoot) -> None:
     free, total = (
         disk_root.disk.free_space(disk_root.root),
-        disk_root.disk.total_space(disk_root.root),
+        disk_root.disk.space(disk_root.root).total_bytes,
     )
     assert 0 < free <= total
 

@@ -43,6 +43,7 @@ BY_SETTING = {key: found for found in PROBES.values() for key in found.settings}
 ALL_PROBES = PROBES | probes_of(deployment, housekeeping)
 NOT_IN_KAFKA = {
     "minikafka.create.topics": "cluster/test_image_variables.py",
+    "minikafka.disk.reserve.bytes": "cluster/test_disk_full.py",
     "minikafka.disk.stall.timeout.ms": "cluster/test_disk_stalls.py",
     "minikafka.log.format": "unit/node/test_process_logging.py",
     "minikafka.log.level": "cluster/test_upgrade_while_running.py",

@@ -129,7 +129,7 @@ def _known_voters(path: Path) -> frozenset[int]:
 
 def _directory(path: Path, user: User) -> Directory:
     there = next(each for each in (path, *path.parents) if os.access(each, os.F_OK))
-    usable_bytes, total_bytes = disk_space(str(there))
+    usable_bytes, total_bytes, _, _ = disk_space(str(there))
     found = Directory(
         str(path),
         is_read_only=is_mounted_read_only(str(there)),

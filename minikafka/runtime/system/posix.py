@@ -14,7 +14,10 @@ assert sys.platform != "win32", "this module is not for Windows"
 
 import fcntl
 import resource
+import sys
 import termios
+
+from minikafka.runtime.disk_space import WORKING_BYTES, DiskSpace
 
 # -- files --------------------------------------------------------------------------------------
 
@@ -121,10 +124,29 @@ def _take_record_lock(fd: int) -> None:
         fcntl.lockf(fd, _EXCLUSIVE)  # Some emulations of Linux have only the traditional lock.
 
 
-def disk_space(path: str) -> tuple[int, int]:
-    """Return the usable and the total bytes of the file system that contains `path`."""
+def disk_space(path: str) -> DiskSpace:
+    """Return the free and total bytes and inodes of the file system that contains `path`."""
     status = os.statvfs(path)
-    return status.f_bavail * status.f_frsize, status.f_blocks * status.f_frsize
+    free_bytes = status.f_bavail * status.f_frsize
+    # ext4 keeps blocks for privileged processes, and does not report how many of them are usable.
+    if free_bytes < WORKING_BYTES <= status.f_bfree * status.f_frsize and _can_allocate(path):
+        free_bytes = WORKING_BYTES
+    has_inodes = status.f_files > 0 and 0 <= status.f_favail <= status.f_files
+    inodes = (status.f_favail, status.f_files) if has_inodes else (0, 0)
+    return DiskSpace(free_bytes, status.f_blocks * status.f_frsize, *inodes)
+
+
+def _can_allocate(directory: str) -> bool:
+    """Return whether a privileged process can allocate `WORKING_BYTES` in an unnamed file."""
+    if sys.platform == "linux" and os.geteuid() == 0:
+        with suppress(OSError):
+            fd = os.open(directory, os.O_TMPFILE | os.O_WRONLY, 0o600)
+            try:
+                os.posix_fallocate(fd, 0, WORKING_BYTES)
+            finally:
+                os.close(fd)
+            return True
+    return False
 
 
 def is_mounted_read_only(path: str) -> bool:

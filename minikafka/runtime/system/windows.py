@@ -17,6 +17,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from minikafka.protocol.types import Buffer
+from minikafka.runtime.disk_space import DiskSpace
 
 assert sys.platform == "win32", "this module is only for Windows"
 
@@ -127,9 +128,9 @@ def lock_file(fd: int) -> None:
         raise BlockingIOError(errno.EAGAIN, "another process has locked the file") from error
 
 
-def disk_space(path: str) -> tuple[int, int]:
+def disk_space(path: str) -> DiskSpace:
     usage = shutil.disk_usage(native_path(path))
-    return usage.free, usage.total
+    return DiskSpace(usage.free, usage.total)
 
 
 def is_mounted_read_only(path: str) -> bool:

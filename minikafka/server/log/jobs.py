@@ -42,7 +42,7 @@ class CompactionJob(LogJob):
 
     `is_open` returns whether the log is still in use. `find_copy` returns the log's copy in another
     directory, if the log is being moved. The pass sets `oldest_in_use` to the first of the segments
-    that it is working on.
+    that it is working on. `claim_space` raises `OSError` if the disk cannot spare that many bytes.
     """
 
     def __init__(
@@ -50,8 +50,10 @@ class CompactionJob(LogJob):
         log: PartitionLog,
         is_open: Callable[[], bool],
         find_copy: Callable[[], PartitionLog | None] = lambda: None,
+        claim_space: Callable[[int], None] = lambda size: None,
     ) -> None:
         super().__init__(log)
+        self.claim_space = claim_space
         self._is_open = is_open
         self._find_copy = find_copy
         self._copy = self._started_copy()

@@ -10,6 +10,7 @@ if TYPE_CHECKING:
 
     from minikafka.runtime.stalls import StallDetector
     from minikafka.server.dispatch.dispatcher import BrokerDispatcher
+    from minikafka.server.log.directories.space_monitor import SpaceMonitor
     from minikafka.server.network.listeners import Listeners
     from minikafka.server.raft_runtime.manager import RaftManager
 
@@ -48,7 +49,7 @@ class NodeStatus:
     joined the metadata quorum. `dispatcher`, which serves the client listeners, is set from the
     UNFENCING phase on. `stalls` is set once the watchdog runs. Its thread calls `keep_alive` while
     the event loop waits for a disk, so that a service manager does not kill the node for that.
-    `phase` and `stalls` may be read from any thread.
+    `phase` and `stalls` may be read from any thread. `space` is set once the directories are open.
     """
 
     def __init__(self) -> None:
@@ -58,6 +59,7 @@ class NodeStatus:
         self.dispatcher: BrokerDispatcher | None = None
         self.listeners: list[Listeners] = []
         self.stalls: StallDetector | None = None
+        self.space: SpaceMonitor | None = None
         self.keep_alive: Callable[[], None] = lambda: None
 
     def enter(self, phase: Phase) -> None:

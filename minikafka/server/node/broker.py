@@ -35,6 +35,7 @@ from minikafka.server.controller_runtime.node_to_controller import NodeToControl
 from minikafka.server.controller_runtime.quorum_controller import ACTIVATE_TASK
 from minikafka.server.controller_runtime.server import ControllerServer, wait_for_leader
 from minikafka.server.dispatch.dispatcher import BrokerDispatcher, Interceptor
+from minikafka.server.log.directories.space_monitor import SpaceMonitor
 from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metrics.status import NodeStatus, Phase
@@ -109,6 +110,7 @@ class Broker:
         intercept: Callable[[BrokerDispatcher], Interceptor] | None = None,
         check_volumes: Callable[[BrokerSettings], None] = lambda settings: None,
         watchdog: Watchdog | None = None,
+        keeps_ballast: bool = True,
     ) -> None:
         """Create a node without starting it.
 
@@ -116,7 +118,8 @@ class Broker:
         `age_clock` that it can advance, and `intercept`, which is called once with the broker's
         dispatcher and returns the request interceptor (ADR 17). `check_volumes` runs before the
         directories are opened, and raises `StorageError` if they must not be used. Without a
-        `watchdog`, the node does not notice a stalled disk or a blocked event loop.
+        `watchdog`, the node does not notice a stalled disk or a blocked event loop. Without
+        `keeps_ballast`, it writes no ballast files (ADR 77).
         """
         self._settings = settings
         self._given_cluster_id = cluster_id
@@ -128,6 +131,7 @@ class Broker:
         self._intercept = intercept
         self._check_volumes = check_volumes
         self._watchdog = watchdog
+        self._keeps_ballast = keeps_ballast
         self.status = NodeStatus()
         self._stored_settings: BrokerSettings | None = None
         self._metrics: MetricsEndpoint | None = None
@@ -193,6 +197,8 @@ class Broker:
             self._security.is_starting = True
             self._serve_metrics()
             await self._start()
+            if self._keeps_ballast:
+                self._space.keep_ballast()
             self.status.enter(Phase.RUNNING)
             self._security.is_starting = False
         except _STARTUP_ERRORS as error:
@@ -328,6 +334,8 @@ class Broker:
         """
         if self._watchdog is not None:
             self._watchdog.close()
+        if self.status.space is not None:
+            self.status.space.close()
         if self._metrics is not None:
             self._metrics.close()
         if self._server is not None:
@@ -413,7 +421,10 @@ class Broker:
             on_fatal=self._fail,
             on_offline=self._directory_offline,
         )
-        logs.open(storage)
+        self._space = self.status.space = SpaceMonitor(
+            self._metadata_disk, storage.metadata_directory, settings.minikafka_disk_reserve_bytes
+        )
+        logs.open(storage, self._space)
         return storage
 
     def _service_arguments(

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from minikafka.runtime.clock import AgeClock, WallClock
     from minikafka.runtime.disk import Disk, Lock
     from minikafka.runtime.tasks import Scope
+    from minikafka.server.log.directories.space_monitor import SpaceMonitor
     from minikafka.server.log.formats.checkpoints import MetaProperties
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.node.dynamic_config import DynamicBrokerConfig
@@ -81,6 +82,7 @@ class LogDirectories:
         self._on_fatal = on_fatal
         self._on_offline = on_offline
         self._metadata_directory = ""
+        self._space: SpaceMonitor  # This is set by `open`.
         self._metadata_lock: Lock | None = None
         self._directories: list[LogDirectory] = []
         self._unformatted: dict[str, MetaProperties] = {}
@@ -101,12 +103,13 @@ class LogDirectories:
 
     # -- lifecycle --------------------------------------------------------------------------------
 
-    def open(self, storage: Storage) -> None:
+    def open(self, storage: Storage, space: SpaceMonitor) -> None:
         """Open and lock the log directories that are already formatted, and lock the directory
         of the metadata log if it is separate.
 
         Raises `LogDirectoryError`, `StorageError` or `OSError` if a directory cannot be opened.
         """
+        self._space = space
         self._metadata_directory = storage.metadata_directory
         self._unformatted = storage.unformatted
         for path in storage.directory_ids:
@@ -119,6 +122,7 @@ class LogDirectories:
     def _open(self, path: str, cluster_id: str) -> None:
         node_id = self._settings.node_id
         directory = LogDirectory.open(self._disk, path, node_id=node_id, cluster_id=cluster_id)
+        directory.space_state = self._space.watch(self._disk, path)
         self._directories.append(directory)
 
     def _open_new(self, image: MetadataImage) -> None:
@@ -296,6 +300,7 @@ class LogDirectories:
         return self._image is not None and not has_directories(self._image.metadata_version)
 
     def _directory_offline(self, directory: LogDirectory, error: OSError) -> None:
+        self._space.forget(directory.path)
         if self._replicas is None or self._is_ending:
             return  # During startup, `load` checks which directories are still online.
         if not self._replicas.log_manager.online_directories:

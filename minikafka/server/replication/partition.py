@@ -24,6 +24,8 @@ from uuid import UUID
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import LOG_APPEND_TIME, BatchHeader
 from minikafka.records.rules import ProduceRules
+from minikafka.server.log.directories.space import Writer
+from minikafka.server.log.directories.space_monitor import DirectorySpace
 from minikafka.server.metadata.image import PartitionImage
 from minikafka.server.replication.appended import Appended
 from minikafka.server.replication.leader.follower_state import NEVER_MS, Follower
@@ -35,6 +37,7 @@ if TYPE_CHECKING:
     from minikafka.server.replication.delayed_operation import DelayedOperation, Watcher
     from minikafka.server.replication.topic_traffic import TopicTraffic
 
+_PRODUCER = Writer.PRODUCER  # Looking up an enum member is slow.
 NO_LEADER = -1
 NO_EPOCH = -1
 NEVER_FLUSH = 2**63 - 1
@@ -74,6 +77,7 @@ class Partition:
         "replicas",
         "retired",
         "rules",
+        "space",
         "throttled_as_follower",
         "throttled_as_leader",
         "topic",
@@ -93,6 +97,7 @@ class Partition:
         self.index = index
         self.name = f"{topic}-{index}"
         self.log = log
+        self.space = DirectorySpace()
         self.leader = NO_LEADER
         self.leader_epoch = NO_EPOCH
         self.partition_epoch = NO_EPOCH
@@ -308,6 +313,7 @@ class Partition:
                 return Appended(
                     duplicate.base_offset, duplicate.timestamp, log.log_start_offset, end
                 )
+        self.space.claim(len(batch), _PRODUCER if is_from_client else Writer.ESSENTIAL)
         base_offset = log.append(batch, header, self.leader_epoch, wall_ms)
         if self.flushes:
             self.flush_if_due()

@@ -264,6 +264,7 @@ class ReplicaManager:
             self.directory_failed(directory, error)
             return
         partition = Partition(self._node_id, topic.name, topic.topic_id, index, log)
+        partition.space = directory.space_state
         known = directory.checkpoints.high_watermarks.get(key, 0)
         partition.high_watermark = max(log.log_start_offset, min(known, log.log_end_offset))
         self._by_name[key] = partition
@@ -328,7 +329,7 @@ class ReplicaManager:
         log.on_flush_due = partition.log.on_flush_due
         if partition.is_leader:
             log.assign_leader_epoch(partition.leader_epoch)
-        partition.log = log
+        partition.log, partition.space = log, directory.space_state
         partition.advance_high_watermark()
         self.fetcher_manager.log_replaced(partition)
         self._purgatory.changed(partition)

@@ -116,6 +116,7 @@ class Agent:
             age_clock=self._clock,
             intercept=self._intercept,
             watchdog=ThreadWatchdog(self._disk, metadata_disk) if detects_stalls else None,
+            keeps_ballast=False,
         )
         await self._broker.start()
         self._is_serving = True

@@ -239,6 +239,7 @@ class Compaction:
                 if retained is None and (is_last or self._is_last_of_producer(header)):
                     retained = yield from _placeholder(segment, position, header)
                 if retained is not None:
+                    self._job.claim_space(len(retained[1]))
                     yield from writer.add(header.last_offset, *retained)
         yield writer.write()
         cleaned.transaction_index.replace(self._transactions.transaction_index)

@@ -3,6 +3,7 @@
 meta.properties         the node id, the cluster id and the permanent directory id
 .lock                   locked while a broker is running
 .kafka_cleanshutdown    written last in a clean shutdown, and removed before a log is opened
+.ballast-*              see `ballast`
 *-offset-checkpoint     see `directory_checkpoints`
 <topic>-<partition>/    the log of one partition, see `partition_directories`
 """
@@ -15,6 +16,7 @@ from random import Random
 from typing import Any
 from uuid import UUID
 
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk, Lock
 from minikafka.runtime.jobs import while_valid
@@ -32,6 +34,8 @@ from minikafka.server.log.directories.partition_directories import (
     renamed_partition,
     scan_partitions,
 )
+from minikafka.server.log.directories.space import SpaceLevel, Writer
+from minikafka.server.log.directories.space_monitor import DirectorySpace
 from minikafka.server.log.errors import LogDirectoryError, tolerating_shortage
 from minikafka.server.log.formats.checkpoints import (
     CLEAN_SHUTDOWN,
@@ -50,6 +54,8 @@ _LOG = logging.getLogger("minikafka.log")
 NO_BROKER_EPOCH = -1
 
 LOCK_FILE = ".lock"
+_NEW_LOG_BYTES = 128 << 10
+"""The space that is claimed for a new log. It is generous, because the log also takes inodes."""
 
 
 class LogDirectory:
@@ -69,6 +75,7 @@ class LogDirectory:
         self._lock = lock
         self.path = path
         self.meta = meta
+        self.space_state = DirectorySpace()
         self.logs: dict[TopicPartition, PartitionLog] = {}
         self.future_paths: dict[TopicPartition, str] = {}
         self._may_have_deleted_files = False
@@ -185,9 +192,11 @@ class LogDirectory:
     def space(self) -> tuple[int, int]:
         """Return the total and usable bytes of the volume that contains this directory.
 
-        Raises `OSError` if the sizes cannot be read.
+        No bytes are usable while producers are refused. Raises `OSError` if the disk fails.
         """
-        return self.disk.total_space(self.path), self.disk.free_space(self.path)
+        is_refusing = self.space_state.level >= SpaceLevel.RESERVE
+        usable_bytes = 0 if is_refusing else self.disk.free_space(self.path)
+        return self.disk.space(self.path).total_bytes, usable_bytes
 
     def log_path(self, topic: str, partition: int) -> str:
         return f"{self.path}/{topic}-{partition}"
@@ -264,6 +273,8 @@ class LogDirectory:
         """
         path = self.log_path(topic, partition)
         self.finish_deletion((topic, partition))
+        writer = Writer.ESSENTIAL if topic in INTERNAL_TOPICS else Writer.REPLICA
+        self.space_state.claim(_NEW_LOG_BYTES, writer)
         self.checkpoints.replace((topic, partition), LogOffsets(), may_have_gaps=False)
         is_name_taken = self.disk.exists(path)  # The file system may ignore case.
         try:
@@ -386,8 +397,12 @@ class LogDirectory:
         return path
 
     async def purge(self, wall_ms: int) -> None:
-        """Remove the deleted partition directories and segments whose deletion delay has passed."""
-        due = [path for path, period in self._deleted.items() if wall_ms not in period]
+        """Remove the deleted partition directories and segments whose deletion delay has passed.
+
+        The delay does not apply while disk space is low.
+        """
+        at_once = self.space_state.level >= SpaceLevel.LOW
+        due = [path for path, period in self._deleted.items() if at_once or wall_ms not in period]
         # Without its `-delete` directory, a log that still has a recovery point would look lost.
         await self.checkpoints.write_removals()
         if due:
@@ -398,7 +413,7 @@ class LogDirectory:
             logs = [log for log in self.logs.values() if log.segments.deleted_files]
             self._may_have_deleted_files = bool(logs)
             for log in logs:
-                await log.segments.purge(wall_ms)
+                await log.segments.purge(wall_ms, at_once=at_once)
         for key in list(self._pending):
             self.finish_deletion(key)
             await yield_to_loop()

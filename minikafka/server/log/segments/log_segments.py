@@ -335,9 +335,13 @@ class LogSegments:
         for path in segment.files.delete():
             self.deleted_files[path] = period
 
-    async def purge(self, wall_ms: int) -> None:
-        """Remove the files of segments deleted at least `file.delete.delay.ms` ago."""
-        due = {path: period for path, period in self.deleted_files.items() if wall_ms not in period}
+    async def purge(self, wall_ms: int, *, at_once: bool = False) -> None:
+        """Remove the files of deleted segments after `file.delete.delay.ms`, or `at_once`."""
+        due = {
+            path: period
+            for path, period in self.deleted_files.items()
+            if at_once or wall_ms not in period
+        }
         if not due:
             return
         for path in due:

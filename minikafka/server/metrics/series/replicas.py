@@ -110,4 +110,4 @@ def write_directories(out: Exposition, settings: BrokerSettings, disk: Disk) -> 
     for path in dict.fromkeys([*paths, settings.metadata_directory]):
         with suppress(OSError):  # The directory does not exist yet, or is offline.
             free.add(disk.free_space(path), label("directory", path))
-            size.add(disk.total_space(path), label("directory", path))
+            size.add(disk.space(path).total_bytes, label("directory", path))

@@ -19,11 +19,18 @@ from typing import TYPE_CHECKING, cast
 from minikafka.channel.backoff import Backoff
 from minikafka.channel.errors import ChannelError
 from minikafka.protocol.errors import ErrorCode, error_code
-from minikafka.records.batch import HEADER_BYTES, in_groups, read_header
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
+from minikafka.records.batch import HEADER_BYTES, in_groups, read_header, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.slices import is_slice_over, slice_clock_ns
 from minikafka.runtime.tasks import let_loop_poll
-from minikafka.server.log.errors import BatchAroundStartError, CorruptLogError, OffsetGapError
+from minikafka.server.log.directories.space import Writer
+from minikafka.server.log.errors import (
+    BatchAroundStartError,
+    CorruptLogError,
+    OffsetGapError,
+    is_shortage,
+)
 from minikafka.server.replication.follower.leader_endpoint import LeaderEndpoint
 from minikafka.server.replication.follower.partition_fetch_state import (
     PartitionFetchState,
@@ -301,6 +308,10 @@ class ReplicaFetcher:
             )
             self._pause(fetch_state)
             return
+        except OSError as error:
+            if is_shortage(error) and fetch_state.is_current:
+                self._follow_offsets(fetch_state, data)  # The new offsets may let it free space.
+            raise
         if fetch_state.is_current:
             self._follow_offsets(fetch_state, data)
             if records:
@@ -314,6 +325,7 @@ class ReplicaFetcher:
         offset, first restart the log at that batch.
         """
         while fetch_state.is_current:
+            _claim_space(fetch_state.partition, batches)
             log, wall_ms = fetch_state.partition.log, self._context.wall_clock.now_ms()
             try:
                 log.append_replicated(batches, wall_ms, may_have_gaps=log.may_have_gaps)
@@ -405,3 +417,15 @@ class ReplicaFetcher:
                 exc_info=None if isinstance(error, CorruptLogError) else error,
             )
             self.remove_partition(partition)
+
+
+def _claim_space(partition: Partition, batches: Buffer) -> None:
+    """Raise `OSError` if the remaining disk space is reserved for more important batches."""
+    try:
+        partition.space.claim(len(batches), Writer.REPLICA)
+    except OSError:
+        if partition.topic not in INTERNAL_TOPICS and not all(
+            header.is_control for _, header in walk(batches)
+        ):
+            raise
+        partition.space.claim(len(batches), Writer.ESSENTIAL)

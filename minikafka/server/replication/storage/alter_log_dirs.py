@@ -28,6 +28,7 @@ from minikafka.server.log.directories.future_log import (
     load_next_batches,
     replace_log,
 )
+from minikafka.server.log.directories.space import Writer
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.jobs import LogJob
 from minikafka.server.log.partition_log import PartitionLog
@@ -306,6 +307,8 @@ class ReplicaAlterLogDirsManager:
         if future.job.is_outdated:
             future.job, future.first_dirty = LogJob(source), 0
             future.log.truncate_fully_and_start_at(source.log_start_offset)
+        step_bytes = min(COPY_STEP_BYTES, source.segments.size_bytes)
+        future.directory.space_state.claim(step_bytes, Writer.BACKGROUND)
         return copy_next_batches(source, future.log, self._wall_clock.now_ms())
 
     def _replace(self, future: FutureReplica) -> None:

@@ -13,12 +13,11 @@ from collections.abc import Callable
 
 from minikafka.runtime.descriptors import has_free_descriptor, lacks_descriptors
 from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.directories.space import MIN_FREE_BYTES, SpaceLevel
 
 logger = logging.getLogger("minikafka.replicas")
 
 CHECK_INTERVAL_S = 1.0
-MIN_FREE_BYTES = 64 << 10
-"""A file system with less free space than this is considered full."""
 
 
 class FullDirectories:
@@ -44,6 +43,7 @@ class FullDirectories:
 
         An error is logged only when the shortage begins.
         """
+        directory.space_state.refresh()
         if directory not in self._full:
             lack = "file descriptors" if lacks_descriptors(error) else "disk space"
             logger.error(
@@ -64,14 +64,16 @@ class FullDirectories:
         self._timer = None
         for directory in list(self._full):
             try:
-                free_bytes = directory.space()[1]
+                free_bytes = directory.disk.free_space(directory.path)
             except OSError as error:
                 self._full.remove(directory)
                 self._on_failure(directory, error)
                 continue
             if free_bytes >= MIN_FREE_BYTES and has_free_descriptor():
-                self._full.remove(directory)
-                logger.info("log directory %s is writable again", directory.path)
+                if directory.space_state.level < SpaceLevel.RESERVE:
+                    self._full.remove(directory)
+                    logger.info("log directory %s is writable again", directory.path)
+                # Recovery and the logs of internal topics may use the reserve.
                 self._on_space_available()
         self._check_later()
 

@@ -30,6 +30,7 @@ from minikafka.server.log.compaction.dirty_range import (
     load_timestamps,
 )
 from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.directories.space import SpaceLevel, Writer
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
 from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog
@@ -167,7 +168,8 @@ class LogCleaner:
                 continue
             if dirty and (found is None or dirty.dirty_ratio > found.dirty.dirty_ratio):
                 find_copy = partial(self._replicas.alter_log_dirs.copy_of, log)
-                job = CompactionJob(log, partial(is_open, directory, log), find_copy)
+                claim = partial(partition.space.claim, writer=_writer_of(partition))
+                job = CompactionJob(log, partial(is_open, directory, log), find_copy, claim)
                 found = LogToClean(job, directory, dirty)
         return found
 
@@ -236,6 +238,14 @@ class LogCleaner:
                 error,
                 exc_info=None if is_known else error,
             )
+
+
+def _writer_of(partition: Partition) -> Writer:
+    """Return how much of the disk's reserve the compaction of a partition may use."""
+    if partition.topic in INTERNAL_TOPICS:
+        return Writer.ESSENTIAL
+    # Once producers are refused, compaction may be the only thing that can free space.
+    return Writer.REPLICA if partition.space.level >= SpaceLevel.RESERVE else Writer.BACKGROUND
 
 
 def _may_roll_early(log: PartitionLog) -> bool:

@@ -17,6 +17,7 @@ from minikafka.runtime.jobs import while_valid
 from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.runtime.tasks import Scope, yield_to_loop
 from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.directories.space import SpaceLevel
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segments.retention import load_ages
@@ -76,6 +77,7 @@ class Maintenance:
             "retention",
             first_ms=first_ms,
         )
+        self._every(PURGE_CHECK_MS, self._free_space, "retention on a full disk")
         self._every(
             settings.producer_id_expiration_check_interval_ms,
             self.expire_producers,
@@ -114,21 +116,32 @@ class Maintenance:
         The work is split into steps, so that it does not block the event loop.
         """
         for partition in list(self._replicas):
-            try:
-                yield from self._apply_retention(partition)
-            except OSError as error:
-                self._replicas.storage_failed(partition, error)
-            except CorruptLogError as error:
-                logger.error("retention is skipping a corrupt log: %s", error)
-            except Exception:
-                logger.exception("%s: retention failed", partition.name)
-            yield
+            if not partition.retired:
+                partition.log.reader.release_memory()
+            yield from self._try_retention(partition)
+
+    def _free_space(self) -> Steps[None]:
+        """Apply retention to the directories that are low on space."""
+        for directory in list(self._replicas.log_manager.online_directories):
+            if directory.space_state.level >= SpaceLevel.LOW:
+                for partition in list(self._replicas.in_directory(directory)):
+                    yield from self._try_retention(partition)
+
+    def _try_retention(self, partition: Partition) -> Steps[None]:
+        try:
+            yield from self._apply_retention(partition)
+        except OSError as error:
+            self._replicas.storage_failed(partition, error)
+        except CorruptLogError as error:
+            logger.error("retention is skipping a corrupt log: %s", error)
+        except Exception:
+            logger.exception("%s: retention failed", partition.name)
+        yield
 
     def _apply_retention(self, partition: Partition) -> Steps[None]:
         if partition.retired:
             return
         log, wall_ms = partition.log, self._wall_clock.now_ms()
-        log.reader.release_memory()
         # The log may be closed meanwhile. If it is corrupt, `apply_retention` reports that.
         with suppress(KafkaError):
             yield from log.reader.consistently(

@@ -230,6 +230,15 @@ class ServerSettings(Declared):
         internal=True,
         doc="The format of the log on stderr: plain text, or one JSON object per line.",
     )
+    minikafka_disk_reserve_bytes = optional(
+        "minikafka.disk.reserve.bytes",
+        kind=LONG,
+        at_least=0,
+        internal=True,
+        doc="The free space that producers must leave on each disk, so that consumers, groups and "
+        "deletions keep working. The default is 5 % of the disk, at most 256 MiB, and at least "
+        "4 MiB or an eighth of the disk. 0 also turns off the reserve of inodes and the ballast.",
+    )
     minikafka_disk_stall_timeout_ms = optional(
         "minikafka.disk.stall.timeout.ms",
         kind=INT,

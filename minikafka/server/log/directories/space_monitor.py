@@ -1,0 +1,169 @@
+"""Measures the free space of a node's directories, and enforces their reserves (ADR 77)."""
+
+import asyncio
+import logging
+from collections.abc import Callable
+from errno import ENOSPC
+
+from minikafka.runtime.disk import Disk
+from minikafka.runtime.disk_space import WORKING_BYTES, DiskSpace
+from minikafka.server.log.directories.ballast import Ballast
+from minikafka.server.log.directories.space import Reserve, SpaceLevel, Writer
+
+_LOG = logging.getLogger("minikafka.storage")
+
+CHECK_INTERVAL_S = 1.0
+_WORKING_INODES = 4
+_FILES_FOR_STARTUP = 4
+"""A running node leaves this many ballast files, so that it can start again."""
+_ROOMY_BYTES = 4 << 30
+_ROOMY_DELAY_S = 600
+"""A disk with `_ROOMY_BYTES` free gets its ballast this late, so short-lived nodes write none."""
+
+_ADVICE = "; `minikafka doctor` shows how to free space"
+_MESSAGES = {
+    SpaceLevel.OK: (logging.INFO, "has enough disk space again"),
+    SpaceLevel.LOW: (logging.WARNING, "is low on disk space, but accepts all writes"),
+    SpaceLevel.RESERVE: (logging.ERROR, "is down to its reserve and refuses producers" + _ADVICE),
+    SpaceLevel.FULL: (logging.ERROR, "is full" + _ADVICE),
+}
+
+
+class DirectorySpace:
+    """The free space of a directory. This base class is for directories without a reserve, such as
+    those that an offline tool opens.
+    """
+
+    level = SpaceLevel.OK
+
+    def claim(self, size: int, writer: Writer) -> None:
+        """Announce a write of `size` bytes. Raises `OSError` with ENOSPC if `writer` must leave the
+        remaining space to others.
+        """
+
+    def refresh(self, needed_bytes: int = 0) -> None:
+        """Measure the free space now, and release ballast if a write of `needed_bytes` would
+        leave almost none.
+        """
+
+
+class WatchedSpace(DirectorySpace):
+    """The free space, the reserve and the ballast of a directory that this node has locked."""
+
+    def __init__(
+        self, disk: Disk, path: str, reserve_bytes: int | None, on_change: Callable[[], None]
+    ) -> None:
+        self._disk = disk
+        self.path = path
+        self._reserve_bytes = reserve_bytes
+        self._on_change = on_change
+        self._ballast = Ballast(disk, path)
+        self._unchecked_bytes = 0
+        self.reserve = Reserve(0, 0)
+        self.measured: DiskSpace | None = None
+        self.refresh(keep_count=0)
+
+    def claim(self, size: int, writer: Writer) -> None:
+        if size > self._unchecked_bytes:
+            self.refresh()
+            if self.measured and not self.reserve.admits(self.measured, self.level, writer, size):
+                raise OSError(ENOSPC, "The remaining disk space is reserved", self.path)
+        self._unchecked_bytes -= size
+
+    def refresh(self, needed_bytes: int = 0, keep_count: int = _FILES_FOR_STARTUP) -> None:
+        try:
+            space = self._disk.space(self.path)
+            self.reserve = Reserve.of(space, self._reserve_bytes)
+            while self._is_exhausted(space, needed_bytes) and self._ballast.release(keep_count):
+                space = self._disk.space(self.path)
+        except OSError as error:
+            # If the disk has failed, the next write takes the directory offline.
+            _LOG.debug("cannot measure the free space of %s: %s", self.path, error)
+            self.measured = None
+            return
+        self.measured = space
+        self._unchecked_bytes = self.reserve.unchecked_bytes(space)
+        level = self.reserve.level(space, self.level)
+        if level is not self.level:
+            self.level = level
+            severity, text = _MESSAGES[level]
+            inodes = f" and {space.free_inodes} inodes" if space.total_inodes else ""
+            _LOG.log(severity, "%s (%d bytes%s free) %s", self.path, space.free_bytes, inodes, text)
+            self._on_change()
+
+    def _is_exhausted(self, space: DiskSpace, needed_bytes: int) -> bool:
+        min_inodes = min(_WORKING_INODES, self.reserve.inodes)
+        return space.free_bytes - needed_bytes < WORKING_BYTES or space.free_inodes < min_inodes
+
+    def grow_ballast(self, uptime_s: float) -> bool:
+        """Add a ballast file if one is missing and due. Return whether one was added."""
+        space, reserve = self.measured, self.reserve
+        if not (space and reserve.size_bytes and reserve.fits(space, 2, WORKING_BYTES)):
+            return False
+        if space.free_bytes >= _ROOMY_BYTES and uptime_s < _ROOMY_DELAY_S:
+            return False
+        try:
+            return self._ballast.grow(reserve.size_bytes // 2)
+        except OSError as error:
+            _LOG.debug("cannot write the ballast of %s yet: %s", self.path, error)
+            return False
+
+
+class SpaceMonitor:
+    """Measures each of a node's directories once per second.
+
+    `metadata` is the directory of the metadata log, and `logs` has the online log directories by
+    path. The `on_change` callbacks run soon after the level of any directory has changed.
+    """
+
+    def __init__(self, disk: Disk, metadata_directory: str, reserve_bytes: int | None) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._reserve_bytes = reserve_bytes
+        self._ballast_since_s: float | None = None
+        self.on_change: list[Callable[[], None]] = []
+        self.logs: dict[str, WatchedSpace] = {}
+        self.metadata = WatchedSpace(disk, metadata_directory, reserve_bytes, self._changed)
+        self._timer = self._loop.call_later(CHECK_INTERVAL_S, self._check)
+
+    @property
+    def directories(self) -> list[WatchedSpace]:
+        return list({**self.logs, self.metadata.path: self.metadata}.values())
+
+    def watch(self, disk: Disk, path: str) -> WatchedSpace:
+        """Start measuring a log directory."""
+        if path == self.metadata.path:
+            self.logs[path] = self.metadata
+        else:
+            self.logs[path] = WatchedSpace(disk, path, self._reserve_bytes, self._changed)
+        return self.logs[path]
+
+    def forget(self, path: str) -> None:
+        """Stop measuring a log directory that has gone offline."""
+        if self.logs.pop(path, None):
+            self._changed()
+
+    def keep_ballast(self) -> None:
+        """From now on, write the missing ballast files whenever there is space for them."""
+        self._ballast_since_s = self._loop.time()
+        self._timer.cancel()
+        self._timer = self._loop.call_later(0, self._check)
+
+    def _check(self) -> None:
+        has_grown = False
+        for each in self.directories:
+            each.refresh()
+            if self._ballast_since_s is not None and not has_grown:
+                has_grown = each.grow_ballast(self._loop.time() - self._ballast_since_s)
+        self._timer = self._loop.call_later(0 if has_grown else CHECK_INTERVAL_S, self._check)
+
+    def _changed(self) -> None:
+        # The level can change in the middle of an append.
+        self._loop.call_soon(self._notify)
+
+    def _notify(self) -> None:
+        for callback in self.on_change:
+            callback()
+
+    def close(self) -> None:
+        self._timer.cancel()
+        self.on_change.clear()
