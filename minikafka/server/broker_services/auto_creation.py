@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("minikafka.api")
 
+_CONTROLLERS_DEFAULT: Final = -1
 _REPEAT_AFTER_S: Final = 30.0
 _SETTINGS_FOR_ONE_BROKER: Final = {
     CONSUMER_OFFSETS_TOPIC: "offsets.topic.replication.factor=1",
@@ -65,7 +66,7 @@ class AutoTopicCreationManager:
     def create_topics(
         self, names: Sequence[str], client_id: str | None, caller: Caller | None = None
     ) -> None:
-        """Start creating the topics with the broker's default settings.
+        """Start creating the topics with default settings.
 
         The controller authorizes the creation for `caller`. If `caller` is None, as for a
         coordinator's internal topic, the request is made on behalf of this node.
@@ -174,7 +175,8 @@ def creatable_topic(name: str, settings: BrokerSettings) -> CreatableTopic:
     """Return the CreateTopics entry with which the broker automatically creates the topic `name`.
 
     Internal topics have separate settings, so changing `num.partitions` does not move any group to
-    another coordinator.
+    another coordinator. Other topics get the controller's `num.partitions` and
+    `default.replication.factor`, unless the broker's configuration sets them.
     """
     if name == CONSUMER_OFFSETS_TOPIC:
         return _topic(
@@ -213,7 +215,11 @@ def creatable_topic(name: str, settings: BrokerSettings) -> CreatableTopic:
                 "segment.bytes": str(settings.share_coordinator_state_topic_segment_bytes),
             },
         )
-    return _topic(name, settings.num_partitions, settings.default_replication_factor, {})
+    partitions, replicas = (
+        settings.value(key) if key in settings.originals else _CONTROLLERS_DEFAULT
+        for key in ("num.partitions", "default.replication.factor")
+    )
+    return _topic(name, partitions, replicas, {})
 
 
 def _topic(

@@ -163,7 +163,7 @@ class TestController:
 
     def _create(self, request: CreateTopicsRequest) -> CreateTopicsResponse:
         for topic in request.topics:
-            self.cluster.add_topic(topic.name, topic.num_partitions)
+            self.cluster.add_topic(topic.name, max(topic.num_partitions, 1))
         return CreateTopicsResponse(
             topics=[CreatableTopicResult(name=topic.name) for topic in request.topics]
         )

@@ -149,3 +149,21 @@ async def test_failed_internal_topic_is_logged_once_with_advice(
     assert len(cluster.controller.asked) == 3
     (line,) = caplog.messages
     assert "set share.coordinator.state.topic.replication.factor=1" in line
+
+
+@pytest.mark.parametrize(
+    ("given", "sent"),
+    [
+        ({}, (-1, -1)),
+        ({"num_partitions": "1"}, (1, -1)),
+        ({"default_replication_factor": "1"}, (-1, 1)),
+    ],
+)
+async def test_controller_chooses_what_the_broker_does_not_set(
+    make_cluster: Any, given: dict[str, str], sent: tuple[int, int]
+) -> None:
+    cluster = make_cluster(**given)
+    await codes(cluster, "new")
+    await cluster.settle()
+    (topic,) = cluster.controller.asked[0][0].topics
+    assert (topic.num_partitions, topic.replication_factor) == sent

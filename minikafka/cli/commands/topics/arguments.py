@@ -81,7 +81,7 @@ def _add_creating(creating: ArgumentParser) -> None:
         type=int,
         default=-1,
         metavar="N",
-        help="the number of partitions (default: the broker's num.partitions)",
+        help="the number of partitions (default: the controller's num.partitions)",
     )
     creating.add_argument(
         "-r",
@@ -90,7 +90,7 @@ def _add_creating(creating: ArgumentParser) -> None:
         type=int,
         default=-1,
         metavar="N",
-        help="the number of replicas (default: the broker's default.replication.factor)",
+        help="the number of replicas (default: the controller's default.replication.factor)",
     )
     creating.add_argument(
         "-c",

@@ -99,6 +99,7 @@ class DeadLetterTopics:
         response = await parts.controller.handle(request, version, "dead-letters", None)
         assert isinstance(response, CreateTopicsResponse)
         code, text = error_code(response.topics[0].error_code), response.topics[0].error_message
+        # The controller's default (-1) is unknown here, so it is assumed to fit, and is retried.
         has_enough_brokers = topic.replication_factor <= len(parts.image.brokers)
         if code is ErrorCode.NONE:
             logger.info("the dead-letter topic %s was created automatically", name)
