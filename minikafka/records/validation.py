@@ -13,6 +13,7 @@ is decompressed and parsed only in these cases:
 * The topic requires a different codec.
 * The header's timestamps are out of range, although the records' timestamps may be valid.
 * The header has no plausible maximum timestamp, so the broker must compute it.
+* The header's maximum timestamp is not recent, so it may hide a much newer record.
 
 Kafka decompresses every batch and therefore rejects more of them, for example for trailing bytes,
 offset deltas that are out of order, or invalid timestamps that the header does not reveal.
@@ -86,6 +87,9 @@ MAX_EXPANDED_HEADERS = 250_000
 
 One batch is validated in one step, and a megabyte can decompress to millions of records.
 """
+
+_TRUSTED_AGE_MS = 5_000
+"""The age up to which the maximum timestamp in a compressed batch's header is trusted (ADR 4)."""
 
 _LEAST_BATCH_LENGTH = 14
 """The minimum length that Kafka requires of any batch.
@@ -199,7 +203,11 @@ def validate(
         elif rules.needs_records or not header_times_fit(header, rules, wall_ms):
             largest = _check_compressed(batch, header, rules, wall_ms, topic_partition)
         else:
-            largest = claimed
+            largest = (
+                claimed
+                if wall_ms - claimed <= _TRUSTED_AGE_MS or rules.timestamp_type == LOG_APPEND_TIME
+                else _verified_maximum(batch, header, rules, wall_ms, topic_partition)
+            )
         if (
             largest != claimed
             or largest < 0
@@ -217,6 +225,21 @@ def _code_of(error: MalformedRecordError) -> ErrorCode:
     return ErrorCode.UNKNOWN_SERVER_ERROR if error.unreadable_length else ErrorCode.INVALID_RECORD
 
 
+def _verified_maximum(
+    batch: memoryview, header: BatchHeader, rules: ProduceRules, wall_ms: int, topic_partition: str
+) -> int:
+    """Return the largest record timestamp of a compressed batch whose header is plausible.
+
+    If the batch is too large to examine, trust the header instead of rejecting it for its age.
+    """
+    try:
+        return _check_compressed(batch, header, rules, wall_ms, topic_partition)
+    except InvalidRecordsError as error:
+        if error.code != ErrorCode.MESSAGE_TOO_LARGE:
+            raise
+        return header.max_timestamp
+
+
 def _check_compressed(
     batch: memoryview, header: BatchHeader, rules: ProduceRules, wall_ms: int, topic_partition: str
 ) -> int:
@@ -231,6 +254,8 @@ def _check_compressed(
     except MissingExtraError:
         if rules.needs_records:
             raise
+        if header_times_fit(header, rules, wall_ms):
+            return header.max_timestamp
         return time_without_records(header, rules, wall_ms)
     count = header.record_count
     try:

@@ -1,4 +1,4 @@
-"""Tests compressed batches that have no MaxTimestamp, as sent by Sarama before 1.45.1.
+"""Tests compressed batches whose MaxTimestamp is missing (Sarama) or too low (kafkajs, kafka-go).
 
 Like Apache Kafka, the log must use the timestamps of the records.
 """
@@ -35,6 +35,21 @@ def test_the_first_timestamp_may_be_missing_too(left_out: int) -> None:
     records = [record(index, delta=WALL_MS - left_out + index) for index in range(2)]
     _, header = accept(gzipped(records, base_timestamp=left_out, max_timestamp=left_out))
     assert header.max_timestamp == WALL_MS + 1
+
+
+@pytest.mark.parametrize(("age_ms", "error_ms"), [(5_000, 5_000), (5_001, 0), (200 * HOUR_MS, 0)])
+def test_understated_maximum_is_corrected_unless_it_is_recent(age_ms: int, error_ms: int) -> None:
+    records, old = [record(0), record(1, delta=age_ms), record(2)], WALL_MS - age_ms
+    kept, _ = accept(gzipped(records, base_timestamp=old, max_timestamp=old))
+    assert bytes(kept) == gzipped(records, base_timestamp=old, max_timestamp=WALL_MS - error_ms)
+
+
+def test_old_batch_that_cannot_be_examined_is_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "cramjam", None)
+    monkeypatch.setattr("minikafka.records.validation.DECOMPRESSED_LIMIT_BYTES", 10)
+    times = {"base_timestamp": WALL_MS - HOUR_MS, "max_timestamp": WALL_MS - HOUR_MS + 5}
+    for sent in (batch(attributes=2, **times), gzipped(THREE, **times)):
+        assert accept(sent)[0] == sent
 
 
 def test_batch_without_any_timestamp_is_unchanged() -> None:
