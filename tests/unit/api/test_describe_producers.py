@@ -46,7 +46,7 @@ async def test_an_open_transaction_is_shown(cluster: Any) -> None:
     assert partition.active_producers[0].current_txn_start_offset == 1
 
 
-async def test_partitions_that_are_not_led_here_are_refused(cluster: Any) -> None:
+async def test_only_replicas_of_the_partition_answer(cluster: Any) -> None:
     cluster.add_topic("orders")
     cluster.add_topic("elsewhere", replicas=(2,))
     cluster.add_topic("followed", replicas=(2, 1))
@@ -58,9 +58,7 @@ async def test_partitions_that_are_not_led_here_are_refused(cluster: Any) -> Non
     assert (await describe(cluster, "elsewhere", 0))[
         0
     ].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-    assert (await describe(cluster, "followed", 0))[
-        0
-    ].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert (await describe(cluster, "followed", 0))[0].error_code == ErrorCode.NONE
 
 
 async def test_unknown_and_illegal_topics_get_an_error_message(cluster: Any) -> None:

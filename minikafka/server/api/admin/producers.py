@@ -1,6 +1,6 @@
 """Handler of DescribeProducers (key 61, v0; KIP-664), which lists idempotent producers.
 
-The leader of each partition answers from the producer state of its log.
+Any replica of a partition answers from the producer state of its log.
 """
 
 from __future__ import annotations
@@ -76,9 +76,9 @@ def _describe(context: RequestContext, topic: str, index: int) -> PartitionRespo
     """List the active producers of one partition.
 
     Raises UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR unless this
-    broker leads the partition and its log directory is online.
+    broker has a replica of the partition and its log directory is online.
     """
-    producers = context.services.replicas.leader(topic, index).log.producers
+    producers = context.services.replicas.partition(topic, index).log.producers
     return PartitionResponse(
         partition_index=index,
         active_producers=[
