@@ -25,12 +25,14 @@ _MAX_ELEMENTS = 200_000
 """A subscription or an assignment with more topics and partitions is treated as malformed."""
 
 
-def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription | None:
+def read_subscription(
+    metadata: bytes, version: int | None = None
+) -> ConsumerProtocolSubscription | None:
     """Decode the consumer subscription in a member's JoinGroup metadata. Return None if it is
-    malformed.
+    malformed. `version` overrides the version that the subscription declares.
     """
     try:
-        known = _version(metadata)
+        known = _version(metadata) if version is None else version
         if known < 0:
             return None
         subscription, _ = limited_decoder(ConsumerProtocolSubscription, known, _MAX_ELEMENTS)(
@@ -49,10 +51,13 @@ def _version(data: bytes) -> int:
 def subscribed_topics(metadatas: Iterable[bytes]) -> frozenset[str] | None:
     """Return all topics that the given encoded consumer subscriptions name, or None if any
     subscription is malformed.
+
+    Like Kafka, this reads only the fields of version 0, whichever version a subscription declares.
+    Some clients, such as @platformatic/kafka, omit the later fields.
     """
     topics: set[str] = set()
     for metadata in metadatas:
-        subscription = read_subscription(metadata)
+        subscription = read_subscription(metadata, version=0)
         if subscription is None:
             return None
         topics.update(subscription.topics)
