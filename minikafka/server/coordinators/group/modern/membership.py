@@ -21,7 +21,11 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CurrentTime
     from minikafka.server.coordinators.group.modern.group import ModernGroup
     from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
-    from minikafka.server.coordinators.group.modern.member import CurrentAssignment, ModernMember
+    from minikafka.server.coordinators.group.modern.member import (
+        CurrentAssignment,
+        ModernMember,
+        Target,
+    )
     from minikafka.server.coordinators.group.modern.reconciliation import Owned
     from minikafka.server.coordinators.group.state import GroupsState
 
@@ -61,12 +65,9 @@ def have_topics_changed(state: GroupsState, group: ModernGroup[Any]) -> bool:
 
 
 def next_assignment(
-    group: ModernGroup[Any], member: ModernMember, owned: Owned
+    group: ModernGroup[Any], member: ModernMember, target: Target, owned: Owned
 ) -> CurrentAssignment:
-    """Return a group member's assignment after one reconciliation step towards its target
-    assignment (KIP-848).
-    """
-    target = group.targets.get(member.member_id, {})
+    """Return a group member's assignment after one reconciliation step towards `target`."""
     is_free = partial(group.is_free_for, member)
     return reconcile(member.assignment, target, group.assignment_epoch, owned, is_free)
 
@@ -85,16 +86,15 @@ def next_assignment_of_subscriber(
     The target assignment may be older than the member's subscription, so topics that the member no
     longer subscribes to are ignored.
     """
+    target = group.targets.get(member.member_id, {})
     if not resubscribes:
         if member.has_reached(group.assignment_epoch):
             return member.assignment  # This is the common case.
         if group.epoch <= group.assignment_epoch:
-            return next_assignment(group, member, owned)
+            return next_assignment(group, member, target, owned)
     subscribed = set(state.topics.ids(group.subscribed_topics(member)).values())
-    outdated = group.targets.get(member.member_id, {})
-    target = {topic_id: each for topic_id, each in outdated.items() if topic_id in subscribed}
-    is_free = partial(group.is_free_for, member)
-    reached = reconcile(member.assignment, target, group.assignment_epoch, owned, is_free)
+    target = {topic_id: each for topic_id, each in target.items() if topic_id in subscribed}
+    reached = next_assignment(group, member, target, owned)
     return drop_topics(reached, subscribed, owned) if resubscribes else reached
 
 

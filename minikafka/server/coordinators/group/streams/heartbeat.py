@@ -30,7 +30,7 @@ from minikafka.server.coordinators.group.modern.heartbeat_validation import (
     check_epoch,
     require,
 )
-from minikafka.server.coordinators.group.streams import assignment, topology
+from minikafka.server.coordinators.group.streams import assignment, role_changes, topology
 from minikafka.server.coordinators.group.streams.announcements import (
     Announcements,
     partitions_by_endpoint,
@@ -111,7 +111,7 @@ def heartbeat(
     member = draft.group.members[member_id]
     # A heartbeat with the previous epoch may be a delayed duplicate, whose tasks are out of date.
     if request.member_epoch in (JOIN_EPOCH, member.assignment.epoch):
-        reached = membership.next_assignment(draft.group, member, owned)
+        reached = role_changes.next_assignment(draft.group, member, owned)
         membership.set_assignment(state, draft, member, reached, now)
     state.extend_modern_session(draft.group, member, now.monotonic_ms)
     response = _response(state, draft.group, request, before, delayed_by, owned)
