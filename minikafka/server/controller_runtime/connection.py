@@ -1,13 +1,13 @@
 """This node's network connection to the active controller in another process.
 
-The first request opens the connection. By default, it is closed as soon as the quorum leader
-changes, even while it is still being opened. Requests in flight then fail immediately and can be
-resent to the new controller.
+The first request opens the connection. A change of the quorum leader closes it, even while it is
+still being opened. Requests in flight then fail and can be resent to the new controller.
 """
 
 from __future__ import annotations
 
 import asyncio
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from minikafka.channel.connector import Connector
@@ -23,26 +23,34 @@ R = TypeVar("R", bound=Message)
 _LEADER_CHANGED: Final = "the active controller changed"
 
 
+class CloseOn(Enum):
+    """The event at which a connection to the controller gives up its requests in flight."""
+
+    SUSPICION = auto()
+    """This node has lost contact with the leader. This suits requests that are safe to repeat."""
+    ELECTION = auto()
+    """This node knows the leader of a later epoch. Until then, the controller may just be slow."""
+    REQUEST_AFTER_ELECTION = auto()
+    """The next request is sent after an election, so the former leader can still respond."""
+
+
 class ControllerConnection:
     """A connection to the active controller that is reopened on demand.
 
     `call` raises `ChannelError` if no controller is active or the controller does not respond.
-    With `waits_for_former_leader`, a request that was sent before a leader change can still get its
-    response, because the connection stays open until the next request.
     """
 
-    def __init__(
-        self, quorum: RaftManager, timeout_s: float, *, waits_for_former_leader: bool = False
-    ) -> None:
+    def __init__(self, quorum: RaftManager, timeout_s: float, close_on: CloseOn) -> None:
         self._quorum = quorum
         self._timeout_s = timeout_s
         self._connecting = asyncio.Lock()
         self._channel: Channel | None = None
         self._connector = Connector(quorum.channel_builder.open)
         self._is_closed = False
-        self._waits_for_former_leader = waits_for_former_leader
-        self._is_outdated = False
-        quorum.on_leader_change(lambda leader_id, epoch: self._leader_changed())
+        self._close_on = close_on
+        self._epoch = -1
+        """The quorum's epoch when the connection was opened."""
+        quorum.on_leader_change(self._leader_changed)
 
     async def call(self, request: Message, response: type[R], version: int) -> R:
         """Send `request` to the active controller and return the response.
@@ -54,15 +62,15 @@ class ControllerConnection:
 
     async def _connected(self) -> Channel:
         async with self._connecting:  # Concurrent requests share one connection.
-            if self._is_outdated:
-                self._is_outdated = False
+            endpoint = None if self._is_closed else self._quorum.leader_endpoint()
+            if endpoint is None:
+                raise ConnectFailed("no active controller is known")
+            if self._epoch != self._quorum.leader_epoch:
+                self._epoch = self._quorum.leader_epoch
                 self._disconnect(_LEADER_CHANGED)
             channel = self._channel
             if channel is not None and channel.closed is None:
                 return channel
-            endpoint = None if self._is_closed else self._quorum.leader_endpoint()
-            if endpoint is None:
-                raise ConnectFailed("no active controller is known")
             host, port = endpoint
             self._channel = await self._connector.open(
                 host, port, client_id=str(self._quorum.node_id), timeout_s=self._timeout_s
@@ -76,12 +84,13 @@ class ControllerConnection:
         self._is_closed = True
         self._disconnect("this node is shutting down")
 
-    def _leader_changed(self) -> None:
-        if self._waits_for_former_leader:
-            self._is_outdated = True
-            self._connector.cancel(_LEADER_CHANGED)
-        else:
+    def _leader_changed(self, leader_id: int, epoch: int) -> None:
+        was_elected = leader_id >= 0 and epoch != self._epoch
+        close_on = self._close_on
+        if close_on is CloseOn.SUSPICION or (close_on is CloseOn.ELECTION and was_elected):
             self._disconnect(_LEADER_CHANGED)
+        else:
+            self._connector.cancel(_LEADER_CHANGED)
 
     def _disconnect(self, reason: str) -> None:
         self._connector.cancel(reason)

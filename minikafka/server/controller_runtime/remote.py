@@ -21,7 +21,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.headers import RequestHeader, ResponseHeader
 from minikafka.protocol.messages.default_principal_data import DefaultPrincipalData
 from minikafka.protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
-from minikafka.server.controller_runtime.connection import ControllerConnection
+from minikafka.server.controller_runtime.connection import CloseOn, ControllerConnection
 
 if TYPE_CHECKING:
     from minikafka.protocol.types import Message
@@ -35,7 +35,7 @@ _LIFECYCLE: Final = frozenset(
     {ApiKey.BROKER_REGISTRATION, ApiKey.BROKER_HEARTBEAT, ApiKey.CONTROLLER_REGISTRATION}
 )
 """The APIs that a node sends to the active controller over a separate connection, so that
-heartbeats never wait behind forwarded client requests.
+heartbeats never wait behind other requests.
 """
 _PRINCIPAL_VERSION: Final = b"\0\0"
 _MAPPED_IPV4: Final = "::ffff:"
@@ -51,16 +51,21 @@ class RemoteController:
 
     def __init__(self, quorum: RaftManager, settings: BrokerSettings) -> None:
         timeout_s = settings.controller_socket_timeout_ms / 1000
-        self._lifecycle = ControllerConnection(quorum, timeout_s)
-        self._others = ControllerConnection(quorum, timeout_s)
+        self._lifecycle = ControllerConnection(quorum, timeout_s, CloseOn.SUSPICION)
+        self._others = ControllerConnection(quorum, timeout_s, CloseOn.SUSPICION)
+        # If a client's change were executed twice, the client would get the second attempt's error.
+        self._forwarded = ControllerConnection(quorum, timeout_s, CloseOn.ELECTION)
         # A leader that removes itself resigns while it responds. If the request were resent, the
         # new leader would answer VOTER_NOT_FOUND.
-        self._voter_removals = ControllerConnection(quorum, timeout_s, waits_for_former_leader=True)
+        self._voter_removals = ControllerConnection(
+            quorum, timeout_s, CloseOn.REQUEST_AFTER_ELECTION
+        )
         self._correlation_id = 0
 
     def close(self) -> None:
         self._lifecycle.close()
         self._others.close()
+        self._forwarded.close()
         self._voter_removals.close()
 
     async def send(self, request: Message, version: int) -> Message:
@@ -102,7 +107,7 @@ class RemoteController:
             request_principal=_PRINCIPAL_VERSION + encode(principal, 0),
             client_host_address=_packed(caller.host),
         )
-        channel = self._voter_removals if key is ApiKey.REMOVE_RAFT_VOTER else self._others
+        channel = self._voter_removals if key is ApiKey.REMOVE_RAFT_VOTER else self._forwarded
         answer = await channel.call(envelope, EnvelopeResponse, 0)
         if answer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
             # This node lacks the permission, so the client should not get an authorization error.

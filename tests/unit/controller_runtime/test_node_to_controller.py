@@ -101,6 +101,23 @@ async def test_request_in_flight_is_resent_after_a_failover(
     assert answer.topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
 
 
+async def test_forwarded_request_is_not_resent_to_a_slow_controller(stage: ControllerStage) -> None:
+    stage.known.learn(1, stage.port)
+    stage.node.disk.flush_asked.clear()
+    stage.node.disk.let_flush.clear()
+    asked = [asyncio.ensure_future(stage.to_controller.handle(creation("a"), 7, "c", CLIENT))]
+    await stage.node.disk.flush_asked.wait()
+    for leader_id in (-1, 1):  # The node loses contact, and finds the leader in the same epoch.
+        for callback in stage.known.callbacks:
+            callback(leader_id, stage.known.leader_epoch)
+        later = stage.to_controller.handle(creation(f"b{leader_id}"), 7, "c", CLIENT)
+        asked.append(asyncio.ensure_future(later))
+        await yield_to_loop()
+    stage.node.disk.let_flush.set()
+    answers: Any = await asyncio.gather(*asked)
+    assert [each.topics[0].error_code for each in answers] == [ErrorCode.NONE] * 3
+
+
 async def test_response_of_a_leader_that_removed_itself_is_awaited(stage: ControllerStage) -> None:
     codes = [ErrorCode.NONE, ErrorCode.VOTER_NOT_FOUND]
 
