@@ -112,7 +112,8 @@ class QuorumController:
                 "written during cluster bootstrap",
             )
         except (KafkaError, OSError, StorageError) as error:
-            self._scope.spawn(fail_with(error), ACTIVATE_TASK)
+            if self._quorum.node.can_write:  # Otherwise, this node has resigned for lack of space.
+                self._scope.spawn(fail_with(error), ACTIVATE_TASK)
             return
         _LOG.info("became the active controller in epoch %d", epoch)
         self._is_active = True

@@ -35,6 +35,7 @@ from minikafka.protocol.messages.broker_registration import (
 from minikafka.server.controller_runtime.registration import SECURITY_PROTOCOLS
 from minikafka.server.metadata.features import SUPPORTED
 from minikafka.server.metadata.record_versions import has_directories
+from minikafka.server.raft_runtime.storage import StorageError
 
 if TYPE_CHECKING:
     from minikafka.runtime.tasks import Scope
@@ -99,7 +100,9 @@ class BrokerLifecycleManager:
         self._heartbeats: asyncio.Task[None] | None = None
         self._heartbeat_now = asyncio.Event()
         self._applied = asyncio.Event()
-        self._wants_fence = False
+        self.follows_metadata: Callable[[], bool] = lambda: True
+        self._is_withdrawn = False
+        self._reported_offline: set[UUID] = set()
         self.broker_epoch = -1
 
     # -- registration ------------------------------------------------------------------------------
@@ -203,8 +206,33 @@ class BrokerLifecycleManager:
 
     def request_fencing(self, is_wanted: bool) -> None:
         """Ask the controller to fence this broker and keep it fenced, or withdraw that request."""
-        self._wants_fence = is_wanted
+        self._is_withdrawn = is_wanted
         self.send_heartbeat_now()
+
+    @property
+    def _wants_fence(self) -> bool:
+        # A broker that cannot store metadata would never learn of the roles that it is given.
+        return self._is_withdrawn or not self.follows_metadata()
+
+    async def report_offline_directories(self) -> None:
+        """Report the log directories that have failed so far to the controller.
+
+        Raises `StorageError` if that takes longer than `log.dir.failure.timeout.ms`. The broker
+        must then exit, because that is the only other way to give their partitions new leaders.
+        """
+        offline = self._offline_directory_ids()
+        timeout_ms = self._settings.log_dir_failure_timeout_ms
+        self.send_heartbeat_now()
+        await asyncio.sleep(timeout_ms / 1000)
+        if not self._reported_offline.issuperset(offline):
+            raise StorageError(
+                "a log directory has failed, and this broker could not report that to the "
+                f"controller within {timeout_ms} ms (log.dir.failure.timeout.ms)"
+            )
+
+    def _offline_directory_ids(self) -> list[UUID]:
+        online = self._online_directory_ids()
+        return [found for found in self._directory_ids if found not in online]
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
         """Handle a committed metadata change.
@@ -311,20 +339,20 @@ class BrokerLifecycleManager:
         return False
 
     async def _heartbeat(self, *, want_shut_down: bool = False) -> BrokerHeartbeatResponse:
-        online = self._online_directory_ids()
         request = BrokerHeartbeatRequest(
             broker_id=self._settings.node_id,
             broker_epoch=self.broker_epoch,
             current_metadata_offset=self._image.offset,
             want_fence=self._wants_fence,
             want_shut_down=want_shut_down,
-            offline_log_dirs=[found for found in self._directory_ids if found not in online],
+            offline_log_dirs=self._offline_directory_ids(),
             cordoned_log_dirs=self.cordoned_directory_ids(),
         )
         response = await self._controller.handle(request, _HEARTBEAT_VERSION, None)
         assert isinstance(response, BrokerHeartbeatResponse)
         if response.error_code:
             raise KafkaError(error_code(response.error_code))
+        self._reported_offline.update(request.offline_log_dirs)
         return response
 
 

@@ -113,8 +113,8 @@ class BrokerServer:
         return self._lifecycle.broker_epoch
 
     def log_directory_failed(self) -> None:
-        """Send a heartbeat immediately to report the failed log directory to the controller."""
-        self._lifecycle.send_heartbeat_now()
+        """Report a failed log directory to the controller, or stop the node if that times out."""
+        self._scope.spawn(self._lifecycle.report_offline_directories(), "report failed directory")
 
     def request_fencing(self, is_wanted: bool) -> None:
         """Ask the controller to keep this broker fenced, or withdraw that request."""
@@ -134,6 +134,7 @@ class BrokerServer:
         """
         quorum, lifecycle = self._quorum, self._lifecycle
         await self.listeners.bind_ports(self._settings.broker_listeners())
+        lifecycle.follows_metadata = lambda: quorum.node.can_write
         quorum.on_publish(lifecycle.publish)
         quorum.on_leader_change(lambda leader_id, epoch: lifecycle.send_heartbeat_now())
         self._status.enter(Phase.REGISTERING)

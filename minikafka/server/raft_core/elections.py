@@ -298,6 +298,14 @@ class Elections:
         quorum.transition_to(ResignedState(state.epoch, quorum.node_id, deadline_ms))
         self._send_end_quorum_epoch(state.epoch, successors)
 
+    def stand_down(self) -> None:
+        """Resign if this node is the leader, and end its candidacy if it has one."""
+        quorum = self._quorum
+        if isinstance(quorum.state, LeaderState):
+            self.resign(quorum.state)
+        elif isinstance(quorum.state, (ProspectiveState, CandidateState)):
+            quorum.transition_to_unattached(quorum.epoch)
+
     def _send_end_quorum_epoch(self, epoch: int, successors: list[ReplicaKey]) -> None:
         quorum = self._quorum
         quorum.resigned_epoch = epoch

@@ -152,6 +152,21 @@ class ResignRequested:
     __slots__ = ()
 
 
+class WriteFailed:
+    """The disk has no room for the node's writes.
+
+    The log may lack the batches of the previous step, whose messages were then not sent.
+    """
+
+    __slots__ = ()
+
+
+class WritesResumed:
+    """The disk has room again, and the node's current election state is durable."""
+
+    __slots__ = ()
+
+
 Event: TypeAlias = (
     Started
     | TimerFired
@@ -165,4 +180,6 @@ Event: TypeAlias = (
     | ApiVersionsReceived
     | KRaftVersionUpgradeRequested
     | ResignRequested
+    | WriteFailed
+    | WritesResumed
 )

@@ -197,7 +197,9 @@ class Follower:
             assert isinstance(state, FollowerState)
             self._leader_responded(state)
             state.leader_refused_connection = False
-            state.is_caught_up = self._apply_fetched(data)
+            state.is_caught_up = quorum.can_write and self._apply_fetched(data)
+            if not quorum.can_write:
+                self._next_request_ms = quorum.now_ms + quorum.timeouts.max_fetch_wait_ms
         return False
 
     def _leader_responded(self, state: FollowerState) -> None:
@@ -292,7 +294,7 @@ class Follower:
         if not self._is_expected(request):
             return
         if response.error_code or not response.topics or self._fetching_snapshot is None:
-            self._abandon_snapshot()
+            self.abandon_snapshot()
             return
         data = response.topics[0].partitions[0]
         leader = data.current_leader
@@ -306,7 +308,7 @@ class Follower:
         ) == self._fetching_snapshot and data.position == self._snapshot_position
         is_from_leader = isinstance(state, FollowerState) and state.leader_id == node_id
         if data.error_code or not is_next_chunk or not is_from_leader:
-            self._abandon_snapshot()
+            self.abandon_snapshot()
             return
         assert isinstance(state, FollowerState)
         self._leader_responded(state)
@@ -316,7 +318,7 @@ class Follower:
         )
         is_last = self._snapshot_position + len(chunk) >= data.size
         if not chunk and not is_last:
-            self._abandon_snapshot()
+            self.abandon_snapshot()
             return
         quorum.effects.write_snapshot(
             SnapshotChunk(end_offset, epoch, self._snapshot_position, chunk, is_last=is_last)
@@ -326,7 +328,7 @@ class Follower:
             self._fetching_snapshot = None
             self._is_installing_snapshot = True
 
-    def _abandon_snapshot(self) -> None:
+    def abandon_snapshot(self) -> None:
         """Abandon the snapshot download and fetch from the log again.
 
         If a snapshot is still needed, the leader's response will name its latest snapshot.
@@ -341,7 +343,7 @@ class Follower:
         quorum = self._quorum
         self._is_installing_snapshot = False
         if isinstance(event, SnapshotRejected):
-            self._abandon_snapshot()
+            self.abandon_snapshot()
             return
         quorum.voter_set_history.reset(event.voters, event.kraft_version)
         quorum.next_offset = quorum.flushed_offset = event.end_offset

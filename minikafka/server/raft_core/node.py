@@ -38,6 +38,8 @@ from minikafka.server.raft_core.events import (
     SnapshotRejected,
     Started,
     TimerFired,
+    WriteFailed,
+    WritesResumed,
 )
 from minikafka.server.raft_core.follower import Follower
 from minikafka.server.raft_core.leader import Leader
@@ -142,6 +144,15 @@ class RaftNode:
         return self._quorum.voters
 
     @property
+    def is_only_voter(self) -> bool:
+        return self.voters.is_only_voter(self.node_id, self.directory_id)
+
+    @property
+    def can_write(self) -> bool:
+        """False between `WriteFailed` and `WritesResumed`, unless this node is the only voter."""
+        return self._quorum.can_write
+
+    @property
     def kraft_version(self) -> int:
         return self._quorum.voter_set_history.kraft_version
 
@@ -228,6 +239,10 @@ class RaftNode:
                 self._voter_changes.handle_api_versions(event)
             case KRaftVersionUpgradeRequested():
                 self._voter_changes.upgrade_kraft_version(event.level)
+            case WriteFailed():
+                self._handle_write_failure()
+            case WritesResumed():
+                quorum.can_write = True
             case _:
                 assert_never(event)
 
@@ -237,6 +252,16 @@ class RaftNode:
             assert event.end_offset <= quorum.next_offset
             quorum.flushed_offset = max(quorum.flushed_offset, event.end_offset)
             self._leader.flushed(event)
+
+    def _handle_write_failure(self) -> None:
+        """Forget the unwritten records, and leave the work to the other voters if there are any."""
+        quorum = self._quorum
+        if not self.is_only_voter:
+            quorum.can_write = False
+            self._elections.stand_down()
+            self._follower.abandon_snapshot()
+        quorum.next_offset = min(quorum.next_offset, quorum.log.log_end_offset)
+        quorum.voter_set_history.truncate(quorum.next_offset)
 
     def _handle_request(self, event: RequestReceived) -> None:
         request, token = event.request, event.token

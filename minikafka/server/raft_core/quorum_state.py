@@ -85,6 +85,7 @@ class QuorumState:
         random: Returns random numbers in [0, 1).
         next_offset: The log end offset after the current step's writes.
         flushed_offset: The offset up to which the log is on disk.
+        can_write: False while a full disk keeps the node from voting and storing records.
         endpoints: Leader addresses learned from messages, for leaders outside the voter set.
     """
 
@@ -112,6 +113,7 @@ class QuorumState:
         self.own_endpoints = tuple(own_endpoints)
         self.fetch_sizes = fetch_sizes or FetchSizes()
         self.now_ms = 0
+        self.can_write = True
         self.next_offset = log.log_end_offset
         self.flushed_offset = -1  # The previous process may not have flushed its writes.
         self.high_watermark = UNKNOWN_OFFSET
@@ -158,7 +160,8 @@ class QuorumState:
     @property
     def can_become_candidate(self) -> bool:
         """Whether this node may start an election when there is no leader."""
-        return self.voter_set_history.may_still_be_voter(self.key, self.high_watermark)
+        history = self.voter_set_history
+        return self.can_write and history.may_still_be_voter(self.key, self.high_watermark)
 
     @property
     def epoch(self) -> int:

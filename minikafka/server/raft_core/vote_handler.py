@@ -39,7 +39,7 @@ class VoteHandler:
             return
         if requested.replica_epoch > quorum.epoch:
             quorum.transition_to_unattached(requested.replica_epoch)
-        granted = (
+        granted = quorum.can_write and (
             self._would_grant_vote(requested) if requested.pre_vote else self._grant_vote(requested)
         )
         response = vote_response(quorum.leader_and_epoch(), granted=granted)

@@ -19,8 +19,15 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.tasks import fail_with
+from minikafka.server.log.errors import is_shortage
 from minikafka.server.metadata.compatibility import CompatibilityCheck
-from minikafka.server.raft_core.effects import ReplicatedBatches, Request, SendApiVersions
+from minikafka.server.raft_core.effects import (
+    DataBatch,
+    Elected,
+    ReplicatedBatches,
+    Request,
+    SendApiVersions,
+)
 from minikafka.server.raft_core.events import (
     Flushed,
     RequestFailed,
@@ -30,15 +37,18 @@ from minikafka.server.raft_core.events import (
     Started,
     TimerFired,
 )
+from minikafka.server.raft_runtime.batches import decode_batches
 from minikafka.server.raft_runtime.history_check import (
     HistoryCheck,
     HistoryConflictError,
     explain_conflict,
 )
 from minikafka.server.raft_runtime.inspection import inspect_batches, inspect_snapshot
+from minikafka.server.raft_runtime.log import MIN_FREE_BYTES
 from minikafka.server.raft_runtime.peers import QuorumPeers
 from minikafka.server.raft_runtime.replay import image_of_snapshot
 from minikafka.server.raft_runtime.request_handler import RaftRequestHandler
+from minikafka.server.raft_runtime.shortage import RETRY_S, Shortage
 from minikafka.server.raft_runtime.storage import StorageError
 
 if TYPE_CHECKING:
@@ -66,7 +76,7 @@ class RaftDriver:
     performs the resulting disk writes and network requests.
 
     The driver stops if one of its tasks fails, for example on a disk error, on records that this
-    version cannot read, or on a conflicting metadata history.
+    version cannot read, or on a conflicting metadata history. It survives a full disk (`shortage`).
 
     Args:
         apply: Called in order for each election, loss of leadership and commit.
@@ -121,6 +131,7 @@ class RaftDriver:
         self._request_timeout_s = request_timeout_s
         self._connected_peers: QuorumPeers | None = None
         self.request_handler = RaftRequestHandler(cluster_id, log, self.enqueue)
+        self.shortage = Shortage(node, log, self.step, self._spawn)
         self._history = HistoryCheck(node, log, lambda to, request: self._peers.send(to, request))
 
     # -- lifecycle --------------------------------------------------------------------------------
@@ -139,6 +150,7 @@ class RaftDriver:
         if self.is_open:
             self.is_open = False
             self._schedule_timer(None)
+            self.shortage.close()
             if self._connected_peers is not None:
                 self._connected_peers.close()
             self.request_handler.close()
@@ -295,7 +307,13 @@ class RaftDriver:
 
     def _execute(self, effects: Effects) -> None:
         if effects.persist is not None:
-            self._persist(effects.persist)
+            try:
+                self._persist(effects.persist)
+            except OSError as error:
+                if not _can_undo(effects.persist, error, self._node, self._log):
+                    raise
+                self._undo(effects, error)
+                return
         if self._node.needs_flush and not self._is_running("flush"):
             self._spawn(self._flush(), "flush")
         for send in effects.send:
@@ -321,6 +339,9 @@ class RaftDriver:
 
     def _persist(self, persist: Persist) -> None:
         log, node = self._log, self._node
+        if not node.can_write:
+            return  # Only the election state can have changed, and `shortage` writes it later.
+        log.make_room(MIN_FREE_BYTES)
         if persist.election_state is not None:
             log.write_election_state(persist.election_state, node.kraft_version, node.voters)
         if persist.truncate_to is not None:
@@ -335,6 +356,25 @@ class RaftDriver:
             log.write_snapshot_chunk(persist.snapshot)
             if persist.snapshot.is_last:
                 self._spawn(self._install(persist.snapshot), "install")
+
+    def _undo(self, effects: Effects, error: OSError) -> None:
+        """Cancel the effects of a step whose writes did not fit on the disk."""
+        assert effects.persist is not None, "only a step with writes can fail"
+        for batch in effects.persist.batches:
+            if isinstance(batch, ReplicatedBatches):
+                # The log keeps the batches that it wrote before it needed a new segment.
+                for fetched in decode_batches(batch.data):
+                    if fetched.last_offset < self._log.log_end_offset:
+                        self._replay.append(fetched)
+        if effects.persist.snapshot is not None:
+            self.enqueue(SnapshotRejected())
+        for send in effects.send:
+            if isinstance(send, Request):
+                self.enqueue(RequestFailed(send.node_id, send.message))
+            elif not isinstance(send, SendApiVersions):
+                self.request_handler.refuse(send)
+        self._to_apply += (each for each in effects.apply if not isinstance(each, Elected))
+        self.shortage.report(error)
 
     def _check_fetched(self, batches: ReplicatedBatches) -> None:
         """Raise `StorageError` instead of storing metadata that needs a newer version.
@@ -380,7 +420,15 @@ class RaftDriver:
         is_done = False
         try:
             while self.is_open and self._node.needs_flush:
-                end_offset = await self._log.flush()
+                try:
+                    end_offset = await self._log.flush()
+                except OSError as error:
+                    if not is_shortage(error):
+                        raise
+                    if self.is_open:
+                        self.shortage.report(error)
+                        await asyncio.sleep(RETRY_S)
+                    continue
                 if self.is_open:
                     self.step(Flushed(self._node.epoch, end_offset))
             is_done = True
@@ -418,3 +466,12 @@ class RaftDriver:
     def _is_running(self, what: str) -> bool:
         task = self._tasks.get(what)
         return task is not None and not task.done()
+
+
+def _can_undo(persist: Persist, error: OSError, node: RaftNode, log: RaftLog) -> bool:
+    """Return whether the node can continue although `persist` has failed with `error`."""
+    if not is_shortage(error) or persist.truncate_to not in (None, log.log_end_offset):
+        return False
+    # The only voter remains the leader, so it cannot do without its election or control records.
+    has_only_data = all(isinstance(batch, DataBatch) for batch in persist.batches)
+    return not node.is_only_voter or (has_only_data and persist.election_state is None)

@@ -11,7 +11,6 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import HEADER_BYTES, read_header
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.raft_core.effects import ControlBatch, DataBatch
@@ -51,11 +50,7 @@ _LOG = logging.getLogger("minikafka.quorum")
 
 PART_SUFFIX = ".part"
 MIN_FREE_BYTES = 64 << 10
-"""The disk space that must remain free after an append to the metadata log.
-
-The space is checked in advance, because a batch that the Raft state machine has accepted must be
-written.
-"""
+"""The disk space that the active controller leaves free for elections and restarts."""
 _SNAPSHOT_HEADER_MAX_BYTES = 64 << 10
 
 
@@ -63,7 +58,8 @@ class RaftLog:
     """A node's metadata log on disk, together with its snapshots and its `quorum-state` file.
 
     `initial_snapshot` is the newest snapshot at the time the log was opened, until it is loaded.
-    `committed` tracks the offset below which records must never be discarded.
+    `committed` tracks the offset below which records must never be discarded. `make_room`
+    releases the disk's ballast if fewer than the given number of bytes are free.
     """
 
     def __init__(
@@ -75,6 +71,7 @@ class RaftLog:
         """
         self.directory = directory
         self.disk = disk
+        self.make_room: Callable[[int], object] = lambda size: None
         self._wall_clock = wall_clock
         disk.mkdir(directory, parents=True)
         self._partial_snapshot: DataFile | None = None
@@ -125,12 +122,10 @@ class RaftLog:
                 "the earlier records."
             )
 
-    def require_free_space(self, size: int) -> None:
-        """Raise `KAFKA_STORAGE_ERROR` if the disk lacks space for a batch of `size` bytes."""
-        if self.disk.free_space(self.directory) < size + MIN_FREE_BYTES:
-            text = f"Not enough disk space for the metadata log in {self.directory}."
-            _LOG.error("%s", text)
-            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
+    def has_space_for(self, size: int) -> bool:
+        """Return whether `MIN_FREE_BYTES` would remain after a write of `size` bytes."""
+        self.make_room(size + MIN_FREE_BYTES)
+        return self.disk.free_space(self.directory) >= size + MIN_FREE_BYTES
 
     def _continue_from_snapshot(self, end_offset: int, epoch: int) -> None:
         """Restart the log at the end offset of a snapshot if the log is behind that snapshot.

@@ -80,8 +80,9 @@ class RaftManager:
     `channel_builder` connects to controllers, and `disk` is dedicated to the metadata log.
     `has_joined` is set once the node has caught up, which proves that it can use the metadata.
 
-    An `OSError` from the log is fatal to the node. `append` raises it directly, and elsewhere it
-    fails a task in `scope`. Callers that are waiting for a commit get `NOT_CONTROLLER`.
+    An `OSError` from the log is fatal to the node, unless it is a shortage (see `shortage`).
+    `append` raises it directly, and elsewhere it fails a task in `scope`. Callers that are waiting
+    for a commit get `NOT_CONTROLLER`.
     """
 
     def __init__(
@@ -116,13 +117,14 @@ class RaftManager:
         # These functions register callbacks. `on_publish` callbacks get (image, delta) after
         # committed records are applied. `on_elected` and `on_deposed` callbacks get the epoch, and
         # on election the controller has already replayed the whole log. `on_leader_change`
-        # callbacks get (leader id or -1, epoch) when either changes.
+        # callbacks get (leader id or -1, epoch) when either changes, or when `node.can_write` does.
         self.on_publish: Callable[[Publish], None] = self._published.append
         self.on_elected: Callable[[EpochChange], None] = self._elected.append
         self.on_deposed: Callable[[EpochChange], None] = self._deposed.append
         self.on_leader_change: Callable[[LeaderChange], None] = self._leader_changed.append
         self.traffic = QuorumTraffic()
         self._leader = (-1, -1)
+        self._could_write = True
         self._has_seen_commit = False
         self.has_joined = asyncio.Event()
         self._waiting: CommitQueue[asyncio.Future[None]] = CommitQueue()
@@ -300,33 +302,40 @@ class RaftManager:
 
         Return the offset of the last record.
 
-        Raises `NOT_CONTROLLER` if this node is not the leader, `KAFKA_STORAGE_ERROR` if the disk is
-        full, and `OSError` if the write fails.
+        Raises `NOT_CONTROLLER` if this node is not the leader, or resigns because its disk is full.
+        The only voter raises `KAFKA_STORAGE_ERROR` instead. Other failed writes raise `OSError`.
         """
-        driver = self._driver
-        if driver is None or not self.is_leader:
+        if not self.is_leader:
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
         assert self._controller is not None, "the quorum leader must be a controller"
         level = self._controller.image.metadata_version
         wall_ms = self.wall_clock.now_ms()
         values = [encode_record(r, record_version(r, level)) for r in records]
         batch = build_batch([(wall_ms, None, value, ()) for value in values])
-        with driver.failing_on_storage_error():
-            self._log.require_free_space(len(batch))
-            driver.step(AppendRequested(batch, len(records)))
-        last_offset = self._log.log_end_offset - 1
+        last_offset = self._write(AppendRequested(batch, len(records)), len(batch))
         self._replay.append(MetadataBatch(list(records), last_offset, self._node.epoch, wall_ms))
         return last_offset
 
     def upgrade_kraft_version(self, level: int) -> int:
         """Append the new kraft.version and the voter set, and return the last offset written.
 
-        Raises `OSError` if the write fails.
+        Raises the same errors as `append` if the write fails.
         """
-        assert self._driver is not None
-        with self._driver.failing_on_storage_error():
-            self._driver.step(KRaftVersionUpgradeRequested(level))
-        return self._log.log_end_offset - 1
+        return self._write(KRaftVersionUpgradeRequested(level), 0)
+
+    def _write(self, event: AppendRequested | KRaftVersionUpgradeRequested, size: int) -> int:
+        driver, log = self._driver, self._log
+        assert driver is not None, "the quorum must be started first"
+        start_offset = log.log_end_offset
+        with driver.failing_on_storage_error():
+            if driver.shortage.check_space(size):
+                driver.step(event)
+        if log.log_end_offset > start_offset:
+            return log.log_end_offset - 1
+        raise KafkaError(
+            ErrorCode.KAFKA_STORAGE_ERROR if self.is_leader else ErrorCode.NOT_CONTROLLER,
+            f"Not enough disk space for the metadata log in {log.directory}.",
+        )
 
     async def committed(self, offset: int) -> None:
         """Wait until the record that this node appended at `offset` is committed and published.
@@ -392,8 +401,8 @@ class RaftManager:
         if self._is_open:
             self._wait.update()
         leader = self.leader_id, self.leader_epoch
-        if leader != self._leader:
-            self._leader = leader
+        if leader != self._leader or self._node.can_write != self._could_write:
+            self._leader, self._could_write = leader, self._node.can_write
             for changed in list(self._leader_changed):
                 changed(*leader)
 

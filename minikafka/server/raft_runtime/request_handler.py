@@ -132,6 +132,15 @@ class RaftRequestHandler:
         if not answer.done():
             answer.set_result(reply.message)
 
+    def refuse(self, reply: Response | RecordsResponse | SnapshotResponse) -> None:
+        """Fail a request, because its response depends on a write that has failed."""
+        answer = reply.token
+        assert isinstance(answer, asyncio.Future)
+        if not answer.done():
+            refusal: Any = type(reply.message)()
+            refusal.error_code = ErrorCode.KAFKA_STORAGE_ERROR
+            answer.set_result(refusal)
+
     def close(self) -> None:
         """Cancel the incoming Raft requests that are still waiting for a response, and reject all
         later requests with `NOT_CONTROLLER`.

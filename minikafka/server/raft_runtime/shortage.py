@@ -1,0 +1,84 @@
+"""Keeps a node running while its metadata log lacks disk space or file descriptors (ADR 78).
+
+During a shortage, the node neither leads, votes nor stores records. It still tracks the leader, so
+that its broker can reach the active controller. The epochs that it learns need not be durable yet,
+because it promises nothing in them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+import os
+from typing import TYPE_CHECKING, Final
+
+from minikafka.server.log.errors import tolerating_shortage
+from minikafka.server.raft_core.events import WriteFailed, WritesResumed
+from minikafka.server.raft_runtime.log import MIN_FREE_BYTES
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine
+
+    from minikafka.server.raft_core.events import Event
+    from minikafka.server.raft_core.node import RaftNode
+    from minikafka.server.raft_runtime.log import RaftLog
+
+_LOG = logging.getLogger("minikafka.quorum")
+
+RETRY_S: Final = 1.0
+
+
+class Shortage:
+    """Tells the Raft state machine, through `step`, when a shortage begins and when it ends."""
+
+    def __init__(
+        self,
+        node: RaftNode,
+        log: RaftLog,
+        step: Callable[[Event], None],
+        spawn: Callable[[Coroutine[None, None, None], str], None],
+    ) -> None:
+        self._node = node
+        self._log = log
+        self._step = step
+        self._spawn = spawn
+        self._is_waiting = self._is_closed = False
+
+    def close(self) -> None:
+        self._is_closed = True
+
+    def check_space(self, size: int) -> bool:
+        """Return whether the leader may append `size` bytes, and report a shortage if not."""
+        if self._log.has_space_for(size):
+            return True
+        self.report(OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), self._log.directory))
+        return False
+
+    def report(self, error: OSError) -> None:
+        """Handle a write that has failed or would fail."""
+        if not self._is_waiting:
+            self._is_waiting = True
+            _LOG.error(
+                "cannot write the metadata log, so this node %s until it can: %s",
+                "refuses metadata changes" if self._node.is_only_voter else "gives up its roles",
+                error,
+            )
+            self._spawn(self._wait_for_end(), "wait for space")
+        self._step(WriteFailed())
+
+    async def _wait_for_end(self) -> None:
+        node, log = self._node, self._log
+        while self._is_waiting:
+            await asyncio.sleep(RETRY_S)
+            if self._is_closed:
+                return
+            if not log.has_space_for(MIN_FREE_BYTES):  # The margin prevents flapping.
+                continue
+            with tolerating_shortage():
+                log.write_election_state(
+                    node.state.election_state(), node.kraft_version, node.voters
+                )
+                self._is_waiting = False
+        _LOG.info("the metadata log in %s is writable again", log.directory)
+        self._step(WritesResumed())
