@@ -18,6 +18,11 @@ as `LOST`. Kafka's controller leaves the replica electable, and the broker then 
 """
 LOST = UUID(int=2)
 """The directory id of a replica whose log is in none of its broker's directories."""
+NO_SPACE = UUID(bytes=b"no space on disk")
+"""The directory id of a replica that stays out of the ISR because its disk is full (ADR 78).
+
+It is not a reserved id, so Apache Kafka and earlier versions treat it as an offline directory.
+"""
 
 RESERVED_COUNT = 100
 

@@ -38,6 +38,10 @@ class PartitionImage(NamedTuple):
     def is_reassigning(self) -> bool:
         return bool(self.adding_replicas or self.removing_replicas)
 
+    def can_spare(self, broker_id: int, min_isr: int) -> bool:
+        """Return whether the partition would accept writes with acks=all without a broker."""
+        return self.leader != NO_LEADER and len(self.isr) - (broker_id in self.isr) >= min_isr
+
     def directory_of(self, broker_id: int) -> UUID | None:
         """Return the id of the log directory that holds this partition's replica on the given
         broker. Return None if the broker has no replica or the metadata records no directories.

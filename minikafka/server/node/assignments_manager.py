@@ -5,6 +5,9 @@ This happens to all replicas on a disk after the disk is replaced. It also happe
 if the controller lets the broker choose the directory, as Apache Kafka's controller does. The
 controller needs to know the right directories to elect new leaders when a directory fails. The
 controller also cannot elect a replica whose recorded directory no longer exists.
+
+A broker with a full disk uses the same request to give up its roles. It assigns each replica that
+its partition can spare to `NO_SPACE`, and assigns it back when that no longer applies (ADR 78).
 """
 
 from __future__ import annotations
@@ -20,15 +23,18 @@ from minikafka.protocol.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequestPartitionData,
     AssignReplicasToDirsRequestTopicData,
 )
-from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED
+from minikafka.protocol.topic_names import INTERNAL_TOPICS
+from minikafka.server.log.directories.space import SpaceLevel
+from minikafka.server.metadata.directory_ids import LOST, NO_SPACE, UNASSIGNED
 from minikafka.server.metadata.record_versions import has_directories
 
 if TYPE_CHECKING:
+    from random import Random
     from uuid import UUID
 
     from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
     from minikafka.server.metadata.delta import MetadataDelta
-    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.metadata.image import MetadataImage, PartitionImage
     from minikafka.server.node.lifecycle import BrokerLifecycleManager
     from minikafka.server.replication.partition import Partition
     from minikafka.server.replication.replica_manager import ReplicaManager
@@ -38,6 +44,10 @@ _LOG = logging.getLogger("minikafka.broker")
 _PAUSE_S = 0.5
 """The pause between AssignReplicasToDirs requests. During the pause, the broker's metadata can
 catch up and more changes can accumulate.
+"""
+_MAX_JITTER_S = 0.3
+"""Brokers that fill together leave an ISR at different times, so that each sees whether it can
+still be spared. Apache Kafka's controller does not check that.
 """
 _REPLICAS_PER_REQUEST = 2250
 """The maximum number of replicas per request, which is the same as in Apache Kafka."""
@@ -56,7 +66,9 @@ class AssignmentsManager:
         replicas: ReplicaManager,
         lifecycle: BrokerLifecycleManager,
         controller: NodeToControllerChannel,
+        random: Random,
     ) -> None:
+        self._random = random
         self._node_id = node_id
         self._image = image
         self._replicas = replicas
@@ -65,15 +77,22 @@ class AssignmentsManager:
         self._misplaced: dict[tuple[str, int], None] = {}
         self._found = asyncio.Event()
         self._is_supported = has_directories(image.metadata_version)
-        self._check_all()
+        self._short_directories: dict[UUID | None, SpaceLevel] = {}
+        self.check_all()
         replicas.on_started.append(self._started)
         replicas.on_misplaced = self._check
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Report all replicas after an upgrade to a metadata.version that records directories."""
+        """Check the replicas whose assignment may depend on a metadata change."""
         if not self._is_supported and has_directories(image.metadata_version):
             self._is_supported = True
-            self._check_all()
+            self.check_all()
+        elif self._short_directories and delta.changed_configs:
+            self.check_all()  # A topic may have a new min.insync.replicas.
+        for key in sorted(delta.changed_partitions):
+            found = image.partition(*key)
+            if found and (self._short_directories or NO_SPACE in found.directories):
+                self._check(*key)
 
     async def run(self) -> None:
         """Send AssignReplicasToDirs requests to the controller whenever the cluster metadata
@@ -83,6 +102,8 @@ class AssignmentsManager:
         """
         while True:
             await self._found.wait()
+            if self._short_directories:
+                await asyncio.sleep(_MAX_JITTER_S * self._random.random())
             self._found.clear()
             while directories := self._next_directories():
                 request = AssignReplicasToDirsRequest(
@@ -99,11 +120,15 @@ class AssignmentsManager:
                     )
                 await asyncio.sleep(_PAUSE_S)
 
-    def _check_all(self) -> None:
-        for partition in self._replicas:
-            self._started(partition)
-        for key in self._replicas.log_manager.absent:
-            self._check(*key)
+    def check_all(self) -> None:
+        """Check all of this broker's replicas. Call this when a disk's `SpaceLevel` has changed."""
+        self._short_directories = {
+            directory.meta.directory_id: directory.space_state.level
+            for directory in self._replicas.log_manager.online_directories
+            if directory.space_state.level >= SpaceLevel.RESERVE
+        }
+        for topic, index, _ in self._image.partitions():
+            self._check(topic.name, index)
 
     def _started(self, partition: Partition) -> None:
         self._check(partition.topic, partition.index)
@@ -116,7 +141,8 @@ class AssignmentsManager:
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
         """Return the id of the log directory that holds a replica if the cluster metadata records a
         different directory. Return `UNASSIGNED` and then `LOST` if the replica's log has been lost
-        (see `UNASSIGNED`), and None if there is nothing to report to the controller.
+        (see `UNASSIGNED`), `NO_SPACE` if it should leave the ISR, and None if there is nothing to
+        report to the controller.
         """
         found = self._image.partition(topic, index)
         if found is None or self._node_id not in found.replicas or not self._is_supported:
@@ -126,11 +152,25 @@ class AssignmentsManager:
         directory = logs.directory_of(topic, index)
         future = self._replicas.alter_log_dirs.future(topic, index)
         if future is not None and future.is_reported:
-            directory = future.directory
-        if directory is None:
-            lost = LOST if recorded == UNASSIGNED else UNASSIGNED
-            return lost if logs.absent.is_lost((topic, index), found) else None
-        return None if directory.meta.directory_id == recorded else directory.meta.directory_id
+            actual = future.directory.meta.directory_id
+        elif directory is None and logs.absent.is_lost((topic, index), found):
+            return LOST if recorded == UNASSIGNED else UNASSIGNED
+        else:
+            # A new replica has no directory while there is no space to create its log.
+            actual = recorded if directory is None else directory.meta.directory_id
+            if self._should_step_aside(topic, index, found, actual):
+                actual = NO_SPACE
+        return None if actual == recorded else actual
+
+    def _should_step_aside(
+        self, topic: str, index: int, partition: PartitionImage, directory: UUID | None
+    ) -> bool:
+        """Return whether a replica lacks space for its records, and its partition can spare it."""
+        limit = SpaceLevel.FULL if topic in INTERNAL_TOPICS else SpaceLevel.RESERVE
+        if self._short_directories.get(directory, SpaceLevel.OK) < limit:
+            return False
+        replica = self._replicas.find(topic, self._image.topics[topic].topic_id, index)
+        return partition.can_spare(self._node_id, replica.effective_min_isr if replica else 1)
 
     def _next_directories(self) -> list[AssignReplicasToDirsRequestDirectoryData]:
         """Return the replicas for the next AssignReplicasToDirs request, grouped by log directory.

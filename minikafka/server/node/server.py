@@ -210,7 +210,10 @@ class BrokerServer:
             replicas=services.replicas,
             lifecycle=self._lifecycle,
             controller=self._controller,
+            random=self._random,
         )
+        assert self._status.space is not None, "the directories must be open"
+        self._status.space.on_change.append(assignments.check_all)
         self._quorum.on_publish(assignments.publish)
         self._scope.spawn(assignments.run(), "assign replicas to directories")
 

@@ -225,8 +225,8 @@ class RaftNode:
                 pass
             case AppendRequested():
                 self._leader.append(event)
-            case Flushed():
-                self._handle_flushed(event)
+            case Flushed() | WriteFailed() | WritesResumed():
+                self._handle_disk_event(event)
             case RequestReceived():
                 self._handle_request(event)
             case ResponseReceived():
@@ -239,16 +239,16 @@ class RaftNode:
                 self._voter_changes.handle_api_versions(event)
             case KRaftVersionUpgradeRequested():
                 self._voter_changes.upgrade_kraft_version(event.level)
-            case WriteFailed():
-                self._handle_write_failure()
-            case WritesResumed():
-                quorum.can_write = True
             case _:
                 assert_never(event)
 
-    def _handle_flushed(self, event: Flushed) -> None:
+    def _handle_disk_event(self, event: Flushed | WriteFailed | WritesResumed) -> None:
         quorum = self._quorum
-        if event.epoch == quorum.epoch:
+        if isinstance(event, WriteFailed):
+            self._handle_write_failure()
+        elif isinstance(event, WritesResumed):
+            quorum.can_write = True
+        elif event.epoch == quorum.epoch:
             assert event.end_offset <= quorum.next_offset
             quorum.flushed_offset = max(quorum.flushed_offset, event.end_offset)
             self._leader.flushed(event)

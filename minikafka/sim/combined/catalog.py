@@ -6,7 +6,16 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from minikafka.sim.combined import audit, operations, readers, storage_faults, windows, writers
+from minikafka.sim.combined import (
+    audit,
+    lasting_faults,
+    operations,
+    readers,
+    storage_faults,
+    windows,
+    writers,
+)
+from minikafka.sim.combined.lasting_faults import afterwards, on_one_node
 from minikafka.sim.combined.pauses import ShortSlices, SlowMoves
 from minikafka.sim.combined.storage_faults import aim, coordinator_write, log_change, shortage
 from minikafka.sim.combined.world import Action, ClientMain, Clients, Settings, World
@@ -201,6 +210,7 @@ FAULTS: Final = {
     **dict.fromkeys(("slow disk", "full disk", "failing append"), FaultSpec(at_most=2)),
     **dict.fromkeys(("stalled disk", "refused writes"), FaultSpec(at_most=1)),
     "full data disk": FaultSpec(partial(shortage, errno.ENOSPC, ("append", "mkdir"))),
+    "disk at its reserve": FaultSpec(storage_faults.reach_reserve, weight=1.5, at_most=2),
     "no inodes": FaultSpec(partial(shortage, errno.ENOSPC, ("create", "mkdir"))),
     "failed data disk": FaultSpec(storage_faults.failed_data_disk, weight=1.5),
     "aimed shortage": FaultSpec(partial(aim, log_change, storage_faults.full_disk), weight=2),
@@ -211,6 +221,11 @@ FAULTS: Final = {
     "rot derived files": FaultSpec(storage_faults.rot_derived_files, weight=1.5),
     "lower index entries": FaultSpec(storage_faults.lower_index_entries, at_most=2),
     "lose replicas": FaultSpec(storage_faults.lose_replicas, (PEERS,), weight=1.5, at_most=2),
+    # Faults that do not end
+    "lasting full disk": FaultSpec(on_one_node(lasting_faults.full), (PEERS,), 2, at_most=1),
+    "lasting stall": FaultSpec(on_one_node(lasting_faults.stalled), (PEERS,), 0.5, at_most=1),
+    "lasting isolation": FaultSpec(on_one_node(lasting_faults.isolated), (PEERS,), at_most=1),
+    "all disks full": FaultSpec(partial(afterwards, lasting_faults.fill_all_nodes), at_most=1),
 }
 
 EXCLUSIONS: Final = {

@@ -19,6 +19,8 @@ from minikafka.sim.inode import FileNode
 from minikafka.sim.node import BrokerNode
 
 DATA_DIRS: Final = ("/disk2", "/disk3")
+WITHIN_RESERVE_BYTES: Final = 250_000
+PLENTY_BYTES: Final = 1 << 40
 _ANY_DATA_DIR: Final = "/disk"
 _INDEXES: Final = (".index", ".timeindex", ".txnindex")
 _DERIVED_FILES: Final = (
@@ -60,6 +62,20 @@ async def shortage(error: int, operations: Sequence[str], world: World, random: 
     for operation in operations:
         _fail_for(world, node, for_s, Fault(operation, path, error, after, None))
     await asyncio.sleep(for_s)
+
+
+def leave_free(node: BrokerNode, free_bytes: int) -> None:
+    """Resize the disk that all of a node's directories share."""
+    node.had_disk_fault = True
+    node.disk.capacity = node.disk.used + free_bytes
+
+
+async def reach_reserve(world: World, random: Random) -> None:
+    node, for_s = world.cluster.nodes[pick(random, world.brokers)], 1 + 2 * random()
+    world.log_event(f"{node.machine.name} is down to its reserve for {for_s:.2f} s")
+    leave_free(node, WITHIN_RESERVE_BYTES)
+    await asyncio.sleep(for_s)
+    leave_free(node, PLENTY_BYTES)
 
 
 async def failed_data_disk(world: World, random: Random) -> None:

@@ -51,6 +51,7 @@ class World(Part):
         goals: For each reader or group, a function that returns the entries that it still lacks.
         seen: The entries that each group has processed.
         restarts: For each client's machine, a function that kills the client and starts it again.
+        final_faults: The faults that run one at a time, after the recovery from all others.
         is_calm: Whether the faults are over.
         is_damaged: Whether a fault has damaged or deleted a file.
     """
@@ -68,6 +69,7 @@ class World(Part):
         self.seen: defaultdict[str, set[Entry]] = defaultdict(set)
         self.restarts: dict[str, Callable[[], None]] = {}
         self.preparations: list[Callable[[World], Awaitable[None]]] = []
+        self.final_faults: list[Callable[[], Awaitable[None]]] = []
         self.is_calm = self.is_damaged = False
         self._configs = configs
         self._counts: Counter[str] = Counter()
@@ -87,6 +89,9 @@ class World(Part):
             await self.create_topic(name)
 
     async def finish(self) -> None:
+        for fault in self.final_faults:
+            await self.cluster.until(3 * RECOVERY_TIMEOUT_S, self._describe_unrecovered)
+            await fault()
         self.is_calm = True
         self.log_event("the faults are over")
         for node in self.cluster.nodes.values():
@@ -148,6 +153,11 @@ class World(Part):
         await self.cluster.until(RECOVERY_TIMEOUT_S, self.cluster.describe_down_nodes)
         await self.cluster.recover()
         await self.cluster.until(RECOVERY_TIMEOUT_S, self._describe_open_transactions)
+
+    def _describe_unrecovered(self) -> str:
+        if any(node.is_stopping for node in self.cluster.nodes.values()):
+            return "a node is still shutting down"
+        return self.cluster.describe_down_nodes() or self.cluster.describe_unavailable()
 
     def _describe_open_transactions(self) -> str:
         return "; ".join(

@@ -25,7 +25,13 @@ from minikafka.server.controller_core.replicas.partition_change import (
     PartitionTarget,
     change_partition,
 )
-from minikafka.server.metadata.directory_ids import LOST, MIGRATING, UNASSIGNED, is_online_directory
+from minikafka.server.metadata.directory_ids import (
+    LOST,
+    MIGRATING,
+    NO_SPACE,
+    UNASSIGNED,
+    is_online_directory,
+)
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -83,7 +89,8 @@ def _assigned(
     """Return the metadata record that assigns a broker's replica to a log directory, or None if
     nothing changes.
 
-    A replica that is assigned to a failed directory leaves the ISR.
+    A replica that is assigned to a failed directory leaves the ISR. One that only lacks space gets
+    `NOT_ENOUGH_REPLICAS` if the ISR needs it, because several replicas may ask at the same time.
     """
     topic = state.image.topics_by_id.get(topic_id)
     if topic is None:
@@ -94,6 +101,9 @@ def _assigned(
     broker_id = broker.broker_id
     if broker_id not in partition.replicas:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    rules = state.partition_rules(topic, state.topic_defaults())
+    if directory == NO_SPACE and not partition.can_spare(broker_id, rules.min_isr):
+        raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS)
     target = PartitionTarget(partition)
     target.directories = list(partition.directories) or [MIGRATING] * len(partition.replicas)
     target.directories[partition.replicas.index(broker_id)] = directory
@@ -111,6 +121,6 @@ def _assigned(
         index,
         target,
         may_lead=is_electable,
-        rules=state.partition_rules(topic, state.topic_defaults()),
+        rules=rules,
         unclean_shutdown=broker_id if directory == LOST else None,
     )

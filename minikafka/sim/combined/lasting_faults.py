@@ -1,0 +1,122 @@
+"""Faults that do not end by themselves, so the cluster must become writable in spite of them.
+
+They begin when all other faults are over, because a cluster of three survives only one failed node.
+The clients keep running. The fault is repaired only after the writes, for the final audit.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from functools import partial
+from typing import Final
+
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
+from minikafka.sim.cluster.parameters import Random, pick
+from minikafka.sim.combined.ledger import ID_HEADER
+from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
+from minikafka.sim.combined.world import TIMEOUTS, Action, World
+from minikafka.sim.disk_stalls import Stall
+from minikafka.sim.node import BrokerNode
+from minikafka_client import NewTopic, Producer
+from minikafka_client.errors import ClientError
+
+WRITABLE: Final = "partitions accept writes during a lasting fault"
+_FAILOVER_S: Final = 10.0
+_BULK: Final = "bulk"
+_BULK_BYTES: Final = 900_000
+
+Affliction = Callable[[World, BrokerNode, Random], AbstractAsyncContextManager[None]]
+
+
+async def afterwards(action: Action, world: World, random: Random) -> None:
+    """Postpone `action` until the cluster has recovered from the other faults."""
+    world.final_faults.append(partial(action, world, random))
+
+
+def on_one_node(afflict: Affliction) -> Action:
+    return partial(afterwards, partial(_lose_one_node, afflict))
+
+
+async def _lose_one_node(afflict: Affliction, world: World, random: Random) -> None:
+    node = world.cluster.nodes[node_id := pick(random, world.brokers)]
+    quorum = node.broker and node.broker.quorum
+    if not quorum or (node_id in quorum.node.voters.ids and len(quorum.node.voters) < 3):
+        return
+    world.log_event(f"{node.machine.name} is {afflict.__name__} from now on")
+    async with afflict(world, node, random):
+        await asyncio.sleep(1.2)  # A node measures its free space once per second.
+        await _require_writes(world, min_replicas=3)
+
+
+@asynccontextmanager
+async def full(world: World, node: BrokerNode, random: Random) -> AsyncIterator[None]:
+    leave_free(node, pick(random, (0, 300, 30_000, WITHIN_RESERVE_BYTES)))
+    yield
+    if node.failure is not None:
+        world.findings.violate(WRITABLE, f"the full node has exited: {node.failure}")
+    leave_free(node, PLENTY_BYTES)
+
+
+@asynccontextmanager
+async def stalled(world: World, node: BrokerNode, random: Random) -> AsyncIterator[None]:
+    # A call that hangs needs its end in advance, so the stall just outlasts the time limit.
+    stall = Stall(world.loop.now + _FAILOVER_S + 1.5, blocks_writes=random() < 0.5)
+    node.disk.stalls.injected.append(stall)
+    yield
+    await asyncio.sleep(stall.until_s - world.loop.now)
+
+
+@asynccontextmanager
+async def isolated(world: World, node: BrokerNode, random: Random) -> AsyncIterator[None]:
+    network, name, lose = world.loop.network, node.machine.name, random() < 0.5
+    others = [other for other in world.loop.machines if other != name]
+    for other in others:
+        network.cut(name, other, both=True, lose=lose)
+    yield
+    for other in others:
+        network.heal(name, other, both=True)
+
+
+async def fill_all_nodes(world: World, random: Random) -> None:
+    """Fill every broker up to its reserve, and free the space only by deleting a topic."""
+    cluster = world.cluster
+    async with world.admin() as admin, Producer(cluster.bootstrap) as producer:
+        await admin.create_topic(NewTopic(_BULK, 1, len(world.brokers)))
+        await producer.send(_BULK, bytes(_BULK_BYTES), headers=[(ID_HEADER, _BULK.encode())])
+        await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_unavailable)
+        world.log_event("all brokers are full")
+        nodes = [cluster.nodes[node_id] for node_id in world.brokers]
+        for node in nodes:
+            leave_free(node, WITHIN_RESERVE_BYTES)
+        await asyncio.sleep(1.2 + random())
+        await admin.delete_topic(_BULK)
+    await _require_writes(world, min_replicas=1)
+    for node in nodes:
+        leave_free(node, PLENTY_BYTES)
+
+
+async def _require_writes(world: World, min_replicas: int) -> None:
+    waiting = [
+        (topic.name, index)
+        for topic, index, partition in world.image.partitions()
+        if topic.name in world.topics and len(partition.replicas) >= min_replicas
+    ]
+    try:
+        async with asyncio.timeout(_FAILOVER_S):
+            while waiting:
+                with suppress(ClientError):
+                    await _write_to(world, waiting)
+    except TimeoutError:
+        state = world.image.partition(*waiting[-1]) if waiting else None
+        world.findings.violate(WRITABLE, f"{waiting} took no write in {_FAILOVER_S:g} s: {state}")
+
+
+async def _write_to(world: World, waiting: list[tuple[str, int]]) -> None:
+    """Write one record to each partition, and remove those from `waiting` that acknowledge it."""
+    async with Producer(world.cluster.bootstrap, **TIMEOUTS) as producer:
+        while waiting:
+            (topic, index), record_id = waiting[-1], world.unique("probe").encode()
+            headers = [(ID_HEADER, record_id)]
+            sent = await producer.send(topic, b".", key=record_id, partition=index, headers=headers)
+            world.ledger.acknowledge(record_id, sent.offset)
+            waiting.pop()
