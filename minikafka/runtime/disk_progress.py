@@ -5,14 +5,14 @@ to the same directory can be flushed. That write may itself be queued behind the
 Linux it also counts if the block device is constantly busy and keeps completing writes.
 """
 
-# ruff: noqa: PTH108, PTH116, PTH123  # Importing pathlib would slow down the start of a node.
+# ruff: noqa: PTH108, PTH123  # Importing pathlib would slow down the start of a node.
 
 import os
-import sys
 from contextlib import suppress
 from threading import Thread
 from typing import Final, NamedTuple
 
+from minikafka.runtime.block_devices import devices_of
 from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.system import OPEN_FLAGS, native_path, pwrite, sync_data
 
@@ -41,8 +41,8 @@ class DiskProgress:
     def __init__(self, directory: str) -> None:
         self._directory = directory
         self._probe: Thread | None = None
-        self._device: int | None = None
-        self._counters: DeviceCounters | None = None
+        self._devices: list[str] = []
+        self._counters: dict[str, DeviceCounters] = {}
 
     def check(self) -> bool:
         """Return whether the disk has made progress since the previous call. The first call has
@@ -53,13 +53,16 @@ class DiskProgress:
             with suppress(RuntimeError):  # The process has reached its limit of threads.
                 self._probe.start()
             return True
-        earlier, self._counters = self._counters, _read_counters(self._device)
-        return bool(earlier and self._counters and self._counters.shows_progress_since(earlier))
+        earlier, self._counters = self._counters, _read_counters(self._devices)
+        return any(
+            device in earlier and counters.shows_progress_since(earlier[device])
+            for device, counters in self._counters.items()
+        )
 
     def _write_probe(self) -> None:
         path = native_path(f"{self._directory}/{PROBE_FILE}")
         with suppress(OSError):  # A disk that reports an error is not stalled.
-            self._device = os.stat(native_path(self._directory)).st_dev
+            self._devices = self._devices or devices_of(self._directory)
             fd = os.open(path, os.O_WRONLY | os.O_CREAT | OPEN_FLAGS, 0o600)
             try:
                 pwrite(fd, b"\n", 0)
@@ -69,12 +72,11 @@ class DiskProgress:
                 os.unlink(path)
 
 
-def _read_counters(device: int | None) -> DeviceCounters | None:
-    """Read a device's statistics, which Linux describes in Documentation/block/stat.rst."""
-    if sys.platform == "linux" and device is not None:
-        path = f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat"
-        # File systems such as NFS, ZFS and overlayfs have no block device of their own.
-        with suppress(OSError, ValueError, IndexError), open(path, "rb") as file:
+def _read_counters(devices: list[str]) -> dict[str, DeviceCounters]:
+    """Read the devices' statistics, which Linux describes in Documentation/block/stat.rst."""
+    found = {}
+    for device in devices:
+        with suppress(OSError, ValueError, IndexError), open(f"{device}/stat", "rb") as file:
             fields = file.read().split()
-            return DeviceCounters(real_time_s(), int(fields[4]), int(fields[9]) / 1000)
-    return None
+            found[device] = DeviceCounters(real_time_s(), int(fields[4]), int(fields[9]) / 1000)
+    return found

@@ -3,6 +3,9 @@
 Without preallocation, ext4 allocates space for each page as it is written. That costs 0.25 instead
 of 0.17 CPU-seconds per GB with 1 MB writes. XFS preallocates automatically and more aggressively.
 The file size does not change. Where preallocation is not supported, writes are only slower.
+
+Only file systems directly on a block device are asked. On btrfs, the call first waits for the
+file's pending writes, which can block the event loop for seconds, and an overlay may be on btrfs.
 """
 
 import os
@@ -34,16 +37,17 @@ def preallocate(fd: int, end: int) -> int:
     """
     fallocate = _fallocate()
     size = min(end // _FRACTION, _MAX_BYTES)
-    if fallocate is None or _free_bytes(fd) < _MIN_FREE_RATIO * size:
+    if fallocate is None or _usable_bytes(fd) < _MIN_FREE_RATIO * size:
         return 0
     return size if fallocate(fd, _KEEP_SIZE, end, size) == 0 else 0
 
 
-def _free_bytes(fd: int) -> int:
+def _usable_bytes(fd: int) -> int:
+    """Return the free space, or 0 if the file reports an anonymous device (major number 0)."""
     if sys.platform == "linux":
         with suppress(OSError):  # If the disk is failing, the next write will report it.
             status = os.fstatvfs(fd)
-            return status.f_bavail * status.f_frsize
+            return status.f_bavail * status.f_frsize if os.major(os.fstat(fd).st_dev) else 0
     return 0
 
 
