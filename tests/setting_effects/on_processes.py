@@ -100,8 +100,8 @@ CLUSTERS = {
         *RECONFIGURABLE,
     ],
 }
-SIMULATED_ONLY = [replicas.partition_limit, replicas.response_limit]
-"""These probes inspect a follower's log between any two of its fetches."""
+SIMULATED_ONLY = [replicas.partition_limit, replicas.response_limit, replicas.unreported_failure]
+"""These probes inspect a follower's log between any two of its fetches, or make a disk fail."""
 
 ALTERED_CLUSTERS = {
     name: probes for name, probes in CLUSTERS.items() if all(each.is_dynamic for each in probes)

@@ -1,6 +1,7 @@
 """Probes for the settings of replication, broker sessions and shutdown."""
 
 import asyncio
+import errno
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client import ResourceType, TopicPartition
@@ -97,6 +98,29 @@ async def a_broker_without_a_controller_gives_up(cluster):
     with cluster.paused(1), cluster.takes(24.9):
         broker.spawn()
         await cluster.until(broker.is_down, 27 + broker.start_s)
+
+
+@probe(
+    {"log.dir.failure.timeout.ms": 2000},
+    nodes=2,
+    given={"log.dirs": "/data,/disk2", "cordoned.log.dirs": "/data"},
+)
+async def unreported_failure(cluster):
+    async def fail_directory():
+        node.disk.fail("append", node.partition_dir(f"{cluster.name}-0"), error=errno.EIO)
+        assert await cluster.produce(broker=2) == ErrorCode.KAFKA_STORAGE_ERROR
+
+    node = cluster.nodes[2].simulated
+    await cluster.create_topic(replicas=(2,))
+    await fail_directory()
+    await asyncio.sleep(3)
+    assert node.is_serving  # The controller knows of this failure.
+    await cluster.stop(2)
+    await cluster.start()
+    await asyncio.sleep(1)
+    with cluster.paused(1), cluster.takes(2):
+        await fail_directory()
+        await cluster.until(node.down.is_set, 4)
 
 
 async def add_a_throttled_replica(cluster, side):

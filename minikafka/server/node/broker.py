@@ -265,6 +265,7 @@ class Broker:
             random=self._random,
             age_clock=self._age_clock,
             channel_builder=self._security.to_controllers,
+            make_room=self._space.metadata.refresh,
         )
         self._dynamic_config = DynamicBrokerConfig(settings, quorum.image)
         if self._stored_settings is not None:
@@ -453,8 +454,9 @@ class Broker:
             self._server.log_directory_failed()
 
     def _task_failed(self, name: str, error: BaseException) -> None:
-        # A StorageError is logged without a traceback when the node exits.
-        if not isinstance(error, StorageError):
+        # A disk's failure is not a bug, so it is logged without a traceback when the node exits.
+        is_metadata_disk = isinstance(error, OSError) and name.endswith(QUORUM_TASK)
+        if not (is_metadata_disk or isinstance(error, StorageError)):
             logger.error("%s failed", name, exc_info=error)
         if isinstance(error, (OSError, StorageError)) or name.endswith(
             (QUORUM_TASK, ACTIVATE_TASK)

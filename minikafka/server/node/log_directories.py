@@ -20,7 +20,7 @@ from minikafka.runtime.jobs import Job
 from minikafka.runtime.slices import in_slices
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
-from minikafka.server.metadata.directory_ids import is_real_directory
+from minikafka.server.metadata.directory_ids import NO_SPACE, is_real_directory
 from minikafka.server.metadata.record_versions import has_directories
 from minikafka.server.raft_runtime.storage import (
     Storage,
@@ -135,6 +135,7 @@ class LogDirectories:
         if not self._unformatted:
             return
         here = {*self.online_directory_ids(), *(m.directory_id for m in self._unformatted.values())}
+        here.add(NO_SPACE)  # An operator may add a directory because the others are full.
         count = sum(
             is_real_directory(directory) and directory not in here
             for _, _, partition in image.partitions()

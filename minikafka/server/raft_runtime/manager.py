@@ -97,7 +97,9 @@ class RaftManager:
         random: Random,
         age_clock: AgeClock,
         channel_builder: ChannelBuilder,
+        make_room: Callable[[int], None] = lambda size: None,
     ) -> None:
+        self._make_room = make_room
         self._settings = settings
         self._storage = storage
         self._disk = disk
@@ -203,6 +205,7 @@ class RaftManager:
         log cannot be loaded.
         """
         self._log = RaftLog(self._settings, self._disk, self._storage.metadata_log, self.wall_clock)
+        self._log.make_room = self._make_room
         try:
             self._node = load_node(
                 self._settings, self._storage, self._log, self._replay, self._random, endpoints

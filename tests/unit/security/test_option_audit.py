@@ -63,7 +63,7 @@ HARMLESS = {
     "They tune threads, buffers and timers.": """
         *.threads *.threads.per.data.dir *.buffer.* *.linger.ms *.purge.interval.requests
         queued.max.requests socket.connection.setup.*
-        log.dir.failure.timeout.ms internal.metadata.* server.max.startup.time.ms
+        internal.metadata.* server.max.startup.time.ms
         group.*.interval.ms""",
 }
 

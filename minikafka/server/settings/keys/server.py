@@ -185,10 +185,8 @@ class ServerSettings(Declared):
         30000,
         kind=LONG,
         at_least=1,
-        acted_upon=False,
-        relied_upon=True,
-        doc="A Kafka broker exits after this time if it cannot report to the controller that a "
-        "log directory has failed, and it leads partitions in that directory.",
+        doc="A broker exits if it cannot report a failed log directory to the controller within "
+        "this time.",
     )
     auto_leader_rebalance_enable = setting(
         "auto.leader.rebalance.enable",

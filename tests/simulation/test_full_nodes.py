@@ -1,0 +1,136 @@
+"""A node with a full disk gives up only the roles that it cannot fulfil, and takes them back."""
+
+import asyncio
+import errno
+
+import pytest
+
+from minikafka.server.metadata.directory_ids import NO_SPACE
+from minikafka.server.node import assignments_manager
+from minikafka.sim.cluster.cluster import SimCluster
+from minikafka.sim.cluster.parameters import ClusterParameters
+from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
+from minikafka.sim.device import Fault
+from minikafka.sim.loop import simulation
+from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+ASSIGNMENTS = {0: [1, 2, 3], 1: [2, 3, 1], 2: [3, 1, 2]}
+WRITES = ("append", "create")
+SETTINGS = {"min.insync.replicas": "2", "offsets.topic.num.partitions": "1"}
+
+
+def run(scenario):
+    """Run `scenario(cluster, producer, admin)`, and check that all nodes recover with space."""
+
+    async def client():
+        async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
+            await admin.create_topic(NewTopic("t", assignments=ASSIGNMENTS))
+            await longest_wait_s(producer, rounds=1)
+            await scenario(cluster, producer, admin)
+            for node in cluster.nodes.values():
+                node.disk.heal()
+                leave_free(node, PLENTY_BYTES)
+            await cluster.recover()
+            await longest_wait_s(producer, rounds=1)
+
+    with simulation(limit_s=100) as loop:
+        cluster = SimCluster(loop, ClusterParameters("3", SETTINGS))
+        for node in cluster.nodes.values():
+            node.start()
+        loop.run_until_complete(asyncio.sleep(3))
+        loop.run_until_complete(loop.machine("client").start(client))
+        assert (cluster.findings.violations, loop.errors) == ([], [])
+        assert [node.failure for node in cluster.nodes.values() if node.failure] == []
+
+
+async def longest_wait_s(producer, rounds=8, topic="t"):
+    loop, waits_s = asyncio.get_running_loop(), []
+    for _ in range(rounds):
+        began_s = loop.time()
+        await asyncio.gather(*(producer.send(topic, b"v", partition=each) for each in ASSIGNMENTS))
+        waits_s.append(loop.time() - began_s)
+        await asyncio.sleep(0.3)
+    return max(waits_s)
+
+
+def active_controller(cluster):
+    return cluster.metadata.leaders[max(cluster.metadata.leaders)]
+
+
+def partitions(cluster, topic="t"):
+    return list(cluster.metadata.image.topics[topic].partitions.values())
+
+
+@pytest.mark.parametrize("is_active", [True, False], ids=["active controller", "other voter"])
+@pytest.mark.parametrize("lack", ["reserve", "no byte", "quota"])
+def test_one_full_node_pauses_writes_briefly(lack, is_active):
+    async def scenario(cluster, producer, admin):
+        active = active_controller(cluster)
+        node = cluster.nodes[full := active if is_active else active % 3 + 1]
+        if lack == "quota":  # The free space does not announce these failures.
+            node.disk.faults += [Fault(op, "/", errno.EDQUOT, 0, None) for op in WRITES]
+        else:
+            leave_free(node, WITHIN_RESERVE_BYTES if lack == "reserve" else 0)
+        assert await longest_wait_s(producer) < 3
+        assert not any(full in each.isr for each in partitions(cluster))
+        assert (active_controller(cluster) != active) == (is_active and lack != "reserve")
+
+    run(scenario)
+
+
+def test_node_at_its_reserve_keeps_its_other_roles():
+    async def scenario(cluster, producer, admin):
+        await admin.create_topic(NewTopic("alone", assignments={0: [1]}))
+        await producer.send("alone", b"kept")
+        leave_free(cluster.nodes[1], WITHIN_RESERVE_BYTES)
+        await asyncio.sleep(2)
+        await admin.create_topic(NewTopic("new", assignments=ASSIGNMENTS))
+        assert await longest_wait_s(producer, rounds=2, topic="new") < 3
+        async with Consumer(
+            cluster.bootstrap, group_id="g", auto_offset_reset="earliest"
+        ) as reader:
+            reader.assign([TopicPartition("alone", 0)])
+            assert (await anext(aiter(reader))).value == b"kept"
+        assert len(partitions(cluster, "__consumer_offsets")[0].isr) == 3
+
+    run(scenario)
+
+
+def test_full_replica_returns_to_an_isr_that_needs_it():
+    async def scenario(cluster, producer, admin):
+        leave_free(cluster.nodes[1], WITHIN_RESERVE_BYTES)
+        await longest_wait_s(producer)
+        cluster.nodes[2].crash(power=False)
+        await longest_wait_s(producer, rounds=1)
+        assert [sorted(each.isr) for each in partitions(cluster)] == 3 * [[1, 3]]
+        cluster.nodes[2].start()
+
+    run(scenario)
+
+
+def test_restarted_node_takes_its_replicas_back():
+    async def scenario(cluster, producer, admin):
+        leave_free(node := cluster.nodes[1], WITHIN_RESERVE_BYTES)
+        await longest_wait_s(producer)
+        assert all(NO_SPACE in each.directories for each in partitions(cluster))
+        node.crash(power=False)
+        leave_free(node, PLENTY_BYTES)
+        await asyncio.sleep(1)
+        node.start()
+
+    run(scenario)
+
+
+def test_replicas_that_fill_together_keep_the_minimum_isr(monkeypatch):
+    async def scenario(cluster, producer, admin):
+        epochs = [each.partition_epoch for each in partitions(cluster)]
+        for node in cluster.nodes.values():
+            leave_free(node, WITHIN_RESERVE_BYTES)
+        await asyncio.sleep(4)
+        assert [len(each.isr) for each in partitions(cluster)] == [2, 2, 2]
+        assert [each.partition_epoch - 1 for each in partitions(cluster)] == epochs
+
+    monkeypatch.setattr(assignments_manager, "_MAX_JITTER_S", 0.0001)
+    run(scenario)
