@@ -1,9 +1,10 @@
-"""A controller still registers if it starts while the active controller cannot write (KIP-919)."""
+"""A controller still registers if it starts while the other voters cannot write (KIP-919)."""
 
 import asyncio
 
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters
+from minikafka.sim.combined.storage_faults import PLENTY_BYTES, leave_free
 from minikafka.sim.loop import simulation
 
 
@@ -11,17 +12,20 @@ async def restart_while_the_leaders_disk_is_full(cluster: SimCluster) -> None:
     await cluster.start(0.01)
     await asyncio.sleep(3)
     _, leader = max(cluster.metadata.leaders.items())
-    follower, disk = leader % 3 + 1, cluster.nodes[leader].disk
+    follower = leader % 3 + 1
+    others = [node for node_id, node in cluster.nodes.items() if node_id != follower]
     controllers = cluster.metadata.image.controllers
     before = controllers[follower].incarnation_id
 
-    capacity, disk.capacity = disk.capacity, disk.used
+    for node in others:
+        leave_free(node, 0)
     cluster.nodes[follower].crash(power=False)
     await asyncio.sleep(3)
     assert controllers[follower].incarnation_id == before
 
-    disk.capacity = capacity
-    await asyncio.sleep(3)
+    for node in others:
+        leave_free(node, PLENTY_BYTES)
+    await asyncio.sleep(5)
     assert controllers[follower].incarnation_id != before
 
 

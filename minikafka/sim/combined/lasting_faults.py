@@ -113,7 +113,7 @@ async def _require_writes(world: World, min_replicas: int) -> None:
 
 async def _write_to(world: World, waiting: list[tuple[str, int]]) -> None:
     """Write one record to each partition, and remove those from `waiting` that acknowledge it."""
-    async with Producer(world.cluster.bootstrap, **TIMEOUTS) as producer:
+    async with Producer(world.cluster.bootstrap, connect_timeout_ms=1_000, **TIMEOUTS) as producer:
         while waiting:
             (topic, index), record_id = waiting[-1], world.unique("probe").encode()
             headers = [(ID_HEADER, record_id)]
