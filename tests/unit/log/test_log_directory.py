@@ -1,6 +1,7 @@
 """Tests a log directory's identity, lock, checkpoints and partition subdirectories."""
 
 import asyncio
+import errno
 from pathlib import Path
 from uuid import UUID
 
@@ -14,6 +15,7 @@ from minikafka.server.log.directories.partition_directories import create_partit
 from minikafka.server.log.errors import LogDirectoryError, UnusableNameError
 from minikafka.server.log.formats.checkpoints import MetaProperties, decode_offsets
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.sim.disk import SimDisk
 
 CLUSTER = "Nj5GKOPgT4q9kBth5aocGg"
 TOPIC_ID = UUID(int=0x1234567890ABCDEF1234567890ABCDEF)
@@ -316,6 +318,14 @@ async def test_probe_left_by_a_crash_does_not_turn_an_unusable_name_into_a_disk_
     with pytest.raises(UnusableNameError):
         create(directory, "t")
     await directory.close(clean=False)
+
+
+def test_unusable_name_on_a_full_disk_is_not_a_disk_failure() -> None:
+    disk = SimDisk(0)
+    disk.fail("mkdir", "/con-0", error=errno.EINVAL)
+    disk.fail("mkdir", "/probe", error=errno.ENOSPC)
+    with pytest.raises(OSError, match="No space"):
+        create_partition_directory(disk.mount(), "/con-0", UNIQUE)
 
 
 async def test_missing_log_directory_is_not_blamed_on_the_name(tmp_path: Path) -> None:

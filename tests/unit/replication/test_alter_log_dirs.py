@@ -259,3 +259,22 @@ async def test_move_keeps_an_end_offset_that_follows_a_gap(copied):
     partition.log.truncate_to(7)
     await finish_move(copied)
     assert (directory_of(copied), partition.log.log_end_offset) == (1, 7)
+
+
+async def test_power_failure_during_the_move_of_an_empty_log_leaves_it_online() -> None:
+    for seed in range(10):
+        disk = SimDisk(seed)
+        broker = BrokerReplicas(Path("/sim"), 2, disk.mount())
+        for path in ("/", "/sim"):
+            broker.disk.fsync_dir_now(path)
+        scope = Scope("moves", lambda name, error: None)
+        run(broker, scope)
+        broker.create("t", directories=broker.directory_ids[:1])
+        move(broker, 1)
+        broker.disk.fsync_dir_now(broker.replicas.alter_log_dirs.future("t", 0).directory.path)
+        await scope.close()
+        disk.crash(True)
+        broker.disk = disk.mount()
+        broker.replicas = broker.fresh_replicas()
+        broker.replicas.load()
+        assert list(broker.replicas.log_manager.absent) == []

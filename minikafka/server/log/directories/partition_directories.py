@@ -96,7 +96,9 @@ def _accepts_directories(disk: Disk, log_directory: str) -> bool:
             disk.mkdir(path)
         with suppress(FileNotFoundError):
             disk.rmdir(path)
-    except OSError:
+    except OSError as error:
+        if is_shortage(error):
+            raise  # This says nothing about the disk's health, so the creation is retried.
         return False
     return True
 

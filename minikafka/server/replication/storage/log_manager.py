@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.jobs import while_valid
 from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.metadata.directory_ids import LOST, is_real_directory
 from minikafka.server.metadata.topic_image import NO_LEADER
 from minikafka.server.replication.storage.absent_logs import AbsentLogs
@@ -164,7 +165,8 @@ class LogManager:
             # The metadata no longer has the configs of a deleted topic, but its open log does.
             log = self._directories[key].logs.get(key) if key in self._directories else None
             self.delete_log(*key, configs.of(key[0]) if log is None else log.settings)
-        being_moved = {key for d in self.online_directories for key in d.future_paths}
+        copies = {key for d in self.online_directories for key in d.future_paths}
+        being_moved = set(filter(self._may_have_had_records, copies))
         self.absent.find(image, self._directories, being_moved.difference(removed))
         for directory in self.online_directories:
             present = [key for key, each in self._directories.items() if each is directory]
@@ -175,6 +177,20 @@ class LogManager:
                     self._discard_future(directory, key)
                     if self._directories.get(key, directory) is not directory:
                         self.interrupted_moves[key] = directory
+
+    def _may_have_had_records(self, key: tuple[str, int]) -> bool:
+        """Return whether a log that was being moved may have had records.
+
+        An empty log is not flushed, so a power failure can remove it but leave its empty copy.
+        """
+        for directory in self.online_directories:
+            path = directory.future_paths.get(key)
+            files = directory.disk.scan(path) if path else ()
+            if directory.checkpoints.had_records(*key) or any(
+                file.size for file in files if file.name.endswith(LOG_SUFFIX)
+            ):
+                return True
+        return not self.absent.is_complete
 
     def _discard_future(self, directory: LogDirectory, key: tuple[str, int]) -> None:
         if path := directory.future_paths.pop(key, None):
