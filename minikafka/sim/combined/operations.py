@@ -47,7 +47,9 @@ async def delete_records(world: World, random: Random) -> None:
         await admin.delete_records({where: offset})
     world.log_event(f"{log.name} is deleted below offset {offset}")
     world.findings.reach("records deleted")
-    log.deletion_confirmed = max(log.deletion_confirmed, offset)
+    # As in Kafka, the leader does not wait for a fenced replica, which the ELR may still elect.
+    if not world.image.topics[where.topic].partitions[where.partition].elr:
+        log.deletion_confirmed = max(log.deletion_confirmed, offset)
 
 
 async def add_partition(world: World, random: Random) -> None:
