@@ -34,7 +34,7 @@ not import each other. import-linter enforces this order.
 
     errors          the exceptions, and which disk errors are only shortages
 
-Reads and writes are synchronous because they use the page cache, while fsync is asynchronous. A
+Writes go to the page cache at once, reads pause for cold data, and fsync runs in a thread. A
 disk failure raises `OSError`, and the caller then takes the directory offline, unless it is only a
 lack of space or file descriptors (see `pending_operations`). Damage that cannot be repaired raises
 `CorruptLogError`.

@@ -52,7 +52,7 @@ class UnusableNameError(KafkaError):
 
 
 class LogChangedError(Exception):
-    """A compaction pass was abandoned because its log was truncated, deleted or closed."""
+    """A compaction pass was abandoned for one of the reasons that `jobs` lists."""
 
 
 class OffsetGapError(Exception):

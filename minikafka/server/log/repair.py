@@ -206,6 +206,9 @@ class LogRepair:
                     header = part.header
                     extent = header.last_offset, header.max_timestamp, header.size_bytes
                     new.batch_appended(*extent, DEFAULT_INDEX_INTERVAL_BYTES)
+                    if header.is_transactional and not segment.transaction_index.exists:
+                        # The index may be lost, and the repair removes the signs of that.
+                        segment.transaction_index.distrust()
             disk.sync_paths_now([*write_indexes(new), new.files.path(LOG_SUFFIX)])
         except OSError:
             new.files.remove()

@@ -22,7 +22,7 @@ class ReadState(Enum):
     """The read has a result or an error."""
     STALE = auto()
     """Segments were truncated, deleted, replaced or closed, or the fetch wants something else. The
-    read stops at its next pause and wakes the fetch, which starts a new one.
+    read takes no further step. When its pause ends, it wakes the fetch, which starts over.
     """
 
 

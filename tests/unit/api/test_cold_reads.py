@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from harness.waiting import eventually
 from unit.api.serving import NOW_MS, Broker, CapturedExchange, frame_of
+from unit.log.making import append, batch, marker
 from unit.security.tls.listeners import BROKER, listening
 
 from minikafka.protocol.errors import ErrorCode
@@ -150,6 +151,30 @@ async def test_outcome_of_a_read_in_a_truncated_log_is_not_reused(
     for _ in range(end_offset, 100):
         cold.cluster.append("t", NOW_MS, value=b"new")
     assert not pending.serves(log, request)
+
+
+@pytest.mark.parametrize("iteration_count", [0, 3, 6, 12, 24, 200])
+@pytest.mark.parametrize("was_committed", [False, True])
+async def test_committed_fetch_gets_the_aborts_of_the_log_after_a_truncation(
+    cold: ColdBroker, was_committed: bool, iteration_count: int
+) -> None:
+    def write_transaction(committed: bool) -> None:
+        append(cold.log(), batch(producer=(7, 0, 0), transactional=True))
+        append(cold.log(), marker(7, 0, committed=committed))
+        cold.cluster.append("t", NOW_MS)
+
+    write_transaction(was_committed)
+    cold.log().segments.active.transaction_index.distrust()
+    with slices_of(0):
+        exchange = cold.fetch({0: 60}, isolation_level=1, min_bytes=1 << 20, max_wait_ms=60_000)
+    for _ in range(iteration_count):
+        await asyncio.sleep(0)
+    cold.log().truncate_to(100)
+    write_transaction(not was_committed)
+    cold.cluster.services.purgatory.expire_all()
+    (answer,) = await answers(exchange)
+    assert offsets_in(answer) == list(range(60, 103))
+    assert [each.first_offset for each in answer.aborted_transactions] == [100] * was_committed
 
 
 async def test_pending_read_does_not_start_over_in_a_closed_log(cold: ColdBroker) -> None:

@@ -5,11 +5,13 @@ from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, open_l
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
+from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES
 from minikafka.server.log.formats.transaction_index import ENTRY_BYTES, encode_aborted
 from minikafka.server.log.producers.replay import rebuild_producers
 from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.repair import LogRepair
 
 # These are byte positions in a batch.
 LENGTH, MAGIC, ATTRIBUTES, PRODUCER_ID, MARKER_TYPE = 11, 16, 22, 50, 69
@@ -181,3 +183,47 @@ def test_aborts_are_restored_after_all_index_files_were_deleted(tmp_path, clean)
         path.unlink()
     open_log(tmp_path, clean=clean, recovery_point=3).close()  # No consumer reads in this run.
     assert aborted(open_log(tmp_path, clean=True), 0, 4) == [(7, 1, 2), (8, 0, 3)]
+
+
+@pytest.mark.parametrize("field", [PRODUCER_ID, len(batch()) - 2])
+def test_lost_abort_is_restored_after_records_with_a_wrong_crc(tmp_path, field):
+    write_log(tmp_path, [sent(0)], sent(1), [abort()], field=field, bits=1)
+    (tmp_path / f"{0:020d}.txnindex").write_bytes(b"")
+    log = open_log(tmp_path, clean=True)
+    assert aborted(log, 0, 1) == [(7, 0, 2)]
+    with pytest.raises(CorruptLogError):
+        log.read(1, 1000, max_offset=3, min_one_batch=True)
+
+
+@pytest.mark.parametrize("lost", [[".txnindex"], [".txnindex", ".txncrc", ".index"]])
+def test_repair_does_not_conceal_a_lost_transaction_index(tmp_path, lost):
+    write_log(tmp_path, [sent(0)], batch(), [abort()])
+    for suffix in lost:
+        (tmp_path / f"{0:020d}{suffix}").unlink()
+    repair = LogRepair(LocalDisk(), str(tmp_path), 3)
+    repair.skip(repair.find_losses(), NOW_MS)
+    assert aborted(open_log(tmp_path, clean=True), 0, 1) == [(7, 0, 2)]
+
+
+def test_transaction_index_that_is_deleted_from_an_open_log_is_restored(tmp_path):
+    write_log(tmp_path, [sent(0)], abort(), [], bits=0)
+    log = open_log(tmp_path, clean=True)
+    (index := tmp_path / f"{0:020d}.txnindex").unlink()
+    assert aborted(log, 0, 1) == [(7, 0, 1)]
+    assert index.stat().st_size == ENTRY_BYTES
+
+
+@pytest.mark.parametrize("between", [[], [sent(0, 8), abort(8)]])
+def test_empty_snapshots_from_kafka_hide_no_abort(tmp_path, between):
+    log = open_log(tmp_path)
+    for segment in ([batch()], [sent(0)], between, [abort()]):
+        for made in segment:
+            append(log, made)
+        log.roll(NOW_MS)
+    log.close()
+    empty = (tmp_path / f"{1:020d}.snapshot").read_bytes()
+    for path in tmp_path.glob("*.snapshot"):
+        path.write_bytes(empty)
+    for path in tmp_path.glob("*.txncrc"):
+        path.unlink()
+    assert aborted(open_log(tmp_path, clean=True), 1, 2) == [(7, 1, 2 + len(between))]

@@ -10,6 +10,9 @@ that overlaps its fetch. It then drops that producer's records up to the marker 
 The format has no checksum, so minikafka keeps one in a `.txncrc` file, which Kafka ignores. It has
 the uint32 CRC-32C of the entries, and the int64 size of the `.log` file that they describe. A
 segment that has neither file has no aborted transactions (ADR 66).
+
+The `.txncrc` file is written with the other indexes, and after a rebuild. Appends and truncations
+update the checksum only in memory. An outdated file is harmless, because it causes a rebuild.
 """
 
 from bisect import bisect_left
@@ -144,7 +147,7 @@ class TransactionIndex:
             self._end_offset = _NO_LIMIT
 
     def distrust(self) -> None:
-        """Create an empty file without a checksum, so that this or a later run rebuilds it."""
+        """Ensure that the file exists. Without a checksum, this or a later run then rebuilds it."""
         self._files.disk.open(self.path).close()
         self.exists, self.trust, self._end_offset = True, Trust.UNKNOWN, _NO_LIMIT
 
@@ -172,8 +175,11 @@ class TransactionIndex:
     def _read(self, position: int) -> bytes:
         if not self.exists or position >= self._valid_bytes:
             return b""
-        with closing(self._files.disk.open(self.path, create=False)) as file:
-            data = file.pread(min(_STEP_BYTES, self._valid_bytes - position), position)
+        try:
+            with closing(self._files.disk.open(self.path, create=False)) as file:
+                data = file.pread(min(_STEP_BYTES, self._valid_bytes - position), position)
+        except FileNotFoundError:  # The checksum reveals the loss.
+            self.exists, data = False, b""
         return data[: len(data) - len(data) % ENTRY_BYTES]
 
     def _use(self, entries: AbortedEntries, crc: int) -> None:

@@ -31,6 +31,7 @@ _LOG = logging.getLogger("minikafka.log")
 
 _NEVER_EXPIRES_MS = 2**62
 _ENTRIES_PER_STEP = 256
+_MARKER_BYTES = 78
 
 
 def find_aborted(
@@ -79,10 +80,10 @@ class TransactionIndexRebuilder(NamedTuple):
         damage: CorruptLogError | None = None
         position, offset = 0, segment.base_offset
         try:
-            find_open = partial(self._open_transactions_before, segment)
+            find_open = partial(self._open_transactions_before, segment, stored)
             ongoing = yield from restarting(find_open, self.segments, lambda: None)
             while position < segment.size:
-                block = yield from self.verifier.read_intact(segment, position)
+                block = yield from self._read_block(segment, position)
                 for entry in _follow_transactions(block, ongoing):
                     derived.append(entry)
                     if not fault and entry.last_offset < stored_end and _lacks(stored, entry):
@@ -101,12 +102,39 @@ class TransactionIndexRebuilder(NamedTuple):
         if damage is not None and (fault or is_changed):
             raise damage
 
-    def _open_transactions_before(self, segment: Segment) -> Steps[dict[int, int]]:
+    def _read_block(self, segment: Segment, position: int) -> Steps[Block]:
+        """Like `read_intact`, but accept records with a wrong CRC, because only a marker decides
+        how a transaction ends. A marker with damaged attributes is recognized by its size.
+        """
+        try:
+            return (yield from self.verifier.read_intact(segment, position))
+        except CorruptLogError:
+            header = yield from segment.header_at(position)
+            if header.is_control or header.size_bytes == _MARKER_BYTES:
+                raise
+        yield from self.verifier.check_headers(segment, position, position + 1)
+        return (yield from segment.read_block(position, position + 1))
+
+    def _open_transactions_before(
+        self, segment: Segment, stored: AbortedEntries
+    ) -> Steps[dict[int, int]]:
         """Return the transactions that are open where `segment` starts. There is normally a
         producer snapshot at that offset. Otherwise, earlier segments are replayed too.
+
+        They are also replayed if the snapshot omits a transaction that the `stored` index names,
+        because Kafka replaces deleted snapshots with empty ones.
         """
         states = ProducerStates(_NEVER_EXPIRES_MS)
         start = (yield from self.snapshots.restore(states, segment.base_offset, wall_ms=0)) or 0
+        oldest = start
+        for entry in stored.from_offset(segment.base_offset):
+            named = entry.first_offset, entry.last_stable_offset
+            if min(named) >= start or entry.last_offset < segment.base_offset:
+                break
+            oldest = min([oldest, *(at for at in named if at not in states.transactions.open)])
+            yield
+        if oldest < start:
+            start = (yield from self.snapshots.restore(states, oldest, wall_ms=0)) or 0
         ongoing = {producer: first for first, producer in states.transactions.open.items()}
         for earlier in self.segments.from_offset(start):
             if earlier is segment:
@@ -114,7 +142,7 @@ class TransactionIndexRebuilder(NamedTuple):
             position = (yield from find_offset(earlier, start))[0]
             earlier.forget_indexes()
             while position < earlier.size:
-                block = yield from self.verifier.read_intact(earlier, position)
+                block = yield from self._read_block(earlier, position)
                 _follow_transactions(block, ongoing)
                 position = block.end
         return ongoing
@@ -129,11 +157,8 @@ class TransactionIndexRebuilder(NamedTuple):
         at = 0
         while at < len(entries := (yield from segment.transaction_index.load())):
             entry, at = entries[at], at + 1
-            if (
-                max(start - 1, entry.first_offset)
-                < entry.last_offset
-                < self.verifier.end_offset(segment)
-            ):
+            end = self.verifier.end_offset(segment)
+            if start <= entry.last_offset < end and entry.first_offset < entry.last_offset:
                 target.insert(entry)
             if at % _ENTRIES_PER_STEP == 0:
                 yield

@@ -78,6 +78,8 @@ def _finish_swap(
         if replaced and name.endswith((LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX)):
             disk.unlink(f"{directory}/{name}")
             del names[name]
+    # A `.txnindex` without a suffix stays, because it may be the new one. The old one is replaced
+    # here, or else rebuilt because its checksum describes another `.log` file.
     for kind in (CHECKSUM_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX):
         final = f"{base:020d}{kind}"
         if (found := names.pop(final + SWAP_SUFFIX, None)) is not None:

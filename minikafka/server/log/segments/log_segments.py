@@ -40,7 +40,7 @@ class LogSegments:
     changes.
 
     `truncation_count` counts the truncations, so that readers and flushes can detect that their
-    results are stale. `version` also counts the deletions and replacements of segments.
+    results are stale. `version` changes with each truncation, deletion or replacement of segments.
     `wall_ms` is the most recent time that a caller has passed in.
 
     The methods that truncate, delete or replace segments leave their file operations in `pending`.
@@ -290,6 +290,9 @@ class LogSegments:
         the suffix `.swap`. A crash leaves a prefix of the renames, because directory operations are
         persisted in order. Kafka uses the same names and order, so either broker can complete the
         other's swap (see `discovery`).
+
+        After an `OSError`, the log is unchanged and the caller must discard `cleaned`. Otherwise,
+        readers use the new segment at once, under its `.swap` names until `pending` has finished.
         """
         at = self.all.index(old[0])
         assert self.all[at : at + len(old)] == list(old), "the replaced segments must be adjacent"
@@ -318,7 +321,7 @@ class LogSegments:
         return segment
 
     def _delete(self, segments: Sequence[Segment]) -> None:
-        self.version += 1
+        self.version += 1  # A truncation relies on this even if it deletes no segment.
         for segment in segments:
             segment.close()
             self.pending.add(partial(self._delete_files, segment))
