@@ -199,3 +199,26 @@ async def test_a_retried_auto_commit_does_not_lower_an_offset(world, monkeypatch
         await consumer.next_batch(0)
         await asyncio.sleep(15)
         assert await consumer.committed([INPUT]) == {INPUT: 10}
+
+
+@pytest.mark.parametrize("offsets", [None, {INPUT: 2}])
+@pytest.mark.parametrize("meanwhile", [1, 10])
+@simulated(1)
+async def test_a_retried_commit_keeps_the_progress_of_an_owner_in_between(
+    world, monkeypatch, offsets, meanwhile
+):
+    async def overtake():
+        await lose_and_regain(consumer, monkeypatch)
+        async with producer.transaction():
+            await producer.send_offsets(other, {INPUT: meanwhile})
+
+    await write(world, b"1", b"2")
+    async with (
+        Producer(world.bootstrap, transactional_id="x") as producer,
+        member(world, session_timeout_ms=6000) as consumer,
+        member(world, []) as other,
+    ):
+        before_first(monkeypatch, OffsetCommitResponse, overtake, is_lost=True)
+        assert len(await consumer.poll()) == 2
+        await consumer.commit(offsets)
+        assert await consumer.committed([INPUT]) == {INPUT: max(2, meanwhile)}

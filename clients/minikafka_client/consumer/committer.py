@@ -352,6 +352,7 @@ class OffsetCommitter:
         coordinator, backoff = self.coordinator, self._cluster.backoff()
         refusals: list[ClientError] = []
         unknown_topic_attempts: Counter[TopicPartition] = Counter()
+        compared: set[PartitionState] = set()
         while True:
             async with self._until(deadline, "a rebalance"):
                 await coordinator.until_joined()
@@ -359,7 +360,11 @@ class OffsetCommitter:
             refusals += self._drop_recreated(pending)
             self._drop_outdated(pending)
             generation = coordinator.generation
-            failures = await self._attempt(pending, deadline)
+            if not (regained := [each for each in self._regained(pending) if each not in compared]):
+                failures = await self._attempt(pending, deadline)
+            elif not (failures := await self._drop_overtaken(pending, regained, deadline)):
+                compared.update(regained)
+                continue
             has_moved_on = not coordinator.is_in_generation(generation)
             may_join = has_moved_on or (self._is_member and generation < 0)
             for topic_partition, error in failures.items():
@@ -407,6 +412,34 @@ class OffsetCommitter:
                 if state is not sent.state or state.version == sent.version:
                     state.commit_floor = offset
                     self._subscriptions.leases.finish_below(state, offset)
+        return failures
+
+    def _regained(self, pending: PendingOffsets) -> list[PartitionState]:
+        """Return the partitions that were revoked and assigned again since `pending` was chosen."""
+        return [
+            state
+            for topic_partition, each in pending.items()
+            if topic_partition in self._once_owned
+            if (state := self._subscriptions.assigned.get(topic_partition)) is not None
+            if each.state not in (None, state)
+        ]
+
+    async def _drop_overtaken(
+        self, pending: PendingOffsets, regained: list[PartitionState], deadline: float
+    ) -> Mapping[TopicPartition, ClientError]:
+        """Remove the offsets that an owner in between has passed. Return the lookup's errors.
+
+        The other offsets remain valid, because an eager rebalance often returns a partition.
+        """
+        partitions = [state.topic_partition for state in regained]
+        try:
+            stored, failures = await self.coordinator.fetch_offsets(partitions, deadline)
+        except ClientError as error:
+            return dict.fromkeys(partitions, error)
+        for topic_partition, (offset, _) in stored.items():
+            own = pending[topic_partition]
+            if own.state is not None and offset > max(own.offset, own.state.committed):
+                del pending[topic_partition]
         return failures
 
     def _drop_outdated(self, pending: PendingOffsets) -> None:
