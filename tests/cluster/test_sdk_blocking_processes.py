@@ -8,6 +8,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection
+from importlib.util import find_spec
 from textwrap import dedent
 
 import pytest
@@ -273,6 +274,40 @@ def test_a_logging_handler_delivers_every_line(run_program, stage):
     first = "import atexit, logging.handlers; atexit.register(logging.info, '3')"
     assert run_program(program, first=first) == ""
     assert numbers(stage) == [0, 1, 2, 3, 4]
+
+
+def test_a_logging_handler_that_outlives_dictconfig_may_wait(run_program, stage):
+    program = """
+        def partition(*_):
+            logging.warning("The main thread holds the handler's lock and waits for this thread.")
+            return 0
+
+        class ToKafka(logging.Handler):
+            def emit(self, record):
+                if record.msg == "0":
+                    producer.send(topic, b"0")
+
+        producer = Producer(bootstrap, partitioner=partition)
+        logging.root.addHandler(ToKafka())
+        logging.config.dictConfig({"version": 1})  # Django and uvicorn call this function.
+        logging.warning("0")
+    """
+    assert run_program(program, first="import logging.config") == ""
+    assert numbers(stage) == [0]
+
+
+@pytest.mark.skipif(not find_spec("eventlet"), reason="needs eventlet")
+def test_eventlet_is_refused(run_program):
+    program = """
+        for use in (Admin(bootstrap).list_topics, lambda: Producer(bootstrap).post(topic, b"")):
+            try:
+                use()
+            except ClientError as error:
+                print(repr(error), file=sys.stderr)
+    """
+    first = "import warnings; warnings.simplefilter('ignore')\n"
+    errors = run_program(program, first=first + "import eventlet; eventlet.monkey_patch()")
+    assert errors.count("ConfigError('the blocking clients do not support eventlet") == 2
 
 
 def test_the_exit_waits_for_on_undelivered(run_program):

@@ -12,16 +12,24 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Final
 
-_HANDLERS: Final[list[Callable[[], Any]]] = vars(logging)["_handlerList"]
-"""Weak references to all handlers, which `logging.shutdown` closes from the last to the first."""
+_HANDLERS: Final[list[Callable[[], Any]]] = getattr(logging, "_handlerList", [])
+"""Weak references to the handlers that `logging.shutdown` closes, from the last to the first.
+
+Neither this list nor a lock's `_is_owned` has a public equivalent. If Python drops them, only the
+handlers that write to Kafka are affected, and their tests fail.
+"""
+_LOOP_LOGGERS: Final = (logging.root, *map(logging.getLogger, ("asyncio", "minikafka_client")))
 _RETRY_S: Final = 0.005
 _POSTPONED_AT_MOST: Final = 10_000
 
 
 def guard_calling_handlers(loop: asyncio.AbstractEventLoop) -> None:
     """Keep `loop` from ever waiting for the handlers whose locks the calling thread holds."""
-    for reference in _HANDLERS.copy():
-        handler = reference()
+    handlers = [reference() for reference in _HANDLERS.copy()]
+    # `dictConfig` empties that list, even of the handlers that it leaves in use.
+    for logger in _LOOP_LOGGERS:
+        handlers += logger.handlers
+    for handler in handlers:
         is_owned = getattr(getattr(handler, "lock", None), "_is_owned", None)
         if is_owned is None or not is_owned():
             continue
