@@ -1,8 +1,10 @@
 """A blocking consumer's reads are interrupted or delayed, or its subscription changes."""
 
 import asyncio
+import sys
 import threading
-from itertools import islice
+from contextlib import suppress
+from itertools import count, islice
 from random import Random
 
 import pytest
@@ -11,7 +13,7 @@ from harness.waiting import wait_until
 
 from minikafka.runtime.threads import Waiter
 from minikafka_client import DeserializationError
-from minikafka_client.blocking import Admin, Consumer, consumer_driver, offers
+from minikafka_client.blocking import Admin, Consumer, consumer_driver, offers, relay
 
 
 @pytest.fixture
@@ -59,7 +61,7 @@ def test_ctrl_c_after_a_batch_was_taken_skips_nothing(stage, monkeypatch):
     with stage.member() as consumer:
         read = consumer._driver.read
 
-        def interrupted(function):
+        def interrupted(function, **_):
             read(function)
             raise KeyboardInterrupt
 
@@ -206,3 +208,67 @@ def test_a_thread_keeps_its_partitions_until_its_next_read(stage, monkeypatch, e
         elif end == "close":
             consumer.close(timeout_ms=3_600_000)
         wait_until(lambda: stage.partition not in consumer.assignment)
+
+
+@pytest.mark.parametrize("timeout_ms", [None, 10])
+def test_a_thread_with_two_members_does_not_wait_for_itself(stage, monkeypatch, timeout_ms):
+    monkeypatch.setattr("minikafka_client.consumer.handover._DEFAULT_DRAIN_S", 0)
+    other = Stage(stage.bootstrap)
+    stage.fill(1)
+    other.fill(1)
+    options = {"assignors": ["range"], "heartbeat_interval_ms": 20}
+    with stage.member(**options) as first:
+        next(first)
+        state = first._driver.runtime.subscriptions.get(stage.partition)
+        with Consumer(
+            stage.bootstrap, other.topic, group=stage.topic, start="earliest", **options
+        ) as second:
+            if timeout_ms is not None:  # The thread can come back to the record in hand.
+                wait_until(lambda: state.held)
+                assert second.poll(timeout_ms=timeout_ms) == []
+                assert second.next_batch(timeout_ms) is None
+                first.commit()
+                assert stage.committed() == 1
+            wait_until(lambda: second.poll(timeout_ms=timeout_ms))
+
+
+@pytest.mark.parametrize("then", ["poll", "close", "unsubscribe"])
+def test_only_a_read_repeats_an_interrupted_on_assigned(stage, then):
+    def on_assigned(partitions):
+        calls.append(partitions)
+        if len(calls) == 1:
+            raise KeyboardInterrupt
+        consumer.seek(stage.partition, 2)
+
+    calls = []
+    stage.fill(3)
+    with stage.member(on_assigned=on_assigned, close_timeout_ms=3_600_000) as consumer:
+        with pytest.raises(KeyboardInterrupt):
+            consumer.poll()
+        records = getattr(consumer, then)() or []
+        assert (offsets(records, 3), len(calls)) == (([2], 2) if then == "poll" else ([], 1))
+        assert consumer.failure is None
+
+
+def test_an_interrupt_at_each_step_around_a_hook_does_not_stall_the_rebalance(stage):
+    def interrupt(frame, event, _):
+        files = frame.f_code.co_filename, frame.f_back.f_code.co_filename
+        if event != "c_call" and relay.__file__ in files and next(steps) == step:
+            raise KeyboardInterrupt
+
+    stage.fill(1)
+    options = {"auto_commit_ms": None, "retry_backoff_ms": 1, "fetch_max_wait_ms": 1}
+    for step in count():
+        steps, calls = count(), []
+        with stage.member(on_assigned=calls.append, **options) as consumer:
+            wait_until(lambda: consumer._driver._relay._jobs)
+            with suppress(KeyboardInterrupt):
+                try:
+                    sys.setprofile(interrupt)
+                    consumer.poll()
+                    break
+                finally:
+                    sys.setprofile(None)
+            assert offsets(consumer.poll(timeout_ms=30_000), 1) == [0], step
+            assert calls
+    assert step > 10

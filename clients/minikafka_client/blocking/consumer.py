@@ -134,7 +134,8 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
 
     def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None:
         """Wait for the next batch. Return None after `timeout_ms` or after `stop`."""
-        return read_batch(self._driver, partial(self._driver.client.next_batch, timeout_ms))
+        read = partial(self._driver.client.next_batch, timeout_ms)
+        return read_batch(self._driver, read, has_deadline=timeout_ms is not None)
 
     @explains_arguments
     def poll(

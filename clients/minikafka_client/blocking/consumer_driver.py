@@ -18,7 +18,7 @@ from minikafka.runtime.threads import result_of
 from minikafka.runtime.unpatched import monotonic_s
 from minikafka_client.blocking.client import Driver
 from minikafka_client.blocking.offers import Offer, OpenOffer
-from minikafka_client.blocking.relay import Job, Relay
+from minikafka_client.blocking.relay import CallbackInterrupted, Job, Relay
 from minikafka_client.callbacks import check_hook
 from minikafka_client.consumer import Consumer
 from minikafka_client.consumer.hooks import QueuedHook
@@ -63,11 +63,15 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     # --- in the application's threads
 
-    def read(self, function: Callable[[], Awaitable[T]]) -> T:
-        """Make a call that finishes the previous records, and run hooks while it waits."""
+    def read(self, function: Callable[[], Awaitable[T]], *, has_deadline: bool = False) -> T:
+        """Make a call that finishes the previous records, and run hooks while it waits.
+
+        `has_deadline` says that the call returns in time even if a rebalance does not end.
+        """
 
         async def begin() -> T:
             self._is_idle.set()
+            self._release_fellow_members(has_deadline)
             try:
                 return await function()
             finally:
@@ -180,6 +184,28 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     # --- in the loop thread
 
+    def _release_fellow_members(self, has_deadline: bool) -> None:
+        """Keep a thread that reads several members of one group from waiting for itself.
+
+        A member with unfinished records keeps its partitions if the thread can come back to it.
+        """
+        for other in self.process.thread.clients.copy():
+            if (
+                isinstance(other, ConsumerDriver)
+                and other.consuming_thread == self.consuming_thread
+                and not other._is_idle.is_set()
+                and other._group == self._group
+                and not (has_deadline and other.runtime.reader.leases.has_unfinished)
+            ):
+                other._is_idle.set()
+
+    @property
+    def _group(self) -> tuple[str | None, str | None] | None:
+        """The ids of the cluster and the group, or None if the consumer is not a member."""
+        if self.runtime.subscriber.member is None:
+            return None
+        return self.runtime.cluster.cluster_id, self.client._settings.group_id
+
     def _relayed(self, name: str, hook: Any) -> Any:
         """Return a hook for the asyncio consumer that has the consuming thread call `hook`."""
         if not callable(hook):
@@ -188,6 +214,10 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
         def call(argument: object) -> object:
             self.process.thread.loop.call_soon_threadsafe(queued.started.set)
+            if name == "on_assigned" and queued.was_interrupted and not self._reads:
+                # A program that is closing the consumer after Ctrl-C must not wait for it again.
+                raise CallbackInterrupted("only a read repeats an interrupted on_assigned")
+            queued.was_interrupted = False
             return hook(argument)
 
         async def relay(argument: object) -> None:
@@ -195,8 +225,13 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
                 queued.started.set()
                 return
             calling = self._relay.call(partial(call, argument))
-            # The application must learn that partitions are gone, however late it returns.
-            await (asyncio.shield(calling) if name in ("on_revoked", "on_lost") else calling)
+            try:
+                # The application must learn that partitions are gone, however late it returns.
+                await (asyncio.shield(calling) if name in ("on_revoked", "on_lost") else calling)
+            except CallbackInterrupted:
+                queued.was_interrupted = True
+                queued.started.set()
+                raise
 
         queued = QueuedHook(relay)
         return queued

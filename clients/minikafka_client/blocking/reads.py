@@ -20,7 +20,10 @@ from minikafka_client.fetched import ConsumerRecord, FetchedBatch
 
 
 def read_batch(
-    driver: ConsumerDriver, function: Callable[[], Awaitable[FetchedBatch[Any, Any] | None]]
+    driver: ConsumerDriver,
+    function: Callable[[], Awaitable[FetchedBatch[Any, Any] | None]],
+    *,
+    has_deadline: bool = False,
 ) -> FetchedBatch[Any, Any] | None:
     async def take() -> FetchedBatch[Any, Any] | None:
         if (batch := await function()) is not None:
@@ -28,7 +31,7 @@ def read_batch(
         return batch
 
     # A hook that ran during the read may have put the batch back or given up its partition.
-    while (batch := driver.read(take)) is not None:
+    while (batch := driver.read(take, has_deadline=has_deadline)) is not None:
         lease, driver.unreceived = driver.unreceived, None
         if lease is not None and lease.is_current:
             break
@@ -70,7 +73,8 @@ def _take_list(
                 return offer.lease, offer.items.popleft()
             except IndexError:  # The offer is used up or withdrawn.
                 driver.unreceived = None
-        if (raw := driver.read(partial(_next_list, driver, size, deadline))) is None:
+        read = partial(_next_list, driver, size, deadline)
+        if (raw := driver.read(read, has_deadline=deadline is not None)) is None:
             return None
         # A hook that ran during the read may have put the records back or given up a partition.
         lease = driver.unreceived

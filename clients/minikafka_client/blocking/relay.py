@@ -1,74 +1,100 @@
-"""Runs the application's callbacks in a thread that is waiting for a blocking call."""
+"""Runs the application's callbacks in a thread that is waiting for a blocking call.
+
+Ctrl-C can hit that thread between any two steps. A job therefore stays queued until it has been
+handled, and it is harmless to run a job or to report its outcome twice.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+import operator
 from collections.abc import Callable
 from concurrent.futures import Future
-from contextvars import Context, copy_context
-from typing import NamedTuple, TypeVar
+from contextvars import copy_context
+from typing import TypeVar
 
-from minikafka.runtime.threads import ThreadFuture, Waiter
+from minikafka.runtime.threads import Waiter
 from minikafka_client.callbacks import complete_call
 from minikafka_client.errors import ClientError
 
 T = TypeVar("T")
 
 
-class Job(NamedTuple):
+class CallbackInterrupted(ClientError):
+    """A callback ended with an exception such as KeyboardInterrupt, which its thread has raised."""
+
+
+class Job:
     """A call of the application's code that a task in the loop thread is waiting for."""
 
-    function: Callable[[], object]
-    context: Context
-    future: ThreadFuture[object]
+    def __init__(self, function: Callable[[], object]) -> None:
+        self.function = function
+        self.context = copy_context()
+        self.outcome: asyncio.Future[object] = asyncio.get_running_loop().create_future()
+        self.has_ended = False
+        self._claim: dict[None, object] = {}
 
-    def run(self) -> None:
-        """Call the function unless the job was cancelled, and pass its outcome to the task."""
-        if not self.future.set_running_or_notify_cancel():
-            return
+    @property
+    def has_begun(self) -> bool:
+        return bool(self._claim)
+
+    def run(self, call: Callable[[Callable[[], object]], object] = operator.call) -> None:
+        """Call the function and pass on its outcome, unless the job has begun or was cancelled."""
+        attempt = object()
         try:
-            self.future.set_result(self.function())
-        except StopIteration as error:  # An asyncio future cannot hold this exception.
-            self.future.set_exception(RuntimeError(f"the callback raised {error!r}"))
-        except Exception as error:  # noqa: BLE001  # The waiting task raises it.
-            self.future.set_exception(error)
+            if self._claim.setdefault(None, attempt) is attempt:
+                self._run_claimed(call)
         except BaseException as error:
-            self.future.set_exception(ClientError(f"the callback was interrupted by {error!r}"))
+            if self._claim.get(None) is attempt:
+                failure = CallbackInterrupted(f"the callback was interrupted by {error!r}")
+                self._end(self.outcome.set_exception, failure)
             raise
+
+    def _run_claimed(self, call: Callable[[Callable[[], object]], object]) -> None:
+        outcome = self.outcome
+        try:
+            self._end(outcome.set_result, None if outcome.cancelled() else call(self.function))
+        except StopIteration as error:  # An asyncio future cannot hold this exception.
+            self._end(outcome.set_exception, RuntimeError(f"the callback raised {error!r}"))
+        except Exception as error:  # noqa: BLE001  # The waiting task raises it.
+            self._end(outcome.set_exception, error)
+
+    def _end(self, store: Callable[[T], None], value: T) -> None:
+        def store_once() -> None:
+            if not self.outcome.done():
+                store(value)
+
+        self.has_ended = True
+        self.outcome.get_loop().call_soon_threadsafe(store_once)
 
 
 class Relay:
     """A queue of jobs from the loop thread to the threads that are in `serve`."""
 
     def __init__(self) -> None:
-        self._jobs: deque[Job] = deque()
+        self._jobs: dict[Job, None] = {}
         self._waiters: list[Waiter] = []
 
     async def call(self, function: Callable[[], object]) -> None:
         """Have a serving thread call `function`. If it returns an awaitable, await that here."""
-        job = Job(function, copy_context(), ThreadFuture())
-        self._jobs.append(job)
+        job = Job(function)
+        self._jobs[job] = None
         for waiter in [*self._waiters]:
             waiter.wake()
-        await complete_call(await asyncio.wrap_future(job.future))
+        await complete_call(await job.outcome)
 
     def serve(self, call: Future[T], waiter: Waiter, run: Callable[[Job], None]) -> T:
         """Pass jobs to `run` until `call` is done, and return its result."""
         self._waiters.append(waiter)
         try:
             call.add_done_callback(waiter.wake)
-            while (job := self._take()) is not None or not call.done():
-                if job is None:
+            while (jobs := self._jobs.copy()) or not call.done():
+                if not jobs:
                     waiter.wait()
-                else:
-                    run(job)
+                for job in jobs:
+                    if not job.has_begun:
+                        run(job)
+                    self._jobs.pop(job, None)
             return call.result()
         finally:
             self._waiters.remove(waiter)
-
-    def _take(self) -> Job | None:
-        try:
-            return self._jobs.popleft()
-        except IndexError:
-            return None

@@ -156,7 +156,7 @@ class _Workers:
         self._exit: BaseException | None = None
 
     def put(self, job: Job) -> None:
-        self._unfinished = [each for each in (*self._unfinished, job) if not each.future.done()]
+        self._unfinished = [each for each in (*self._unfinished, job) if not each.has_ended]
         if len(self._unfinished) > self._count:
             self._count += 1
             threading.Thread(target=self._work, name="minikafka-handler", daemon=True).start()
@@ -171,7 +171,7 @@ class _Workers:
 
     def _work(self) -> None:
         while (job := self._jobs.get()) is not None:
-            job.context.run(job._replace(function=partial(self._call, job.function)).run)
+            job.context.run(job.run, self._call)
 
     def _call(self, handler: Callable[[], object]) -> object:
         try:

@@ -320,6 +320,10 @@ class Cluster:
         self._updater.refresh_soon()
 
     @property
+    def cluster_id(self) -> str | None:
+        return self._metadata.cluster_id
+
+    @property
     def controller_id(self) -> int:
         """The id of a broker that accepts requests for the controller, or -1 if unknown."""
         return self._metadata.controller_id

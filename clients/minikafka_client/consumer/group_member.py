@@ -53,7 +53,6 @@ class GroupMember:
         self._subscriptions = subscriptions
         self._settings = settings
         self._scope = scope
-        self._is_leaving = False
         self._topics: list[str] = []
         coordinator.instance_id = settings.instance_id
         self._begin(ClassicMembership if settings.protocol == "classic" else ModernMembership)
@@ -107,7 +106,7 @@ class GroupMember:
 
         Return the exception that the application's `on_revoked` hook raised, or None.
         """
-        self._is_leaving = True
+        self.handover.is_leaving = True
         await self._end_reconciliation(deadline - self._cluster.deadline(0))
         error = await self.handover.give_up(list(self._subscriptions.assigned), deadline)
         await _cancel(self._heartbeats)
@@ -126,11 +125,11 @@ class GroupMember:
             await self._send_leave(cluster.deadline(timeout_s))
             await returned.wait()
             await self.handover.lost()
-            if not self._is_leaving:
+            if not self.handover.is_leaving:
                 self._begin(type(self._membership))
                 await self._heartbeat()
 
-        if not self._is_leaving:
+        if not self.handover.is_leaving:
             self.is_away = True
             heartbeats.cancel()
             self._reconciliation.cancel()

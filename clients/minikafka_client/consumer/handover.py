@@ -21,7 +21,7 @@ from typing import Final
 from minikafka_client.cluster import Cluster
 from minikafka_client.consumer.committer import OffsetCommitter
 from minikafka_client.consumer.error_queue import ErrorQueue
-from minikafka_client.consumer.hooks import HookRunner, RebalanceHook
+from minikafka_client.consumer.hooks import HookRunner, QueuedHook, RebalanceHook
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.consumer.settings import ConsumerSettings
 from minikafka_client.consumer.subscription_state import SubscriptionState
@@ -60,6 +60,8 @@ class PartitionHandover:
         self.hooks = HookRunner()
         self.is_giving_up = False
         """Whether the consumer is currently handling revoked or lost partitions."""
+        self.is_leaving = False
+        """Whether the member has begun to leave its group for good."""
         self._cluster = cluster
         self._subscriptions = subscriptions
         self._topics = topics
@@ -76,8 +78,8 @@ class PartitionHandover:
         """Add newly assigned partitions, run the `on_assigned` hook, and start delivering their
         records.
 
-        The hook is retried after a retriable ClientError. Any other exception is raised, unless the
-        member lost its partitions while the hook was running.
+        The hook is retried after a retriable ClientError or an interrupt. Any other exception is
+        raised, unless the member lost its partitions while the hook was running.
         """
         began, backoff = self._cluster.deadline(0), self._cluster.backoff()
         self._rebalances.value += 1
@@ -91,10 +93,13 @@ class PartitionHandover:
         ):
             # The hook may have failed only because the member was fenced while it ran.
             is_fenced = self._subscriptions.assigned != owned
-            if not is_fenced and not (isinstance(error, ClientError) and error.retriable):
+            if isinstance(hook, QueuedHook) and hook.was_interrupted:
+                deadline = self._cluster.deadline(self._timeout_s)
+            elif is_fenced or (isinstance(error, ClientError) and error.retriable):
+                self._errors.report("on_assigned", error)
+            else:
                 raise error
-            self._errors.report("on_assigned", error)
-            if is_fenced:
+            if is_fenced or self.is_leaving:
                 return
             await asyncio.sleep(backoff.next_delay_s())
         self._announced.update(partitions)
@@ -119,13 +124,12 @@ class PartitionHandover:
         leases, wanted_ms = self._subscriptions.leases, self._settings.drain_timeout_ms
         drain_s = _DEFAULT_DRAIN_S if wanted_ms is None else wanted_ms / 1000
         drain_s = min(drain_s, DRAIN_SHARE * self._timeout_s)
-        if leases.thread_is_idle is None:
-            await leases.drain(states, drain_s)
-            return
-        # By default, only `max_poll_interval_ms` limits this wait, by making the member leave.
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(None if wanted_ms is None else drain_s):
-                await leases.thread_is_idle.wait()
+                if leases.thread_is_idle is not None:
+                    # `max_poll_interval_ms` also ends this wait, by making the member leave.
+                    await leases.thread_is_idle.wait()
+                await leases.drain(states, drain_s)
 
     async def give_up(
         self, partitions: list[TopicPartition], deadline: float

@@ -34,6 +34,8 @@ class QueuedHook:
     def __init__(self, hook: RebalanceHook) -> None:
         self._hook = hook
         self.started = asyncio.Event()
+        self.was_interrupted = False
+        """Whether an exception such as KeyboardInterrupt ended the latest call."""
 
     def __call__(self, partitions: list[TopicPartition]) -> Awaitable[object] | None:
         return self._hook(partitions)

@@ -85,6 +85,10 @@ class Leases:
         self.thread_is_idle: asyncio.Event | None = None
         """Exists if a thread reads. It is clear between its reads, when a rebalance must wait."""
 
+    @property
+    def has_unfinished(self) -> bool:
+        return bool(self._by_task)
+
     def grant(self, state: PartitionState, offset: int, count: int, now: float) -> Lease:
         """Record that the running task is processing `count` offsets of a partition, from `offset`
         on.
