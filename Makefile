@@ -152,7 +152,8 @@ test-kit: $(VENV)/.test  ## try the wheel's pytest plugin in empty projects and 
 hosts: $(VENV)/.test  ## run the blocking producer in real web servers, task queues and Jupyter; needs redis-server
 	$(INSTALL) 'pip>=25.1'
 	$(INSTALL) --group hosts
-	$(PYTEST) tests/long_runs/hosts/table.py tests/long_runs/hosts/django_recipes.py $(PYTEST_ARGS)
+	$(PYTEST) tests/long_runs/hosts/table.py tests/long_runs/hosts/django_recipes.py \
+		tests/cluster/test_sdk_blocking_processes.py::test_eventlet_is_refused $(PYTEST_ARGS)
 
 windows: $(VENV)/.test  ## test a Windows Python under Wine; needs micromamba, and root to install Wine
 	PYTHONPATH=tests $(BIN)/python -m long_runs.windows $(WINDOWS_ARGS)
