@@ -47,8 +47,10 @@ async def delete_records(world: World, random: Random) -> None:
         await admin.delete_records({where: offset})
     world.log_event(f"{log.name} is deleted below offset {offset}")
     world.findings.reach("records deleted")
-    # As in Kafka, the leader does not wait for a fenced replica, which the ELR may still elect.
-    if not world.image.topics[where.topic].partitions[where.partition].elr:
+    # As in Kafka, the leader does not wait for a fenced replica, which may become the leader
+    # before a fetch response has told it the new start.
+    partition = world.image.topics[where.topic].partitions[where.partition]
+    if len(partition.isr) == len(partition.replicas):
         log.deletion_confirmed = max(log.deletion_confirmed, offset)
 
 

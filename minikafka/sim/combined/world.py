@@ -98,6 +98,9 @@ class World(Part):
             node.disk.heal()
             node.disk.cancel_crash()
         await self.settle()
+        for name in self.topics:
+            if name not in self.image.topics:  # A deletion that timed out has taken effect later.
+                await self.create_topic(name)
 
     def count_records(self) -> tuple[int, int]:
         return self.ledger.acknowledged_count, 0
