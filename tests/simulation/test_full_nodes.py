@@ -76,6 +76,9 @@ def test_one_full_node_pauses_writes_briefly(lack, is_active):
         assert await longest_wait_s(producer) < 3
         assert not any(full in each.isr for each in partitions(cluster))
         assert (active_controller(cluster) != active) == (is_active and lack != "reserve")
+        if lack != "reserve":  # The node could only give its clients outdated metadata.
+            with pytest.raises(ConnectionRefusedError):
+                await asyncio.open_connection(node.machine.name, 9092)
 
     run(scenario)
 
@@ -106,6 +109,19 @@ def test_full_replica_returns_to_an_isr_that_needs_it():
         await longest_wait_s(producer, rounds=1)
         assert [sorted(each.isr) for each in partitions(cluster)] == 3 * [[1, 3]]
         cluster.nodes[2].start()
+
+    run(scenario)
+
+
+def test_records_stay_readable_when_no_node_has_a_byte():
+    async def scenario(cluster, producer, admin):
+        for node in cluster.nodes.values():
+            leave_free(node, 0)
+        await asyncio.sleep(4)
+        async with Consumer(cluster.bootstrap, auto_offset_reset="earliest") as reader:
+            reader.assign([TopicPartition("t", each) for each in ASSIGNMENTS])
+            records = aiter(reader)
+            assert {(await anext(records)).partition for _ in ASSIGNMENTS} == {*ASSIGNMENTS}
 
     run(scenario)
 

@@ -70,7 +70,8 @@ _UNKNOWN_TO_CONTROLLER = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_
 class BrokerLifecycleManager:
     """Registers this broker process and sends its heartbeats.
 
-    `broker_epoch` is -1 until the broker is registered.
+    `broker_epoch` is -1 until the broker is registered. `is_fenced` is from the controller's last
+    response. The broker asks to be fenced while `is_outdated` returns True.
     """
 
     def __init__(
@@ -100,7 +101,8 @@ class BrokerLifecycleManager:
         self._heartbeats: asyncio.Task[None] | None = None
         self._heartbeat_now = asyncio.Event()
         self._applied = asyncio.Event()
-        self.follows_metadata: Callable[[], bool] = lambda: True
+        self.is_outdated: Callable[[], bool] = lambda: False
+        self.is_fenced = True
         self._is_withdrawn = False
         self._reported_offline: set[UUID] = set()
         self.broker_epoch = -1
@@ -211,8 +213,7 @@ class BrokerLifecycleManager:
 
     @property
     def _wants_fence(self) -> bool:
-        # A broker that cannot store metadata would never learn of the roles that it is given.
-        return self._is_withdrawn or not self.follows_metadata()
+        return self._is_withdrawn or self.is_outdated()
 
     async def report_offline_directories(self) -> None:
         """Report the log directories that have failed so far to the controller.
@@ -352,6 +353,7 @@ class BrokerLifecycleManager:
         assert isinstance(response, BrokerHeartbeatResponse)
         if response.error_code:
             raise KafkaError(error_code(response.error_code))
+        self.is_fenced = response.is_fenced
         self._reported_offline.update(request.offline_log_dirs)
         return response
 
