@@ -6,6 +6,8 @@ from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from minikafka.runtime.disk_space import DiskSpace
+
 if TYPE_CHECKING:
     from minikafka.operations import GroupLag, Health
     from minikafka.server.log.formats.checkpoints import MetaProperties
@@ -170,8 +172,7 @@ class Directory(NamedTuple):
     partition_count: int = 0
     segment_count: int = 0
     strays: Sequence[tuple[str, int]] = ()
-    total_bytes: int = 0
-    usable_bytes: int = 0
+    space: DiskSpace | None = None
 
 
 class Process(NamedTuple):

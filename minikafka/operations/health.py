@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from minikafka.operations.cluster import ClusterOverview, cluster_overview
@@ -12,6 +12,7 @@ from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka.operations.topics import describe_topics, partition_states
 from minikafka.protocol.types import ZERO_UUID
 from minikafka_client import (
+    LogDirDescription,
     PartitionInfo,
     QuorumDescription,
     QuorumReplica,
@@ -33,7 +34,8 @@ class Health(NamedTuple):
 
     A partition without a leader is listed in `offline` and not as under-replicated. `not_preferred`
     lists partitions that are not led by their first replica. The partitions in `not_preferred`
-    and `reassigning` do not count as faults. `failed_log_dirs` holds (broker id, path) pairs.
+    and `reassigning` do not count as faults. Neither do `nearly_full_log_dirs`. Log directories are
+    given as (broker id, path) pairs.
     """
 
     overview: ClusterOverview
@@ -45,6 +47,8 @@ class Health(NamedTuple):
     reassigning: list[TopicPartition]
     lagging_voters: list[int]
     failed_log_dirs: list[tuple[int, str]]
+    full_log_dirs: Sequence[tuple[int, str]] = ()
+    nearly_full_log_dirs: Sequence[tuple[int, str]] = ()
 
     @property
     def fenced_brokers(self) -> list[int]:
@@ -53,13 +57,13 @@ class Health(NamedTuple):
     @property
     def is_healthy(self) -> bool:
         """Whether the cluster has no offline or under-replicated partitions, fenced brokers,
-        lagging voters or failed log directories.
+        lagging voters, or failed or full log directories.
 
         Checks that could not be run do not affect the result.
         """
         partitions = self.offline or self.under_replicated
         nodes = self.fenced_brokers or self.lagging_voters or self.failed_log_dirs
-        return not partitions and not nodes
+        return not (partitions or nodes or self.full_log_dirs)
 
 
 async def cluster_health(survey: Survey) -> Health:
@@ -82,6 +86,7 @@ async def cluster_health(survey: Survey) -> Health:
         topic_partition: _replication_factor(state, moves.get(topic_partition))
         for topic_partition, state in short.items()
     }
+    disks = {(broker, each.path): each for broker, found in directories.items() for each in found}
     return Health(
         overview,
         topics,
@@ -99,13 +104,24 @@ async def cluster_health(survey: Survey) -> Health:
         ],
         reassigning=sorted(moves),
         lagging_voters=[] if overview.quorum is None else lagging_voters(overview.quorum),
-        failed_log_dirs=[
-            (broker_id, directory.path)
-            for broker_id, of_broker in directories.items()
-            for directory in of_broker
-            if directory.error_code
+        failed_log_dirs=[key for key, each in disks.items() if each.error_code],
+        full_log_dirs=[key for key, each in disks.items() if is_full(each)],
+        nearly_full_log_dirs=[
+            key
+            for key, each in disks.items()
+            if is_nearly_full(each.total_bytes, each.usable_bytes) and not is_full(each)
         ],
     )
+
+
+def is_nearly_full(total_bytes: int, usable_bytes: int) -> bool:
+    """Return whether a disk's free space is below 10 percent and also below 2 GiB."""
+    return total_bytes > 0 and usable_bytes < min(total_bytes // 10, 2 << 30)
+
+
+def is_full(directory: LogDirDescription) -> bool:
+    """Return whether a log directory has no space for records (ADR 77)."""
+    return directory.total_bytes > 0 and directory.usable_bytes == 0
 
 
 def lagging_voters(quorum: QuorumDescription) -> list[int]:

@@ -1,11 +1,11 @@
-"""A small tmpfs that a test can fill up. Mounting it needs root."""
+"""A small file system that a test can fill up. Mounting it needs root."""
 
 import errno
 import os
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -42,20 +42,33 @@ class SmallDisk:
                         raise
                 settled = time.monotonic() + SETTLING_S
 
+    def exhaust(self) -> None:
+        """Write until the disk refuses. Unlike `fill`, this also takes the blocks kept for root."""
+        with self._filler.open("ab", buffering=0) as filler:
+            for size in (1 << 20, PAGE_BYTES):
+                with suppress(OSError):
+                    while True:
+                        filler.write(bytes(size))
+
     def empty(self) -> None:
         """Free the space that `fill` has used."""
         self._filler.unlink()
 
 
 @contextmanager
-def small_disk(path: Path, size_bytes: int) -> Iterator[SmallDisk]:
-    """Mount a tmpfs at `path`. Skip the test if mounting is not permitted."""
+def small_disk(path: Path, size_bytes: int, kind: str = "tmpfs") -> Iterator[SmallDisk]:
+    """Mount a tmpfs or ext4 at `path`. Skip the test if mounting is not permitted."""
     path.mkdir(parents=True)
     mount = ["mount", "-t", "tmpfs", "-o", f"size={size_bytes}", "tmpfs", str(path)]
     try:
+        if kind == "ext4":
+            image = path.with_suffix(".image")
+            make = ["mkfs.ext4", "-q", "-b", "4096", str(image), f"{size_bytes >> 10}k"]
+            subprocess.run(make, capture_output=True, check=True)
+            mount = ["mount", "-o", "loop", str(image), str(path)]
         done = subprocess.run(mount, capture_output=True, text=True, check=False)
-    except FileNotFoundError:
-        pytest.skip("there is no mount(8) here")
+    except FileNotFoundError as error:
+        pytest.skip(f"there is no {error.filename} here")
     if done.returncode:
         pytest.skip(f"a file system cannot be mounted here: {done.stderr.strip()}")
     try:

@@ -110,6 +110,8 @@ type LogDirectory = {
   error: string | null;
   replicas: number | null;
   bytes: Long | null;
+  isFull: boolean;
+  isNearlyFull: boolean;
   freeBytes: Long | null;
   totalBytes: Long | null;
 };

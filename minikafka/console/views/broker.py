@@ -10,6 +10,7 @@ from minikafka.console.views.cluster import describe_brokers
 from minikafka.console.views.configs import config_rows
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session, describe_gaps
+from minikafka.operations.health import is_full, is_nearly_full
 from minikafka_client import ConfigSource, ErrorCode, LogDirDescription, ResourceType
 
 _REPLICAS_A_SECOND: Final = 150
@@ -61,6 +62,8 @@ def _directory(directory: LogDirDescription) -> Json:
         "error": None if is_online else directory.error_code.name,
         "replicas": len(directory.replicas) if is_online else None,
         "bytes": long(size_bytes) if is_online else None,
+        "isFull": is_full(directory),
+        "isNearlyFull": is_nearly_full(directory.total_bytes, directory.usable_bytes),
         "freeBytes": None if directory.usable_bytes < 0 else long(directory.usable_bytes),
         "totalBytes": None if directory.total_bytes < 0 else long(directory.total_bytes),
     }

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.connection import obstacle_text
-from minikafka.doctor.judging.retention import is_nearly_full
+from minikafka.doctor.judging.disks import judge_local_disk
 from minikafka.doctor.judging.wording import named, size, some
 from minikafka.doctor.observations import Directory, Host, Obstacle, Probe
 from minikafka.wording import counted
@@ -49,7 +49,8 @@ def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> 
     yield from _missing_metadata(host)
     yield from _history(settings, host)
     for directory in host.directories:
-        yield from _space(directory)
+        yield from _strays(directory)
+        yield from judge_local_disk(directory, settings.minikafka_disk_reserve_bytes)
     yield from _open_files(host)
 
 
@@ -188,7 +189,7 @@ def _history(settings: BrokerSettings, host: Host) -> Iterator[Finding]:
         )
 
 
-def _space(directory: Directory) -> Iterator[Finding]:
+def _strays(directory: Directory) -> Iterator[Finding]:
     path = directory.path
     if directory.strays:
         names = [name for name, _ in directory.strays]
@@ -208,16 +209,6 @@ def _space(directory: Directory) -> Iterator[Finding]:
             f"{cause} Inspect their contents with `minikafka dump-log`, and remove only what you "
             "do not need.",
             tuple(f"{path}/{name}" for name in names),
-        )
-    if is_nearly_full(directory.total_bytes, directory.usable_bytes):
-        yield Finding(
-            "disk-full",
-            f"The disk of {path} has only {size(directory.usable_bytes)} free out of "
-            f"{size(directory.total_bytes)}.",
-            "Free up space, or add a directory on another disk to log.dirs. Do not delete "
-            "segment files manually. Instead, lower retention.ms or retention.bytes (which "
-            "applies per partition).",
-            (path,),
         )
 
 

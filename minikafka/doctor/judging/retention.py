@@ -1,4 +1,4 @@
-"""Diagnoses full disks and records that are deleted later or sooner than expected."""
+"""Diagnoses records that are deleted later or sooner than expected."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from minikafka.doctor.findings import Finding
-from minikafka.doctor.judging.wording import command, duration, named, set_config, size, some
+from minikafka.doctor.judging.disks import judge_brokers_disks
+from minikafka.doctor.judging.wording import command, duration, named, set_config, size
 from minikafka.doctor.observations import ClusterState, RecordTimes
 
 CHECK_INTERVAL: Final = "log.retention.check.interval.ms"
@@ -40,11 +41,6 @@ class _Topic(NamedTuple):
     times: list[RecordTimes]
 
 
-def is_nearly_full(total_bytes: int, usable_bytes: int) -> bool:
-    """Return whether a disk's free space is below 10 percent and also below 2 GiB."""
-    return total_bytes > 0 and usable_bytes < min(total_bytes // 10, 2 << 30)
-
-
 def judge_retention(state: ClusterState) -> Iterator[Finding]:
     """Yield a diagnosis for each problem with a cluster's log retention, disk space or clock.
 
@@ -53,7 +49,7 @@ def judge_retention(state: ClusterState) -> Iterator[Finding]:
     """
     now_ms = state.wall_ms + state.clock_ahead_ms
     topics = _deleting_topics(state)
-    disks = list(_full_disks(state))
+    disks = list(judge_brokers_disks(state))
     yield from _clock(state)
     yield from disks
     yield from _limits_per_partition(state, topics, is_disk_full=bool(disks))
@@ -114,27 +110,6 @@ def _clock(state: ClusterState) -> Iterator[Finding]:
             "Compare `date -u` on both machines, and synchronize the wrong clock with NTP.",
             (str(node_id),),
         )
-
-
-def _full_disks(state: ClusterState) -> Iterator[Finding]:
-    for broker_id, directories in sorted(state.log_dirs.items()):
-        for each in directories:
-            if not is_nearly_full(each.total_bytes, each.usable_bytes):
-                continue
-            sizes = Counter[str]()
-            for topic_partition, replica in each.replicas.items():
-                sizes[topic_partition.topic] += replica.size_bytes
-            largest = some(f"{topic}: {size(count)}" for topic, count in sizes.most_common(3))
-            yield Finding(
-                "disk-full",
-                f"The disk of {each.path} on broker {broker_id} has only "
-                f"{size(each.usable_bytes)} free out of {size(each.total_bytes)}. Partitions use "
-                f"{size(sizes.total())}.",
-                f"Lower retention.ms or retention.bytes for the largest topics ({largest}). "
-                "Directories that end in -stray are never deleted and are not counted here. To "
-                "list them, run `minikafka doctor server.properties` on that machine.",
-                (each.path,),
-            )
 
 
 def _limits_per_partition(

@@ -129,12 +129,10 @@ def _known_voters(path: Path) -> frozenset[int]:
 
 def _directory(path: Path, user: User) -> Directory:
     there = next(each for each in (path, *path.parents) if os.access(each, os.F_OK))
-    usable_bytes, total_bytes, _, _ = disk_space(str(there))
     found = Directory(
         str(path),
         is_read_only=is_mounted_read_only(str(there)),
-        total_bytes=total_bytes,
-        usable_bytes=usable_bytes,
+        space=disk_space(str(there)),
     )
     if link := next(filter(_is_dangling_link, (path, *path.parents)), None):
         return found._replace(damage=f"{link} is a link to {link.readlink()}, which does not exist")

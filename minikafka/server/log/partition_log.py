@@ -357,7 +357,9 @@ class PartitionLog:
         """
         return sum(self.apply_retention(wall_ms, high_watermark, len(self.segments.all)).values())
 
-    def apply_retention(self, wall_ms: int, high_watermark: int, max_count: int) -> dict[str, int]:
+    def apply_retention(
+        self, wall_ms: int, high_watermark: int, max_count: int, is_space_low: bool = False
+    ) -> dict[str, int]:
         """Delete at most `max_count` old segments according to the retention rules.
 
         Return a dict that maps each reason for deletion to the number of segments that were deleted
@@ -373,6 +375,7 @@ class PartitionLog:
             high_watermark=high_watermark,
             wall_ms=wall_ms,
             max_count=max_count,
+            is_space_low=is_space_low,
         )
         if not (count := sum(counts.values())):
             return counts
@@ -384,7 +387,7 @@ class PartitionLog:
             # The disk may not even have an inode for a new segment, so free the others first.
             sealed = Counter(self.apply_retention(wall_ms, high_watermark, count - 1))
             with tolerating_shortage():
-                sealed.update(self.apply_retention(wall_ms, high_watermark, 1))
+                sealed.update(self.apply_retention(wall_ms, high_watermark, 1, is_space_low))
             return sealed
         with self._change() as pending:
             if count == len(segments.all):

@@ -11,7 +11,11 @@ from minikafka.server.metrics.series.cluster import ClusterSeries
 from minikafka.server.metrics.series.groups import GroupSeries
 from minikafka.server.metrics.series.process import LoopLoad, write_connections, write_descriptors
 from minikafka.server.metrics.series.quorum import QuorumSeries
-from minikafka.server.metrics.series.replicas import write_directories, write_replicas
+from minikafka.server.metrics.series.replicas import (
+    write_directories,
+    write_replicas,
+    write_space_levels,
+)
 from minikafka.server.metrics.series.requests import RequestTimes
 from minikafka.server.metrics.series.share_groups import find_shared, write_backlog
 from minikafka.server.metrics.series.traffic import BrokerTraffic
@@ -65,6 +69,8 @@ class Scraper:
             await in_slices(write_descriptors(out))
             await in_slices(write_connections(out, self._status.listeners))
             write_directories(out, self._settings, self._disk)
+            if self._status.space is not None:
+                write_space_levels(out, self._status.space)
             if self._quorum is not None and self._cluster is not None:
                 self._quorum.write(out)
                 await in_slices(self._cluster.write(out))

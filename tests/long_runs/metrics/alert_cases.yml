@@ -93,7 +93,22 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, directory: /d, severity: warning }
-            exp_annotations: { summary: "/d on n1 has less than 10% free disk space." }
+            exp_annotations: { summary: "/d on n1 is running out of disk space or inodes." }
+  - interval: 1m
+    input_series:
+      - { series: 'minikafka_log_directory_space_level{kafka_cluster="a",instance="n1",directory="/d"}', values: 2x15 }
+      - { series: 'minikafka_log_directory_space_level{kafka_cluster="b",instance="n2",directory="/d"}', values: 1x15 }
+    alert_rule_test:
+      - alertname: KafkaDiskFull
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, directory: /d, severity: critical }
+            exp_annotations: { summary: "/d on n1 has no space or inodes left for records." }
+      - alertname: KafkaDiskAlmostFull
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: b, instance: n2, directory: /d, severity: warning }
+            exp_annotations: { summary: "/d on n2 is running out of disk space or inodes." }
   - interval: 1m
     input_series:
       - { series: 'process_open_fds{kafka_cluster="a",instance="n1"}', values: 81x15 }

@@ -78,7 +78,7 @@ def _unknown_checks(health: Health, survey: Survey) -> set[str]:
     affected = {
         "quorum": ("laggingVoters", "reassigning"),
         "reassignments": ("reassigning",),
-        "broker": ("failedLogDirs",),
+        "broker": ("failedLogDirs", "fullLogDirs", "nearlyFullLogDirs"),
         "configs of ": ("underMinIsr",),
     }
     return {
@@ -94,6 +94,7 @@ def _faults(health: Health) -> list[_Check]:
         ("brokers down", "fencedBrokers", health.fenced_brokers),
         ("lagging voters", "laggingVoters", health.lagging_voters),
         ("failed log directories", "failedLogDirs", health.failed_log_dirs),
+        ("full log directories", "fullLogDirs", list(health.full_log_dirs)),
         ("without a leader", "offline", health.offline),
         ("under min ISR", "underMinIsr", health.under_min_isr),
         ("under-replicated", "underReplicated", health.under_replicated),
@@ -102,6 +103,7 @@ def _faults(health: Health) -> list[_Check]:
 
 def _notes(health: Health) -> list[_Check]:
     return [
+        ("low on disk space", "nearlyFullLogDirs", list(health.nearly_full_log_dirs)),
         ("being reassigned", "reassigning", health.reassigning),
         ("not on preferred leader", "notPreferred", health.not_preferred),
     ]

@@ -47,7 +47,7 @@ function directoryTable(directories) {
     directories.map((each) => [
       each.path,
       each.path,
-      each.error ? badge("bad", each.error) : badge("good", "online"),
+      directoryStatus(each),
       figure(each.replicas),
       figure(each.bytes, bytes),
       figure(each.freeBytes, bytes),
@@ -55,4 +55,11 @@ function directoryTable(directories) {
     ]),
     "The broker reported no log directories. This needs the DESCRIBE permission on the cluster.",
   );
+}
+
+/** @param {LogDirectory} directory */
+function directoryStatus({ error, isFull, isNearlyFull }) {
+  if (error) return badge("bad", error);
+  if (isFull) return badge("bad", "full");
+  return isNearlyFull ? badge("warn", "nearly full") : badge("good", "online");
 }

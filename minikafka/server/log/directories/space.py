@@ -6,7 +6,7 @@ from typing import NamedTuple
 from minikafka.runtime.disk_space import DiskSpace
 
 MIN_FREE_BYTES = 64 << 10
-"""A file system with less free space than this is full."""
+"""Below this much free space, no write is worth trying."""
 _METADATA_BYTES = 2 * MIN_FREE_BYTES
 """Partition logs leave this much to the metadata log, so that a topic can still be deleted."""
 _MAX_UNCHECKED_BYTES = 16 << 20
@@ -67,6 +67,8 @@ class Reserve(NamedTuple):
     def level(self, space: DiskSpace, previous: SpaceLevel) -> SpaceLevel:
         """Return a disk's level. Leaving a level takes more free space than entering it."""
         min_bytes = _METADATA_BYTES if previous is SpaceLevel.FULL else MIN_FREE_BYTES
+        if self.size_bytes:  # The level must show it when essential writes are refused.
+            min_bytes += _METADATA_BYTES
         if space.free_bytes < min_bytes or (self.inodes and not space.free_inodes):
             return SpaceLevel.FULL
         for level, times in (SpaceLevel.RESERVE, 1), (SpaceLevel.LOW, _LOW):

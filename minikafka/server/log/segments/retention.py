@@ -26,6 +26,7 @@ def deletable_counts(
     high_watermark: int,
     wall_ms: int,
     max_count: int,
+    is_space_low: bool = False,
 ) -> dict[str, int]:
     """Return the number of old segments to delete, separately for each reason for deletion.
 
@@ -33,7 +34,8 @@ def deletable_counts(
 
     The rules apply in the same order as in Kafka. First come the segments that are entirely below
     the log start offset, regardless of the cleanup policy. Then `retention.bytes` applies, and
-    finally `retention.ms`.
+    finally `retention.ms`. Kafka exempts the active segment from the first rule, but it may hold
+    most of a small disk, so it is not exempt if `is_space_low`.
     """
     ends = [segment.base_offset for segment in segments[1 : max_count + 1]] + [log_end_offset]
     counts: dict[str, int] = {}
@@ -47,7 +49,7 @@ def deletable_counts(
             counts[reason] = counts.get(reason, 0) + 1
 
     def below_log_start(segment: Segment, end: int) -> bool:
-        return segment is not segments[-1] and end <= log_start_offset
+        return (is_space_low or segment is not segments[-1]) and end <= log_start_offset
 
     take("they are below the log start offset", below_log_start)
     if "delete" not in settings.cleanup_policy:

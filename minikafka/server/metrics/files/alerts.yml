@@ -53,12 +53,18 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.directory }} on {{ $labels.instance }} does not respond."
+      - alert: KafkaDiskFull
+        expr: minikafka_log_directory_space_level >= 2
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.directory }} on {{ $labels.instance }} has no space or inodes left for records."
       - alert: KafkaDiskAlmostFull
         expr: minikafka_log_directory_free_bytes / minikafka_log_directory_size_bytes < 0.1
+          or minikafka_log_directory_space_level == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.directory }} on {{ $labels.instance }} has less than 10% free disk space."
+          summary: "{{ $labels.directory }} on {{ $labels.instance }} is running out of disk space or inodes."
       - alert: KafkaDescriptorsRunningOut
         expr: process_open_fds{kafka_cluster!=""} / process_max_fds > 0.8
         for: 5m

@@ -12,6 +12,7 @@ from minikafka.server.metrics.exposition import label
 if TYPE_CHECKING:
     from minikafka.runtime.disk import Disk
     from minikafka.server.broker_services.node_services import BrokerServices
+    from minikafka.server.log.directories.space_monitor import SpaceMonitor
     from minikafka.server.metrics.exposition import Exposition
     from minikafka.server.settings.broker import BrokerSettings
 
@@ -111,3 +112,12 @@ def write_directories(out: Exposition, settings: BrokerSettings, disk: Disk) -> 
         with suppress(OSError):  # The directory does not exist yet, or is offline.
             free.add(disk.free_space(path), label("directory", path))
             size.add(disk.space(path).total_bytes, label("directory", path))
+
+
+def write_space_levels(out: Exposition, monitor: SpaceMonitor) -> None:
+    level = out.gauge(
+        "minikafka_log_directory_space_level",
+        "0 with enough free bytes and inodes, 1 if low, 2 if producers are refused, 3 if full.",
+    )
+    for each in monitor.directories:
+        level.add(each.level.value, label("directory", each.path))

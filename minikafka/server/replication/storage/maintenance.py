@@ -152,7 +152,10 @@ class Maintenance:
         try:
             while not partition.retired:
                 counts = partition.log.apply_retention(
-                    self._wall_clock.now_ms(), partition.high_watermark, SEGMENTS_PER_STEP
+                    self._wall_clock.now_ms(),
+                    partition.high_watermark,
+                    SEGMENTS_PER_STEP,
+                    is_space_low=partition.space.level >= SpaceLevel.LOW,
                 )
                 if counts:
                     deleted.update(counts)

@@ -1,0 +1,82 @@
+"""Diagnoses disks that are full or nearly full, and advises how to free space."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.wording import command, duration, set_config, size, some
+from minikafka.doctor.observations import ClusterState, Directory
+from minikafka.operations.health import is_full, is_nearly_full
+from minikafka.server.log.directories.space import Reserve
+
+
+def judge_brokers_disks(state: ClusterState) -> Iterator[Finding]:
+    """Yield a finding for each log directory for which its broker reports little free space."""
+    for broker_id, directories in sorted(state.log_dirs.items()):
+        for each in directories:
+            if not is_nearly_full(each.total_bytes, each.usable_bytes):
+                continue
+            sizes = Counter[str]()
+            for topic_partition, replica in each.replicas.items():
+                sizes[topic_partition.topic] += replica.size_bytes
+            condition = (
+                "has no space or inodes left for records, so the broker refuses producers"
+                if is_full(each)
+                else f"has only {size(each.usable_bytes)} free"
+            )
+            yield Finding(
+                "disk-full",
+                f"The disk of {each.path} on broker {broker_id} {condition}. Partitions use "
+                f"{size(sizes.total())} of its {size(each.total_bytes)}.",
+                f"{_ways_to_delete(state, sizes)}To keep all records, enlarge the disk or remove "
+                "other files. `minikafka doctor server.properties` on that machine lists the "
+                "directories that end in -stray, which are never deleted.",
+                (each.path,),
+            )
+
+
+def _ways_to_delete(state: ClusterState, sizes: Counter[str]) -> str:
+    """Name the largest topics, and the commands that shrink the largest one of an application."""
+    ranked = [(name, count) for name, count in sizes.most_common() if count]
+    if not ranked:
+        return ""
+    text = f"The most space is used by {some(f'{t} ({size(count)})' for t, count in ranked[:3])}. "
+    # Topics such as __consumer_offsets and _schemas must never be deleted.
+    topic = next((name for name, _ in ranked if not name.startswith("_")), None)
+    if topic is None:
+        return text
+    configs, ways = state.topic_configs.get(topic, {}), []
+    if "delete" in configs.get("cleanup.policy", "delete"):
+        retention_ms = int(configs.get("retention.ms", -1))
+        shorter_ms = 3_600_000 if retention_ms < 0 else min(retention_ms // 2, 3_600_000)
+        ways += [
+            f"its segments that are older than {duration(shorter_ms)} with "
+            f"{set_config(topic, 'retention.ms', shorter_ms)}",
+            f"all its records with {command('topics', 'delete-records', topic)}",
+        ]
+    ways.append(f"the topic with {command('topics', 'delete', topic)}")
+    return f"{text}If you can spare data of {topic}, delete {', or '.join(ways)}. "
+
+
+def judge_local_disk(directory: Directory, reserve_bytes: int | None) -> Iterator[Finding]:
+    """Yield a finding if a directory on this machine is short of bytes or inodes."""
+    space = directory.space
+    if space is None or not space.total_bytes:
+        return
+    reserve = Reserve.of(space, reserve_bytes)
+    if space.free_inodes < 2 * reserve.inodes:
+        free = f"{space.free_inodes} of its {space.total_inodes} inodes free"
+    elif is_nearly_full(space.total_bytes, space.free_bytes) or not reserve.fits(space, 2):
+        free = f"{size(space.free_bytes)} free out of {size(space.total_bytes)}"
+    else:
+        return
+    yield Finding(
+        "disk-full",
+        f"The disk of {directory.path} has only {free}.",
+        "Stop any other program that is filling the disk, and start the node if it is not running. "
+        f"Then find the largest topics with {command('topics', 'sizes')}, and delete them or lower "
+        "their retention.ms. Do not delete segment files manually.",
+        (directory.path,),
+    )

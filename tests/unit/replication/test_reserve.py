@@ -1,0 +1,145 @@
+"""Tests who may use the last free space of a disk, and how a node frees space (ADR 77)."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from typing import Any
+
+import pytest
+from unit.log.compacting import texts
+from unit.log.making import NOW_MS, batch, marker
+from unit.replication.test_full_directories import append, refused
+from unit.replication.test_log_cleaner import Cleaning
+from unit.replication.test_maintenance import Aging
+
+from minikafka.records.batch import read_header
+from minikafka.runtime.disk_space import DiskSpace
+from minikafka.server.log.directories.space import Reserve, SpaceLevel, Writer
+from minikafka.server.log.directories.space_monitor import SpaceMonitor, WatchedSpace
+from minikafka.sim.disk import SimDisk
+
+MB = 1 << 20
+PATH = "/sim/data-0"
+
+
+@pytest.fixture
+async def space(simulated: Any, sim_disk: SimDisk) -> AsyncIterator[WatchedSpace]:
+    """The space of a log directory with 8 MiB, of which 1 MiB is the reserve."""
+    sim_disk.capacity = 8 * MB
+    monitor = SpaceMonitor(simulated.disk, PATH, MB)
+    simulated.replicas.log_manager.online_directories[0].space_state = monitor.metadata
+    yield monitor.metadata
+    monitor.close()
+
+
+def leave(disk: SimDisk, space: WatchedSpace, free_mb: float) -> None:
+    disk.capacity = disk.used + int(free_mb * MB)
+    space.refresh()
+
+
+@pytest.mark.parametrize(
+    ("disk", "level"),
+    [
+        (DiskSpace(2 << 30, 1 << 40), SpaceLevel.OK),
+        (DiskSpace(20 * MB, 128 * MB), SpaceLevel.OK),
+        (DiskSpace(7 * MB, 128 * MB), SpaceLevel.LOW),
+        (DiskSpace(6 * MB, 128 * MB), SpaceLevel.RESERVE),
+        (DiskSpace(8 << 30, 8 << 30, 15, 120), SpaceLevel.RESERVE),
+        (DiskSpace(8 << 30, 8 << 30, 0, 120), SpaceLevel.FULL),
+    ],
+)
+def test_default_reserve_suits_small_and_large_disks(disk: DiskSpace, level: SpaceLevel) -> None:
+    assert Reserve.of(disk, None).level(disk, SpaceLevel.OK) is level
+
+
+async def test_writers_stop_in_order_and_resume_with_hysteresis(
+    space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    for free_mb, level, stopped_count in (
+        (2, SpaceLevel.LOW, 0),
+        (1.1, SpaceLevel.LOW, 1),
+        (0.9, SpaceLevel.RESERVE, 2),
+        (0.4, SpaceLevel.RESERVE, 3),
+        (0.125, SpaceLevel.FULL, 4),
+        (1.4, SpaceLevel.RESERVE, 2),
+        (1.5, SpaceLevel.LOW, 0),
+    ):
+        leave(sim_disk, space, free_mb)
+        admitted = []
+        for writer in Writer:
+            with suppress(OSError):
+                space.claim(1000, writer)
+                admitted.append(writer)
+        assert (space.level, admitted) == (level, list(Writer)[stopped_count:])
+
+
+async def test_transaction_ends_after_producers_have_reached_the_reserve(
+    simulated: Any, space: WatchedSpace
+) -> None:
+    simulated.create("orders")
+    partition = simulated.replicas.partition("orders", 0)
+    append(partition, batch(producer=(7, 0, 0), transactional=True))
+    with suppress(OSError):
+        while True:
+            append(partition, batch(size=100_000))
+    assert 0.9 * MB < simulated.disk.free_space(PATH) < MB
+    refused(simulated, partition, batch())
+    assert append(partition, batch(producer=(7, 0, 0), transactional=True)) == 0, "a retry"
+    ending = marker(7, 0, committed=True)
+    partition.append(ending, read_header(ending), -1, NOW_MS, is_from_client=False)
+    assert partition.log.last_stable_offset(partition.high_watermark) == partition.high_watermark
+
+
+async def test_full_disk_loses_expired_and_deleted_data_at_once_and_nothing_else(
+    simulated: Any, space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    aging = Aging(simulated)
+    for topic in ("expired", "deleted", "emptied", "kept"):
+        simulated.create(topic)
+        aging.append(topic, size=MB // 2).log.roll(simulated.wall_clock.now_ms())
+        kept = aging.append(topic, size=MB // 2)
+    leave(sim_disk, space, 0)
+    simulated.configure("expired", "retention.ms", "1")
+    simulated.commit(simulated.delete_records("deleted"))
+    emptied = simulated.replicas.partition("emptied", 0).log
+    emptied.advance_log_start(emptied.log_end_offset)
+    await aging.pass_by(4000)
+    await aging.close()
+    assert simulated.disk.free_space(PATH) > 2.9 * MB
+    assert kept.log.log_start_offset == 0
+
+
+async def test_only_internal_topics_are_compacted_deep_in_the_reserve(
+    simulated: Any, space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    cleaning = Cleaning(simulated)
+    logs = [cleaning.compacted(topic) for topic in ("__consumer_offsets", "prices")]
+    for free_mb, record_counts in (0.4, [1, 2]), (0.9, [1, 1]):
+        leave(sim_disk, space, free_mb)
+        await cleaning.wake()
+        assert [len(texts(log)) for log in logs] == record_counts
+    await cleaning.close()
+
+
+async def test_part_of_the_ballast_is_saved_for_the_next_start(
+    simulated: Any, sim_disk: SimDisk
+) -> None:
+    def ballast_count() -> int:
+        return sum(name.startswith(".ballast") for name in simulated.disk.listdir(PATH))
+
+    monitor, levels = SpaceMonitor(simulated.disk, PATH, 4 * MB), []
+    space = monitor.metadata
+    monitor.on_change.append(lambda: levels.append(space.level))
+    assert not space.grow_ballast(uptime_s=1), "a short-lived node on a large disk needs none"
+    while space.grow_ballast(uptime_s=3600):
+        pass
+    for remaining in (14, 12, 10, 8, 6, 4, 4):
+        leave(sim_disk, space, 0)
+        await asyncio.sleep(0)
+        assert not space.grow_ballast(uptime_s=3600)
+        assert ballast_count() == remaining
+    assert levels == [SpaceLevel.RESERVE, SpaceLevel.FULL]
+    monitor.close()
+    restarted = SpaceMonitor(simulated.disk, PATH, 4 * MB)
+    restarted.close()
+    assert (restarted.metadata.level, ballast_count()) == (SpaceLevel.RESERVE, 2)
