@@ -47,6 +47,23 @@ def test_only_stored_offsets_are_committed(cli: Commands, name: str, tmp_path: P
     assert progress(cli, name) == (3, 1, 0)
 
 
+@pytest.mark.parametrize("way", ["-g {}", "-o stored -X group.id={}"])
+def test_new_group_resumes_where_its_first_run_ended(cli: Commands, name: str, way: str) -> None:
+    consume = ("consume", name, "-e", *way.format(name).split())
+    cli.run("produce", name, stdin=b"before\n")
+    assert cli.run(*consume).out == ""
+    cli.run("produce", name, stdin=b"between\n")
+    assert cli.run(*consume).out == "between\n"
+
+
+def test_group_keeps_its_start_in_partitions_that_it_did_not_print(cli: Commands) -> None:
+    cli.run("topics", "create", name := f"look{new_id()}", "-p", 2)
+    for index in range(2):
+        cli.run("produce", name, "-p", index, stdin=b"%d\n" % index)
+    first = cli.run("consume", name, "-g", name, "-o", "beginning", "-c", 1).out
+    assert sorted((first + cli.run("consume", name, "-g", name, "-e").out).split()) == ["0", "1"]
+
+
 def test_commits_pass_markers_but_no_unprinted_record(cli: Commands, name: str) -> None:
     async def write() -> None:
         async with Producer(cli.bootstrap, transactional_id=name) as producer:

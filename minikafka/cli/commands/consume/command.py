@@ -215,7 +215,6 @@ class _Consumption:
         """
         consumer, wanted = self._consumer, self._range
         logs = await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
-        await self._commits.resume(logs)
         if wanted.offset is not None and wanted.offset < 0 and logs:
             async with connected(self._new_tail_reader(), self._bootstrap) as tail_reader:
                 found = await last_records_start(survey, tail_reader, logs, -wanted.offset)
@@ -231,6 +230,7 @@ class _Consumption:
         consumer.assign([*consumer.assignment, *found])
         for topic_partition, offset in found.items():
             consumer.seek(topic_partition, offset)
+        await self._commits.resume(list(found), logs)
         self._missing.difference_update(found)
 
     def _new_tail_reader(self) -> Consumer:
@@ -256,7 +256,7 @@ class _Consumption:
     async def _assigned(self, topic_partitions: list[TopicPartition]) -> None:
         survey = self._survey.for_optional_data()
         logs = await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
-        await self._commits.resume(logs)
+        await self._commits.resume(topic_partitions, logs)
         if self._ends:
             self._missing.difference_update(topic_partitions)
             self._stops |= await stops(survey, logs, self._range)
