@@ -16,6 +16,7 @@ from harness.clients import ConfluentKafka, Keyed
 from harness.peer import Peer
 from harness.waiting import wait_until
 
+from minikafka.cli.commands.up.supervisor import Supervised
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 
 PATIENCE_S = 60
@@ -24,14 +25,14 @@ PATIENCE_S = 60
 class Up:
     """A running `minikafka up` process and the lines that it has printed."""
 
-    def __init__(self, *words: str) -> None:
+    def __init__(self, *words: str, cwd: Path = PROJECT) -> None:
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "minikafka.cli.main", "up", *words],
+            [sys.executable, "-P", "-m", "minikafka.cli.main", "up", *words],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            cwd=PROJECT,
+            cwd=cwd,
         )
         self.lines: list[str] = []
         self._listening = threading.Thread(target=self._listen, daemon=True)
@@ -80,8 +81,8 @@ def start() -> Iterator[Callable[..., Up]]:
     """Yield a function that starts `minikafka up`. Leftover brokers are killed afterwards."""
     started: list[Up] = []
 
-    def begin(*words: str) -> Up:
-        started.append(Up(*words))
+    def begin(*words: str, cwd: Path = PROJECT) -> Up:
+        started.append(Up(*words, cwd=cwd))
         return started[-1]
 
     yield begin
@@ -145,3 +146,19 @@ def test_changing_the_number_of_voters_is_rejected(
     up = start("--brokers", "3", "--port", "0", "--data", str(tmp_path))
     assert up.exit_status() == 1
     assert any("voters 1 to 1" in line for line in up.lines), up.lines
+
+
+def test_modules_in_the_working_directory_are_not_imported(
+    start: Callable[..., Up], tmp_path: Path
+) -> None:
+    for name in ("queue", "token", "minikafka"):
+        (tmp_path / f"{name}.py").write_text("raise SystemExit(7)")
+    up = start("--dev", "--brokers=1", "--port=0", cwd=tmp_path)
+    assert up.addresses
+    assert up.end() == 0
+
+
+async def test_other_output_does_not_make_a_broker_ready(tmp_path: Path) -> None:
+    broker = Supervised(1, "", [sys.executable, "-c", "print('ready')"], str(tmp_path / "log"))
+    _, status = await broker.run(lambda: pytest.fail("the broker was reported as ready"))
+    assert status == 0

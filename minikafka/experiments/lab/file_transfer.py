@@ -13,6 +13,7 @@ from typing import Final
 
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.lab.meters import Stopwatch
+from minikafka.runtime.interpreter import python_command
 from minikafka.runtime.system import HAS_SENDFILE, sendfile
 
 if sys.platform != "win32":
@@ -91,7 +92,7 @@ def file_transfer(size_mib: int) -> Iterator[FileTransfer]:
         os.fsync(file.fileno())
         with socket.create_connection(listener.getsockname()) as far_end:
             receiver = subprocess.Popen(
-                [sys.executable, "-c", _RECEIVER], stdin=far_end.fileno(), process_group=0
+                python_command("-c", _RECEIVER), stdin=far_end.fileno(), process_group=0
             )
         # The receiver exits when the connection is closed.
         with receiver, listener.accept()[0] as connection:

@@ -16,6 +16,7 @@ from typing import Final
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.lab.background import uninterrupted
 from minikafka.experiments.lab.meters import child_pids
+from minikafka.runtime.interpreter import python_command, python_environment
 from minikafka.runtime.system import SHIELDED_CHILD
 
 _START_TIMEOUT_S: Final = 60
@@ -32,7 +33,7 @@ async def local_brokers(
     as its only child, and exit when that child exits.
     """
     with TemporaryDirectory(prefix="minikafka-bench-") as directory:
-        command = [*wrapper, sys.executable, "-m", "minikafka", "up", "--dev", "--port=0"]
+        command = [*wrapper, *python_command("-m", "minikafka"), "up", "--dev", "--port=0"]
         command += [f"--brokers={count}", f"--data={directory}", "--exit-with-stdin"]
         command += [f"--override={key}={value}" for key, value in settings.items()]
         # Shielding keeps the brokers alive after Ctrl-C, so that the experiment can
@@ -41,6 +42,7 @@ async def local_brokers(
             *command,
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
+            env=python_environment(),
             **SHIELDED_CHILD,
         )
 

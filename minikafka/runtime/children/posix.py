@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from importlib import import_module
 
+from minikafka.runtime.interpreter import python_command
 from minikafka.runtime.system import SHIELDED_CHILD
 
 assert sys.platform != "win32", "this module is not for Windows"
@@ -33,7 +34,7 @@ def start_helper(
     so that it survives a signal to the caller's process group and can clean up afterwards.
     """
     return subprocess.Popen(
-        [sys.executable, *arguments],
+        python_command(*arguments),
         stdin=control.fileno(),
         stdout=subprocess.DEVNULL,
         env=environment,

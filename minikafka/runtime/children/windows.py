@@ -16,6 +16,7 @@ from contextlib import contextmanager, suppress
 from importlib import import_module
 from typing import Any, Final
 
+from minikafka.runtime.interpreter import python_command
 from minikafka.runtime.system import OPEN_FLAGS, SHIELDED_CHILD, lock_file
 
 assert sys.platform == "win32", "this module is only for Windows"
@@ -49,7 +50,7 @@ def _start_python(
     if interpreter != sys.executable:
         environment = {**environment, "__PYVENV_LAUNCHER__": sys.executable}
     process = subprocess.Popen(
-        [interpreter, *arguments],
+        python_command(*arguments, interpreter=interpreter),
         stdin=subprocess.PIPE,
         stdout=subprocess.DEVNULL,
         env=environment,
@@ -138,7 +139,7 @@ class Children:
     def start(
         self, module: str, function: str, control: socket.socket, arguments: Sequence[object]
     ) -> int:
-        words = ["-S", "-P", "-c", _CHILD_PROGRAM, *sys.path]
+        words = ["-S", "-c", _CHILD_PROGRAM, *sys.path]
         process = _start_python(words, os.environ, control, (module, function, arguments), {})
         self._processes[process.pid] = process
         return process.pid

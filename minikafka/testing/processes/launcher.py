@@ -47,7 +47,7 @@ class Launcher:
         arguments = [str(os.getpid()), tempfile.gettempdir(), *paths]
         ours, theirs = socket.socketpair()
         with theirs:
-            words = ["-S", "-P", "-c", _PROGRAM, *arguments]
+            words = ["-S", "-c", _PROGRAM, *arguments]
             self._process = start_helper(words, environment, theirs)
         self._socket = ours
         self._channel = ControlChannel(ours)

@@ -13,12 +13,12 @@ from typing import Final
 from minikafka.cli.commands.scripts.names import SCRIPTS
 from minikafka.cli.commands.scripts.samples import wants_samples, write_samples
 from minikafka.cli.exits import OK, ToolError
+from minikafka.runtime.interpreter import python_command
 from minikafka.runtime.system import RUNS_BATCH_FILES
 from minikafka.wording import some_of
 
 _MARK: Final = "Written by `minikafka scripts`."
-# With -P, a file such as `random.py` in the user's working directory cannot replace a module.
-_ARGUMENTS: Final = "-P -m minikafka.scripts"
+_ARGUMENTS: Final = " ".join(python_command("-m", "minikafka.scripts")[1:])
 
 
 def run(options: Namespace) -> int:

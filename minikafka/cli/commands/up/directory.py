@@ -5,7 +5,6 @@ directory `broker-<id>` and an output file `broker-<id>.log`. Any broker can the
 started separately with `minikafka-broker`.
 """
 
-import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
@@ -15,6 +14,7 @@ from minikafka.cli.commands.up.supervisor import Supervised
 from minikafka.cli.exits import ToolError
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source, random_uuid
+from minikafka.runtime.interpreter import python_command
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.controller_core.activation import bootstrap_feature_records
 from minikafka.server.log.directories.directory import LOCK_FILE, LogDirectory
@@ -148,7 +148,6 @@ def _own_settings(broker: PlannedBroker, data: Path, *, is_voter: bool) -> dict[
 def broker_process(directory: Path, broker: PlannedBroker) -> Supervised:
     """Return the command and the output file with which the supervisor runs a broker."""
     properties = _properties_of(directory, broker.node_id)
-    words = [sys.executable, "-m", "minikafka.broker", str(properties)]
-    words += ["--banner", "--exit-with-stdin"]
+    words = python_command("-m", "minikafka.broker", str(properties), "--json", "--exit-with-stdin")
     output = directory / f"broker-{broker.node_id}.log"
     return Supervised(broker.node_id, f"{HOST}:{broker.port}", words, str(output))

@@ -1,6 +1,6 @@
 """Starts several broker processes, restarts any that exit, and stops them together.
 
-Each broker is started with `--banner`, so it prints to stdout when it is ready. Its stderr goes to
+Each broker is started with `--json`, so it prints an event when it is ready. Its stderr goes to
 a log file. Each broker runs in a separate session, so Ctrl-C reaches only the supervisor, which
 then shuts the brokers down gracefully by closing their stdin. The brokers therefore also shut down
 if the supervisor is killed.
@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from minikafka.cli.exits import FAILED, OK, USAGE
 from minikafka.runtime.event_loop import run_in_new_loop
+from minikafka.runtime.interpreter import python_environment
 from minikafka.runtime.line_writer import LineWriter
 from minikafka.runtime.parent import Parent, call_when_orphaned, stop_signals
 from minikafka.runtime.pipes import read_some, wait_in_thread
@@ -32,6 +33,7 @@ _STEADY_S: Final = 10.0
 _STOP_S: Final = 30.0
 _TAIL_LINES: Final = 5
 _READ_BYTES: Final = 65_536
+_READY_EVENT: Final = b'{"event": "ready"'
 
 
 class Supervised:
@@ -55,11 +57,15 @@ class Supervised:
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=output,
+                env=python_environment(),
                 **SHIELDED_CHILD,
             )
         assert process.stdout is not None, "the process was started with stdout=PIPE"
-        while await read_some(process.stdout.fileno(), _READ_BYTES):
-            if not self.ready:  # The remaining lines of the banner are ignored.
+        printed = b""
+        while chunk := await read_some(process.stdout.fileno(), _READ_BYTES):
+            # Other output, such as that of a `sitecustomize` module, does not show readiness.
+            printed = printed[-len(_READY_EVENT) :] + chunk
+            if not self.ready and _READY_EVENT in printed:
                 self.ready = True
                 on_ready()
         code = await wait_in_thread(process.wait)

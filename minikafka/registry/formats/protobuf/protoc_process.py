@@ -21,6 +21,7 @@ from typing import Final
 
 from grpc_tools import protoc  # type: ignore[import-untyped]  # It has no stubs.
 
+from minikafka.runtime.interpreter import python_command
 from minikafka.runtime.system import SHIELDED_CHILD, confine_process
 
 MAX_DURATION_S: Final = 30
@@ -77,9 +78,8 @@ def shared_process() -> ProtocProcess:
 
 
 def _start() -> subprocess.Popen[bytes]:
-    # -P keeps this package's modules off the child's path.
     return subprocess.Popen(
-        [sys.executable, "-P", __file__],
+        python_command(__file__),
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         env=os.environ | {"PYTHONPATH": os.pathsep.join(filter(None, sys.path))},

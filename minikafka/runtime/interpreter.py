@@ -1,0 +1,29 @@
+"""Builds the command line of every Python child process."""
+
+import os
+import sys
+
+import minikafka
+
+
+def python_command(*arguments: str, interpreter: str = sys.executable) -> list[str]:
+    """Return the command that runs Python with `arguments`.
+
+    The child does not search the working directory or its script's directory for modules, so a
+    user's file such as `queue.py` cannot replace one.
+    """
+    return [interpreter, "-P", *arguments]
+
+
+def python_environment() -> dict[str, str]:
+    """Return the environment in which a child imports the same minikafka as this process.
+
+    It differs from this process's only if minikafka runs from a checkout, which need not be
+    installed, by way of `python -m`.
+    """
+    environment = dict(os.environ)
+    root = os.path.dirname(minikafka.__path__[0])  # noqa: PTH120  # pathlib loads slowly.
+    if root == sys.path[0]:
+        paths = (root, environment.get("PYTHONPATH"))
+        environment["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
+    return environment
