@@ -9,6 +9,7 @@ from urllib.parse import unquote, urlsplit
 from minikafka.cli.connecting.java_stores import JAVA_KEYS, tls_arguments
 from minikafka.cli.exits import UsageError
 from minikafka.runtime.system import path_of_file_url
+from minikafka.text_file import decode_text
 from minikafka.wording import SETTING_OF_ARGUMENT, with_setting_names
 from minikafka_client import ConfigError, TokenProvider
 from minikafka_client.options.aliases import CONVERTED, REFUSED
@@ -110,6 +111,6 @@ def _token_file(url: str) -> TokenProvider:
 
     async def read() -> str:
         # The file is small and local, and is read once per connection.
-        return path.read_text(encoding="utf-8")  # noqa: ASYNC240
+        return decode_text(path.read_bytes())  # noqa: ASYNC240
 
     return read

@@ -18,6 +18,7 @@ from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK, UsageError
 from minikafka.protocol.hosts import is_loopback
+from minikafka.text_file import TextFileError, decode_text
 
 
 def run(options: Namespace) -> int:
@@ -55,9 +56,9 @@ def run(options: Namespace) -> int:
 
 def _passwords(path: str) -> dict[str, str]:
     try:
-        lines = Path(path).read_text(encoding="utf-8-sig").splitlines()
-    except UnicodeError:
-        raise UsageError(f"{path} is not UTF-8 text") from None
+        lines = decode_text(Path(path).read_bytes()).splitlines()
+    except TextFileError as error:
+        raise UsageError(f"{path}: {error}") from None
     passwords = {}
     for number, line in enumerate(lines, 1):
         if line.strip() and not line.startswith("#"):

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from minikafka.cli.exits import ToolError, UsageError
+from minikafka.text_file import TextFileError, decode_text
 from minikafka_client.schema_registry import Schema, SchemaReference, SchemaRegistry
 from minikafka_client.schema_registry.schemas import SchemaType
 
@@ -30,9 +31,9 @@ def read_schema(options: Namespace) -> Schema:
     if len(data) > _FILE_BYTES_MAX:
         raise ToolError(f"{path} is larger than {_FILE_BYTES_MAX} bytes")
     try:
-        text = data.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        raise ToolError(f"{path} is not UTF-8 text") from None
+        text = decode_text(data)
+    except TextFileError as error:
+        raise ToolError(f"{path}: {error}") from None
     name = options.type or _SUFFIXES.get(path.suffix.lower()) or _type_of(text)
     if name is None:
         raise UsageError(f"cannot infer the format of {path}; specify it with --type")

@@ -13,6 +13,7 @@ from minikafka.cli.exits import OK, UsageError
 from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.operations.access import change_credentials
 from minikafka.protocol.scram import SCRAM_BY_NAME
+from minikafka.text_file import TextFileError, decode_text
 from minikafka_client import Admin
 
 
@@ -30,16 +31,20 @@ def _password(options: Namespace) -> str:
     """
     try:
         if options.password_file is not None:
-            line = Path(options.password_file).read_bytes().partition(b"\n")[0].decode()
+            line = decode_text(Path(options.password_file).read_bytes())
         elif sys.stdin.isatty():
             line = getpass(f"Password for {options.user}: ")
             if getpass("Repeat the password: ") != line:
                 raise UsageError("the passwords do not match")
         else:
-            line = sys.stdin.buffer.readline().decode()
-    except (EOFError, UnicodeDecodeError):
-        raise UsageError("the password is missing or is not valid UTF-8") from None
-    if not (password := line.rstrip("\r\n")):
+            content = sys.stdin.buffer.readline()
+            # In UTF-16, a line does not end with the byte of a line feed.
+            line = decode_text(content + sys.stdin.buffer.read() if b"\0" in content else content)
+    except EOFError:
+        raise UsageError("the password is missing") from None
+    except TextFileError as error:
+        raise UsageError(f"{options.password_file or 'stdin'}: {error}") from None
+    if not (password := line.partition("\n")[0].rstrip("\r")):
         raise UsageError("the password is empty; provide it on stdin or with --password-file")
     return password
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.sasl.provider import Endpoint, tls_options
 from minikafka.server.security.sasl.signed_tokens import JwtValidator, VerificationKey, read_key_set
+from minikafka.text_file import decode_text
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -128,7 +129,7 @@ class ProviderKeys:
             version = status.st_ino, status.st_mtime_ns, status.st_size
             if version != self._file_version:
                 self._file_version = version
-                self._take(path.read_bytes())
+                self._take(decode_text(path.read_bytes()).encode())
         except (OSError, ValueError) as error:
             self._failed(error)
 

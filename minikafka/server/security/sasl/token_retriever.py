@@ -14,6 +14,7 @@ from minikafka.channel.sasl_mechanisms import AuthenticationFailed
 from minikafka.server.security.sasl.oauthbearer import InvalidToken, time_claim_ms
 from minikafka.server.security.sasl.provider import Endpoint
 from minikafka.server.security.sasl.unsecured_tokens import read_token
+from minikafka.text_file import TextFileError, decode_text
 
 if TYPE_CHECKING:
     from minikafka.runtime.clock import WallClock
@@ -72,11 +73,13 @@ class TokenRetriever:
     async def _retrieve(self) -> None:
         try:
             content = await self._endpoint.fetch(*self._request)
-            token = content.decode() if self._endpoint.path else json.loads(content)["access_token"]
+            token = (
+                decode_text(content) if self._endpoint.path else json.loads(content)["access_token"]
+            )
             expires_ms = time_claim_ms(read_token(token.strip())[1], "exp") or 0
             self._token, self._expires_ms = token.strip(), expires_ms
             self._failure = "the token has expired"
-        except (OSError, InvalidToken) as error:
+        except (OSError, InvalidToken, TextFileError) as error:
             self._failure = str(error)
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
             self._failure = "the response contains no token"

@@ -9,7 +9,7 @@ import os
 import ssl
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
 
 from minikafka.runtime.memory_files import secret_as_path
@@ -20,6 +20,7 @@ from minikafka.server.security.tls.config import SslConfig
 from minikafka.server.security.tls.der import DerError
 from minikafka.server.security.tls.entries import KeyEntry, StoreError
 from minikafka.server.security.tls.options import CRL_LOCATION
+from minikafka.text_file import TextFileError, decode_text
 
 _STORE_MAX_BYTES: Final = 16 << 20
 _NO_FORMAT: Final = "the store is not in JKS, PKCS12 or PEM format"
@@ -171,7 +172,11 @@ def _read_file(path: str) -> bytes:
             f"the store must be a regular file of at most {_STORE_MAX_BYTES >> 20} MiB"
         )
     with open(path, "rb") as file:  # noqa: PTH123  # As above.
-        return file.read(_STORE_MAX_BYTES)
+        content = file.read(_STORE_MAX_BYTES)
+    with suppress(TextFileError):  # All formats except PEM are binary.
+        if pem.is_pem(text := decode_text(content).encode()):
+            return text
+    return content
 
 
 @contextmanager

@@ -1,0 +1,46 @@
+"""Tests that passwords, tokens and schemas are read the same in each encoding that editors use."""
+
+import io
+from argparse import Namespace
+from pathlib import Path
+
+import pytest
+
+from minikafka.cli.commands.registry.command import _passwords
+from minikafka.cli.commands.schemas.schema_files import read_schema
+from minikafka.cli.commands.users.command import _password
+from minikafka.cli.connecting.client_security import security_arguments
+from minikafka.server.security.tls.stores import _read_file
+
+LINE = "ann:sécret\r\n"
+
+pytestmark = pytest.mark.parametrize(
+    "encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "latin-1"]
+)
+
+
+@pytest.fixture
+def file(tmp_path: Path, encoding: str) -> Path:
+    (path := tmp_path / "file").write_bytes(LINE.encode(encoding))
+    return path
+
+
+def test_passwords(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(file.read_bytes()), "utf-8"))
+    for source in (str(file), None):
+        assert _password(Namespace(password_file=source)) == "ann:sécret"
+    assert _passwords(str(file)) == {"ann": "sécret"}
+
+
+async def test_token(file: Path) -> None:
+    arguments = security_arguments({"sasl.oauthbearer.token.endpoint.url": file.as_uri()})
+    assert await arguments["sasl_token_provider"]() == LINE
+
+
+def test_schema(file: Path) -> None:
+    assert read_schema(Namespace(file=str(file), type="avro"))[0] == LINE
+
+
+def test_pem_store(file: Path, encoding: str) -> None:
+    file.write_text("-----BEGIN CERTIFICATE-----", encoding)
+    assert _read_file(str(file)) == b"-----BEGIN CERTIFICATE-----"
