@@ -80,4 +80,15 @@ def _instruction(environment: str, requirements: list[str]) -> str:
     # uvx runs a tool from a temporary environment in the `archive-vN` directory of uv's cache.
     if parent.startswith("archive-v"):
         return f"repeat your `uvx` command with {options}"
+    # By default, uv does not install pip, so `pip` would be the system's.
+    if _is_made_by_uv(environment) and not os.access(f"{environment}/bin/pip", os.F_OK):
+        return f'uv pip install --python "{environment}" {packages}'
     return f"pip install {packages}"
+
+
+def _is_made_by_uv(environment: str) -> bool:
+    try:
+        with open(f"{environment}/pyvenv.cfg", "rb") as file:  # noqa: PTH123  # As above.
+            return any(line.startswith(b"uv =") for line in file)
+    except OSError:
+        return False  # This is not a virtual environment.

@@ -12,6 +12,7 @@ from harness.certificates import Identity
 from harness.waiting import wait_until
 
 from minikafka.server.node import volumes
+from minikafka.server.node.command import _warn_of_tildes
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.raft_runtime.storage import StorageError
 from minikafka.server.settings.broker import BrokerSettings
@@ -191,6 +192,15 @@ def test_unwritable_directory_is_refused_before_any_is_formatted(tmp_path, monke
     monkeypatch.setattr(os, "access", lambda *asked: asked != denied and access(*asked))
     with pytest.raises(StorageError, match=r"cannot write to the data directory .*locked.*fsGroup"):
         volumes.require_usable(settings)
+    for path, advice in ((locked / "data", r"Create \S+data and"), (locked, "change the owner")):
+        with pytest.raises(StorageError, match=advice):
+            volumes.require_usable(BrokerSettings.parse({"log.dirs": str(path)}))
+
+
+def test_tilde_in_a_data_directory_gets_a_warning(caplog):
+    _warn_of_tildes(BrokerSettings.parse({"log.dirs": "~/data,/srv/a~b"}))
+    (message,) = caplog.messages
+    assert "~/data is below the working directory" in message
 
 
 def test_images_command_starts_the_registry_for_its_variables(broker):

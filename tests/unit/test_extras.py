@@ -67,6 +67,13 @@ def test_hint_matches_the_installer(tmp_path, monkeypatch, prefix, marker, instr
     assert install_hint("compression") == f"the extra minikafka[compression]: {instruction}"
 
 
+def test_hint_names_uv_in_an_environment_that_uv_created(tmp_path, monkeypatch):
+    (tmp_path / "pyvenv.cfg").write_text("home = /usr/bin\nuv = 0.9.0\n")
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+
+    assert f': uv pip install --python "{tmp_path}" "aiohttp' in install_hint("console")
+
+
 def test_extra_all_installs_every_optional_feature():
     features = EXTRAS.keys() - {"all", "test"}
     assert set(declared("all")) == {each for extra in features for each in declared(extra)}

@@ -75,6 +75,7 @@ def run_command(args: Sequence[str]) -> int:
         _warn_of_unknown(loaded)
         _warn_of_unresolved_references(loaded)
         _warn_of_ineffective_settings(settings)
+        _warn_of_tildes(settings)
         return run_broker(
             settings,
             cluster_id=line.cluster_id or _cluster_id_of_image(loaded, settings),
@@ -165,6 +166,17 @@ def _warn_of_unresolved_references(loaded: LoadedConfig) -> None:
             # Do not log the value, because it may be a password that contains "${".
             _LOG.warning(
                 "%s: no config provider resolves ${…}, so the value is used literally", key
+            )
+
+
+def _warn_of_tildes(settings: BrokerSettings) -> None:
+    # Kafka does not expand them either, and doing so would hide the data that is already there.
+    for path in settings.directories:
+        if path.startswith("~"):
+            _LOG.warning(
+                "the data directory %s is below the working directory, because ~ is not expanded; "
+                "use an absolute path to store data in a home directory",
+                path,
             )
 
 

@@ -45,13 +45,21 @@ def require_usable(settings: BrokerSettings) -> None:
             )
     for path in [metadata] if is_formatted(metadata) else paths:
         for blocked in _unwritable(path):
-            owner = os.stat(blocked).st_uid  # noqa: PTH116  # Importing pathlib would add 4 ms.
             raise StorageError(
                 f"cannot write to the data directory {path}: {blocked} is read-only, or this "
-                f"process lacks the permission. Nothing was changed. Its owner is user {owner}; "
-                f'change the owner, or run as that user (in a compose file: user: "{owner}"). '
+                f"process lacks the permission. Nothing was changed. {_advice(path, blocked)} "
                 "On Kubernetes, set fsGroup in the pod's securityContext."
             )
+
+
+def _advice(path: str, blocked: str) -> str:
+    if not os.access(path, os.F_OK):  # `blocked` is then a parent, such as /var/lib.
+        return f"Create {path} and make the node's user its owner, or choose another directory."
+    owner = os.stat(blocked).st_uid  # noqa: PTH116  # Importing pathlib would add 4 ms.
+    return (
+        f"Its owner is user {owner}; change the owner, or run as that user (in a compose file: "
+        f'user: "{owner}").'
+    )
 
 
 def _is_from_zookeeper(path: str) -> bool:
