@@ -347,9 +347,9 @@ def test_members_get_partitions_in_their_rack(bench: Any) -> None:
     reads_it = {"subscribed_topic_names": ["n"]}
     first = ConsumerMember(bench, "x", **reads_it)
     first.beat()
-    first.beat(member_epoch=-1)
     a, b = (ConsumerMember(bench, rack, rack_id=rack, **reads_it) for rack in ("r1", "r2"))
     settle(a, b)
+    first.beat(member_epoch=-1)
     bench.wait(1000)  # Both members are assigned in the same step.
     settle(a, b)
     assert (a.owned, b.owned) == ({near: [1, 3]}, {near: [0, 2]})

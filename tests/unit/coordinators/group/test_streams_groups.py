@@ -89,7 +89,7 @@ def test_first_member_waits_for_internal_topics_and_the_initial_delay() -> None:
     assert (epochs(bench), written(bench)) == (("Stable", 3, 3), [17, 21, 20, 22])
     assert described(bench).topology.subtopologies[0].state_changelog_topics[0].partitions == 2
     a.beat(member_epoch=-1)
-    assert written(bench) == [-22, -21, -19, 17]
+    assert written(bench) == [-22, -21, -19, 17, 20]
     a.abandon()
     a.beat()
     assert "initial rebalance delay" in a.statuses[5], "an emptied group waits again"

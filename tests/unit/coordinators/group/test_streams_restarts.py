@@ -108,3 +108,14 @@ def test_reported_warmup_tasks_must_be_in_the_topology(bench: Bench) -> None:
     assert a.beat(warmup_tasks=[TaskIds(subtopology_id="0", partitions=[3])]).error_code == 0
     unknown = [TaskIds(subtopology_id="0", partitions=[4])]
     assert a.beat(warmup_tasks=unknown) == ErrorCode.INVALID_REQUEST
+
+
+def test_first_member_of_an_emptied_group_does_not_wait_for_the_assignment_interval() -> None:
+    bench = Bench(group_streams_initial_rebalance_delay_ms="0")
+    bench.add_topic("t", 4)
+    for name in "ab":
+        thread = Thread(bench, name)
+        thread.beat()
+        assert len(thread.active) == 4
+        thread.beat(member_epoch=-1)
+        assert described(bench).assignment_epoch == described(bench).group_epoch

@@ -96,4 +96,4 @@ def remove_members(
     for member_id in member_ids:
         draft.remove_member(member_id)
     forget_unused(draft)
-    membership.begin_epoch(state, draft)
+    membership.begin_epoch_after_removal(state, draft)

@@ -131,4 +131,12 @@ def remove_members(state: GroupsState, draft: GroupDraft[Any], member_ids: Colle
     """Remove members from the group and start a new group epoch."""
     for member_id in member_ids:
         draft.remove_member(member_id)
+    begin_epoch_after_removal(state, draft)
+
+
+def begin_epoch_after_removal(state: GroupsState, draft: GroupDraft[Any]) -> None:
+    """Start a new group epoch. If the group is now empty, its target assignment is complete."""
     begin_epoch(state, draft)
+    if not draft.group.members:
+        # With a timestamp of 0, the next member does not wait for the assignment interval.
+        draft.set_target_epoch(draft.group.epoch, 0)
