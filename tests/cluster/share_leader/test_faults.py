@@ -113,6 +113,15 @@ async def test_stale_write_does_not_move_the_start_offset_back(queue, world):
 
 
 @queue_scenario(simulated="1")
+async def test_stale_write_does_not_lower_the_count_of_finished_records(queue, world):
+    await queue.create()
+    assert await queue.store(5, (7, 8, 2, 1), delivery_complete_count=2) == ErrorCode.NONE
+    for start in (5, -1):
+        assert await queue.store(start, (7, 7, 2, 1), delivery_complete_count=1) == ErrorCode.NONE
+        assert await queue.finished() == 7
+
+
+@queue_scenario(simulated="1")
 async def test_release_wakes_a_waiting_worker_but_not_a_disconnected_one(queue, world):
     await queue.create()
     await queue.put(1)

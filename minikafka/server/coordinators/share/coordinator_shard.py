@@ -248,11 +248,11 @@ class ShareCoordinatorShard:
         if data.state_epoch < state.state_epoch:
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
         start_offset, complete_count = data.start_offset, data.delivery_complete_count
-        if start_offset == UNKNOWN:
-            start_offset = state.start_offset
+        if start_offset == state.start_offset:
+            complete_count = max(complete_count, state.delivery_complete_count)
         elif start_offset < state.start_offset:
-            # A later write has already moved the start offset, and finished records must stay
-            # finished.
+            # The write has no start offset, or a later write has already moved it. Finished records
+            # must stay finished.
             start_offset, complete_count = state.start_offset, state.delivery_complete_count
         # As in Kafka, the log also shows the changes that have moved the start offset.
         batches = combine(state_batches(data.state_batches), state.start_offset)
