@@ -200,15 +200,16 @@ def describe_group(
     """Describe a group's configs.
 
     Keys that the group does not override have their default values. As in Kafka, internal keys
-    are listed only if the group overrides them.
+    are listed only if the group or the broker's configuration sets them.
     """
     sources = _BrokerSources(broker, broker_dynamic, cluster_dynamic)
     entries = []
     for key, declared in _wanted(group_settings(), keys):
-        if declared.internal and key not in overrides:
-            continue
         (default_key,) = declared.synonyms
         inherited = sources.chain(default_key)
+        is_set = key in overrides or any(source != Source.DEFAULT for *_, source in inherited)
+        if declared.internal and not is_set:
+            continue
         if default_key == key:
             inherited = ((key, declared.default_text, Source.DEFAULT),)
         own = overrides.get(key)

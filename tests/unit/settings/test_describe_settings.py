@@ -132,3 +132,10 @@ def test_client_metrics() -> None:
 
 def test_no_key_is_declared_twice() -> None:
     assert not BrokerSettings.declarations.keys() & accepted_settings().keys()
+
+
+def test_internal_group_config_is_listed_if_the_broker_sets_its_default() -> None:
+    key = "streams.num.warmup.replicas"
+    for given, listed in (({}, []), ({f"group.{key}": "2"}, ["2"])):
+        entries = describe_group({}, BrokerSettings.parse(given), keys=[key])
+        assert [each.value for each in entries] == listed
