@@ -231,7 +231,7 @@ class Listeners:
         """
         settings = self._settings
         protocols = {found.name: found.security_protocol for found in settings.listeners}
-        advertised = {found.name: found for found in settings.advertised_listeners}
+        advertised = {found.name: found for found in settings.advertised_controller_listeners()}
         endpoints = []
         for name, host, port in self.addresses:
             if name in advertised:

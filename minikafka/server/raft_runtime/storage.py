@@ -39,7 +39,7 @@ from minikafka.server.network.listeners import reachable_host
 from minikafka.server.raft_core.snapshots import BOOTSTRAP_FILE, Snapshot, snapshot_name
 from minikafka.server.raft_core.voters import Voter, VoterSet
 from minikafka.server.raft_runtime.inspection import inspect_stored
-from minikafka.server.settings.keys.listeners import Listener, parse_host_and_port
+from minikafka.server.settings.keys.listeners import parse_host_and_port
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -355,19 +355,14 @@ def own_voter(settings: BrokerSettings, directory_id: UUID, *, may_wait: bool = 
         own_host_name().wait()
     endpoints = [
         (listener.name, reachable_host(listener.host), max(listener.port, 0))
-        for listener in _advertised_controller_listeners(settings)
+        for listener in settings.advertised_controller_listeners()
     ]
     return Voter(settings.node_id, directory_id, endpoints, (0, DYNAMIC_KRAFT_VERSION))
 
 
 def advertises_host_name(settings: BrokerSettings) -> bool:
     """Return whether a controller listener is advertised under this machine's name."""
-    return any(each.host in WILDCARD_HOSTS for each in _advertised_controller_listeners(settings))
-
-
-def _advertised_controller_listeners(settings: BrokerSettings) -> list[Listener]:
-    advertised = {listener.name: listener for listener in settings.advertised_listeners}
-    return [advertised.get(each.name, each) for each in settings.controller_listeners()]
+    return any(each.host in WILDCARD_HOSTS for each in settings.advertised_controller_listeners())
 
 
 def _require_metadata_log(disk: Disk, metadata_directory: str) -> None:

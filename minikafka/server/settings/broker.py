@@ -167,6 +167,19 @@ class BrokerSettings(NodeSettings):
         by_name = {listener.name: listener for listener in self.listeners}
         return tuple(by_name[name] for name in self.controller_listener_names if name in by_name)
 
+    def advertised_controller_listeners(self) -> list[Listener]:
+        """Return the addresses under which other nodes and tools reach the controller listeners.
+
+        If the first one listens on all interfaces and is not in `advertised.listeners`, it has this
+        node's address in `controller.quorum.voters` (KAFKA-20380).
+        """
+        own = list(self.controller_listeners())
+        for voter in self.controller_quorum_voters:
+            if voter.id == self.node_id and own and own[0].host in WILDCARD_HOSTS:
+                own[0] = own[0]._replace(host=voter.host, port=voter.port)
+        advertised = {listener.name: listener for listener in self.advertised_listeners}
+        return [advertised.get(each.name, each) for each in own]
+
     def advertised(self, listener_name: str) -> Listener | None:
         """Return the advertised endpoint of a listener, or None if the listener is not advertised.
 

@@ -399,3 +399,25 @@ def test_maps_and_throttled_replicas_may_end_with_commas(end: str) -> None:
     for role in ("leader", "follower"):
         declared = TopicSettings.declarations[f"{role}.replication.throttled.replicas"]
         assert "0:1" in declared.parse(f"0:1{end}")
+
+
+@pytest.mark.parametrize(
+    ("given", "address"),
+    [
+        ({}, ("voter", 19093)),
+        ({"listeners": "CONTROLLER://bound:9093"}, ("bound", 9093)),
+        ({"advertised.listeners": "CONTROLLER://shown:1"}, ("shown", 1)),
+    ],
+)
+def test_controller_on_all_interfaces_advertises_its_address_as_a_voter(
+    given: dict[str, str], address: tuple[str, int]
+) -> None:
+    values = {
+        "process.roles": "controller",
+        "node.id": "1",
+        "controller.listener.names": "CONTROLLER",
+        "controller.quorum.voters": "1@voter:19093,2@other:9093",
+        "listeners": "CONTROLLER://:9093",
+    }
+    (listener,) = BrokerSettings.parse(values | given).advertised_controller_listeners()
+    assert (listener.host, listener.port) == address
