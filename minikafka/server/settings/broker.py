@@ -175,7 +175,8 @@ class BrokerSettings(NodeSettings):
         """
         own = list(self.controller_listeners())
         for voter in self.controller_quorum_voters:
-            if voter.id == self.node_id and own and own[0].host in WILDCARD_HOSTS:
+            # The voter that a standalone node makes up for itself has port 0.
+            if voter.id == self.node_id and voter.port and own and own[0].host in WILDCARD_HOSTS:
                 own[0] = own[0]._replace(host=voter.host, port=voter.port)
         advertised = {listener.name: listener for listener in self.advertised_listeners}
         return [advertised.get(each.name, each) for each in own]
