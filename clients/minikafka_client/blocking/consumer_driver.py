@@ -71,7 +71,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
         async def begin() -> T:
             self._is_idle.set()
-            self._release_fellow_members(has_deadline)
+            _release_fellow_members(self, has_deadline)
             try:
                 return await function()
             finally:
@@ -184,28 +184,6 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     # --- in the loop thread
 
-    def _release_fellow_members(self, has_deadline: bool) -> None:
-        """Keep a thread that reads several members of one group from waiting for itself.
-
-        A member with unfinished records keeps its partitions if the thread can come back to it.
-        """
-        for other in self.process.thread.clients.copy():
-            if (
-                isinstance(other, ConsumerDriver)
-                and other.consuming_thread == self.consuming_thread
-                and not other._is_idle.is_set()
-                and other._group == self._group
-                and not (has_deadline and other.runtime.reader.leases.has_unfinished)
-            ):
-                other._is_idle.set()
-
-    @property
-    def _group(self) -> tuple[str | None, str | None] | None:
-        """The ids of the cluster and the group, or None if the consumer is not a member."""
-        if self.runtime.subscriber.member is None:
-            return None
-        return self.runtime.cluster.cluster_id, self.client._settings.group_id
-
     def _relayed(self, name: str, hook: Any) -> Any:
         """Return a hook for the asyncio consumer that has the consuming thread call `hook`."""
         if not callable(hook):
@@ -287,3 +265,26 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
             self.runtime.reader.joining.extend(inf)
             await self._has_returned.wait()
             self.runtime.reader.joining.extend(self.runtime.cluster.deadline())
+
+
+def _release_fellow_members(driver: ConsumerDriver, has_deadline: bool) -> None:
+    """Keep a thread that reads several members of one group from waiting for itself.
+
+    A member with unfinished records keeps its partitions if the thread can come back to it.
+    """
+    for other in driver.process.thread.clients.copy():
+        if (
+            isinstance(other, ConsumerDriver)
+            and other.consuming_thread == driver.consuming_thread
+            and not other._is_idle.is_set()
+            and _group_of(other) == _group_of(driver)
+            and not (has_deadline and other.runtime.reader.leases.has_unfinished)
+        ):
+            other._is_idle.set()
+
+
+def _group_of(driver: ConsumerDriver) -> tuple[str | None, str | None] | None:
+    """Return the ids of the cluster and the group, or None if the consumer is not a member."""
+    if driver.runtime.subscriber.member is None:
+        return None
+    return driver.runtime.cluster.cluster_id, driver.client._settings.group_id
