@@ -24,7 +24,8 @@ PLENTY_BYTES: Final = 1 << 40
 _ANY_DATA_DIR: Final = "/disk"
 _INDEXES: Final = (".index", ".timeindex", ".txnindex")
 _DERIVED_FILES: Final = (
-    *(3 * [_INDEXES]),
+    _INDEXES,
+    *(2 * [(*_INDEXES, ".txncrc")]),
     (".snapshot",),
     (".timeindex",),
     (".txnindex",),

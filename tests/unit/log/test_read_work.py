@@ -328,3 +328,19 @@ def test_rebuild_follows_a_truncation_and_new_aborts(old, end_offset):
     abort(old, 8)
     found = [each.first_offset for each in run_to_completion(paused)]
     assert found == [offset for offset in (2, 10) if offset < end_offset] + [end_offset]
+
+
+@pytest.mark.parametrize("end_offset", [COUNT - 2, COUNT, COUNT + 2])
+def test_new_aborts_are_found_without_replaying_a_segment_that_has_no_checksum(old, end_offset):
+    old.write(transactions({5, COUNT // 2 - 1}))
+    old.mount.unlink(FIRST + ".txncrc")
+    old.mount.unlink(f"/t-0/{COUNT:020d}.log")
+    old.restart()
+    abort(old, 8)
+    old.log.truncate_to(end_offset)
+    abort(old, 9)
+    old.read_bytes = 0
+    found = old.log.reader.aborted_transactions(min(end_offset, COUNT), 2 * COUNT)
+    assert [each[:2] for each in found] == [(8, COUNT)] * (end_offset > COUNT) + [(9, end_offset)]
+    assert old.read_bytes == 0
+    assert first_offsets(old) == [10, *range(COUNT - 2, end_offset + 1, 2)]

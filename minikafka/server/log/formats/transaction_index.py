@@ -70,6 +70,9 @@ class AbortedEntries:
         at = self.count_below(transaction.last_offset)
         self.data[at * ENTRY_BYTES : at * ENTRY_BYTES] = encode_aborted(transaction)
 
+    def truncate(self, offset: int) -> None:
+        del self.data[self.count_below(offset) * ENTRY_BYTES :]
+
     def count_below(self, offset: int) -> int:
         """Return the number of entries whose marker is below `offset`."""
         return bisect_left(range(len(self)), offset, key=self._marker_offset)
@@ -101,6 +104,9 @@ class TransactionIndex:
 
     The entries are the first `_valid_bytes` of the file, if it `exists`, followed by `_unwritten`.
     All abort markers of the segment are below `_end_offset`, however wrong the file may be.
+
+    If the active segment's index is not trusted at startup, `_recent` has the entries from the
+    offset `_recent_from` on, so that consumers of new records do not wait for a rebuild.
     """
 
     __slots__ = (
@@ -108,6 +114,8 @@ class TransactionIndex:
         "_end_offset",
         "_files",
         "_loaded",
+        "_recent",
+        "_recent_from",
         "_unwritten",
         "_valid_bytes",
         "exists",
@@ -117,6 +125,8 @@ class TransactionIndex:
     def __init__(self, files: SegmentFiles, *, exists: bool) -> None:
         self._files = files
         self._loaded: AbortedEntries | None = None
+        self._recent: AbortedEntries | None = None
+        self._recent_from = 0
         self._valid_bytes, self._unwritten, self._crc = _NO_LIMIT, b"", 0
         self._end_offset = _NO_LIMIT if exists else 0
         self.exists = exists
@@ -136,7 +146,14 @@ class TransactionIndex:
         return offset >= self._end_offset
 
     def note_log_end(self, offset: int) -> None:
+        """Record where the log ended when it was opened."""
         self._end_offset = min(self._end_offset, offset)
+        if self.needs_rebuild:
+            self._recent, self._recent_from = AbortedEntries(), offset
+
+    def recent_entries(self, offset: int) -> AbortedEntries | None:
+        """Return entries that are complete from `offset` on, or None if `load` is needed."""
+        return self._recent if offset >= self._recent_from else None
 
     def read_checksum(self, log_bytes: int) -> None:
         """Adopt the stored checksum if it was written when the `.log` file had `log_bytes`."""
@@ -201,8 +218,9 @@ class TransactionIndex:
         If the write raises `OSError`, the entry stays in memory until `write_missing` succeeds.
         """
         data = encode_aborted(transaction)
-        if self._loaded is not None:
-            self._loaded.data += data
+        for entries in (self._loaded, self._recent):
+            if entries is not None:
+                entries.data += data
         self._unwritten += data
         self._crc, self._end_offset = crc32c(data, self._crc), transaction.last_offset + 1
         self.write_missing()
@@ -213,7 +231,7 @@ class TransactionIndex:
         is_changed = crc != self._crc
         if is_changed or not (entries and self.exists):
             self._valid_bytes, self._unwritten = 0, bytes(entries.data)
-        self.trust = trust
+        self.trust, self._recent = trust, None
         self._use(entries, crc)
         return is_changed
 
@@ -225,10 +243,13 @@ class TransactionIndex:
         if not self.has_none_from(offset):
             entries = run_to_completion(self.load())
             written_bytes = len(entries.data) - len(self._unwritten)
-            del entries.data[entries.count_below(offset) * ENTRY_BYTES :]
+            entries.truncate(offset)
             self._valid_bytes = min(written_bytes, len(entries.data))
             self._unwritten = bytes(entries.data[written_bytes:])
             self._use(entries, crc32c(entries.data))
+        if self._recent is not None:
+            self._recent.truncate(offset)
+            self._recent_from = min(self._recent_from, offset)
 
     def truncate_file(self) -> None:
         """Remove the entries that are no longer valid from the file. This needs no free space."""

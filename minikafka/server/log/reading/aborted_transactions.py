@@ -42,7 +42,8 @@ def find_aborted(
     for segment in segments.with_aborted_transactions(start):
         if segment.transaction_index.has_none_from(start):
             continue
-        entries = yield from rebuilder.trusted_entries(segment)
+        if (entries := segment.transaction_index.recent_entries(start)) is None:
+            entries = yield from rebuilder.trusted_entries(segment)
         segments.keep_indexes(segment)
         for count, entry in enumerate(entries.from_offset(start), 1):
             if entry.first_offset < end:
