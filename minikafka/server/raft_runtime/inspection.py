@@ -88,7 +88,7 @@ def _inspect_directory(check: CompatibilityCheck, disk: Disk, directory: str) ->
         _add_snapshot(check, offset, snapshot)
     segments = attach_segments(disk, directory, list_files(disk, directory))
     with suppress(CorruptRecordError):
-        for segment in segments[max(0, index_of_segment(segments, offset)) :]:
+        for segment in segments[index_of_segment(segments, offset) :]:
             with closing(segment):
                 _inspect_segment(check, segment, offset)
 

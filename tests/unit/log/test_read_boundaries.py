@@ -7,7 +7,9 @@ from random import Random
 import pytest
 from unit.log.making import NOW_MS, append, batch, open_log
 
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.reading.requests import NoBatches, ReadRequest
 
 
 def log_of(directory: Path, sizes: list[int]) -> tuple[PartitionLog, list[int]]:
@@ -20,11 +22,12 @@ def log_of(directory: Path, sizes: list[int]) -> tuple[PartitionLog, list[int]]:
 
 
 def read(log: PartitionLog, offset: int, limit: int, bound: int, min_bytes: int) -> bytes:
-    found = log.read(offset, limit, max_offset=bound, min_one_batch=True, min_bytes=min_bytes)
-    if found.region is None:
+    found = run_to_completion(log.reader.locate(ReadRequest(offset, limit, bound, True, min_bytes)))
+    if isinstance(found, NoBatches):
         return b""
-    data = found.region.read(0, found.size)
-    found.region.release()
+    region = found.region()
+    data = region.read(0, found.size)
+    region.release()
     return data
 
 

@@ -48,7 +48,7 @@ def rebuild_producers(
     # Records below the log start offset can still end a transaction that is open in the snapshot.
     start = log_start_offset if found is None else found
     batch_count = 0
-    for segment in segments[max(0, index_of_segment(segments, start)) :]:
+    for segment in segments[index_of_segment(segments, start) :]:
         if start >= end_offset or segment.base_offset >= end_offset:
             break
         if segment.size:
@@ -109,7 +109,7 @@ def _replay_intact(
 def has_producer_batches(segments: Sequence[Segment], offset: int) -> Steps[bool]:
     """Return whether any batch from `offset` on has a producer id, or is unreadable."""
     try:
-        for segment in segments[max(0, index_of_segment(segments, offset)) :]:
+        for segment in segments[index_of_segment(segments, offset) :]:
             position = yield from _position_of(segment, offset)
             while position < segment.size:
                 block = yield from segment.read_block(position)

@@ -9,6 +9,7 @@ from bisect import bisect_left
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import takewhile
+from typing import NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import HEADER_BYTES
@@ -27,10 +28,7 @@ from minikafka.server.log.reading.aborted_transactions import (
     TransactionIndexRebuilder,
     find_aborted,
 )
-from minikafka.server.log.reading.integrity import (
-    BatchVerifier,
-    verify_if_read_again,
-)
+from minikafka.server.log.reading.integrity import BatchVerifier, verify_if_read_again
 from minikafka.server.log.reading.lookups import RecordPosition, first_at_or_after, latest
 from minikafka.server.log.reading.requests import BatchRange, NoBatches, ReadOutcome, ReadRequest
 from minikafka.server.log.segments.indexing import find_offset, indexed_position, load_offset_index
@@ -41,7 +39,7 @@ _SMALL_INDEX_ENTRIES = 1024
 """An offset index up to this size is not worth freeing as soon as a reader has passed it."""
 
 
-class LogRead:
+class LogRead(NamedTuple):
     """The result of a log read: `region` is the byte range of a segment file that holds the
     batches, and `size` is its length.
 
@@ -49,11 +47,8 @@ class LogRead:
     so that the file can be closed.
     """
 
-    __slots__ = ("region", "size")
-
-    def __init__(self, region: FileRegion | None, size: int) -> None:
-        self.region = region
-        self.size = size
+    region: FileRegion | None
+    size: int
 
 
 NOTHING = LogRead(None, 0)
@@ -100,17 +95,9 @@ class LogReader:
         if self._is_closed:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
-    def read(
-        self,
-        offset: int,
-        max_bytes: int,
-        *,
-        max_offset: int,
-        min_one_batch: bool,
-        min_bytes: int = 0,
-    ) -> LogRead:
+    def read(self, offset: int, max_bytes: int, *, max_offset: int, min_one_batch: bool) -> LogRead:
         """Read batches as `ReadRequest` describes. Raises the errors of `locate_once`."""
-        request = ReadRequest(offset, max_bytes, max_offset, min_one_batch, min_bytes)
+        request = ReadRequest(offset, max_bytes, max_offset, min_one_batch)
         found = run_to_completion(self.locate_once(request))
         return LogRead(found.region(), found.size) if isinstance(found, BatchRange) else NOTHING
 

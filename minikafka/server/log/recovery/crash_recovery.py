@@ -86,7 +86,7 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
     damage is an incomplete batch at the end of the last segment.
     """
     segments, snapshots = loaded.segments, loaded.snapshots
-    first = max(0, index_of_segment(segments, options.recovery_point))
+    first = index_of_segment(segments, options.recovery_point)
     recovery = SegmentRecovery(loaded, options)
     end = yield from recovery.resume(segments[first], options.recovery_point, options.wall_ms)
     # Later snapshots may describe batches that are about to be truncated.

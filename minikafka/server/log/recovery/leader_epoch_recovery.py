@@ -156,7 +156,7 @@ def _contradiction(
 
 def _batch_reaching(segments: Sequence[Segment], offset: int) -> Steps[BatchHeader | None]:
     """Return the header of the first batch whose last offset is at least `offset`, if any."""
-    first = max(0, index_of_segment(segments, offset))
+    first = index_of_segment(segments, offset)
     for segment in segments[:first]:
         segment.forget_indexes()  # The checks proceed in offset order.
     for segment in segments[first:]:

@@ -22,9 +22,7 @@ from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
-from minikafka.server.log.formats.segment_files import (
-    INDEX_SUFFIX,
-)
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.replay import rebuild_producers
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX

@@ -9,16 +9,9 @@ from collections.abc import Callable, Iterable
 
 from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
 from minikafka.runtime.slices import Steps, run_to_completion
-from minikafka.server.log.formats.batches import (
-    NoBatchError,
-    batch_holding,
-    find_batch,
-)
+from minikafka.server.log.formats.batches import NoBatchError, batch_holding, find_batch
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
-from minikafka.server.log.formats.segment_files import (
-    INDEX_SUFFIX,
-    TIME_INDEX_SUFFIX,
-)
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, TIME_INDEX_SUFFIX
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
 from minikafka.server.log.segments.segment import Segment
 

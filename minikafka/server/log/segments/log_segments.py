@@ -12,11 +12,7 @@ from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_
 from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX, SWAP_SUFFIX, SegmentFiles
 from minikafka.server.log.formats.transaction_index import TRANSACTION_FILES
 from minikafka.server.log.leader_epochs import NO_EPOCH
-from minikafka.server.log.segments.indexing import (
-    find_offset,
-    largest_below,
-    load_indexes,
-)
+from minikafka.server.log.segments.indexing import find_offset, largest_below, load_indexes
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.segment import ROLL_TIME_UNKNOWN, Segment
 from minikafka.server.settings.topic import TopicSettings
@@ -370,8 +366,5 @@ def _remove_suffix(segment: Segment) -> None:
 
 
 def index_of_segment(segments: Sequence[Segment], offset: int) -> int:
-    """Return the index of the segment that contains `offset`, or -1 if it precedes all segments."""
-    at = len(segments) - 1
-    while at >= 0 and segments[at].base_offset > offset:
-        at -= 1
-    return at
+    """Return the index of the segment that contains `offset`, or 0 if it precedes all segments."""
+    return max(0, bisect_right(segments, offset, key=lambda segment: segment.base_offset) - 1)

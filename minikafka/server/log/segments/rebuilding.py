@@ -16,9 +16,7 @@ from minikafka.runtime.jobs import Job
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeIndex
-from minikafka.server.log.formats.segment_files import (
-    INDEX_SUFFIX,
-)
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import SegmentIndexes
 

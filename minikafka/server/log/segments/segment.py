@@ -15,16 +15,10 @@ from minikafka.runtime.disk import DataFile, Disk
 from minikafka.runtime.jobs import Job
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError, repair_hint, tolerating_shortage
-from minikafka.server.log.formats.batches import (
-    NoBatchError,
-    walk_headers,
-)
+from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
 from minikafka.server.log.formats.indexes import TimeEntry
-from minikafka.server.log.formats.segment_files import (
-    LOG_SUFFIX,
-    SegmentFiles,
-)
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX, SegmentFiles
 from minikafka.server.log.formats.transaction_index import TransactionIndex
 from minikafka.server.log.segments.segment_indexes import SegmentIndexes
 from minikafka.server.log.segments.verified_ranges import VerifiedRanges
