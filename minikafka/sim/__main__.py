@@ -23,13 +23,15 @@ from minikafka.sim.search import WORKLOADS, Summary, run_in_processes, run_seed,
 
 ONE_NODE = single_broker.TOPOLOGY
 RECORDS = "records"
+_INTERRUPTED = 130
 
 
 def main() -> int:
     """Run the seeds that the command line selects, and return the exit status.
 
     The status is 1 if a run violates a guarantee. With `--all-branches`, it is also 1 if a rare
-    event or a pair of features that the workload is meant to cover occurred in no run.
+    event or a pair of features that the workload is meant to cover occurred in no run. Ctrl-C ends
+    a search with the summary of the finished seeds.
     """
     arguments = _parse_arguments()
     workload, options = arguments.workload, _options(arguments)
@@ -41,19 +43,27 @@ def main() -> int:
     outcomes = (
         run_in_processes(run, seeds, jobs, configure_logging) if jobs > 1 else map(run, seeds)
     )
-    for outcome in outcomes:
-        summary.add(outcome)
-        sys.stdout.writelines(f"{line}\n" for line in outcome.trace)
-        if arguments.story:
-            sys.stdout.writelines(f"{at:9.3f} s  {what}\n" for at, what in outcome.timeline)
-        if outcome.violations or arguments.seed is not None:
-            _print_outcome(workload, options, outcome)
-        if outcome.violations and arguments.shrink:
-            _print_shrunk(workload, shrink_run(workload, options, outcome), outcome)
+    status = 0
+    try:
+        for outcome in outcomes:
+            summary.add(outcome)
+            _report(arguments, options, outcome)
+    except KeyboardInterrupt:
+        status = _INTERRUPTED
     if arguments.seed is None:
         print(*summary.lines(arguments.first, time.perf_counter() - started), sep="\n")
     has_missed = summary.missed_branches or summary.missed_pairs
-    return 1 if summary.failed or (arguments.all_branches and has_missed) else 0
+    return 1 if summary.failed or (arguments.all_branches and has_missed) else status
+
+
+def _report(arguments: argparse.Namespace, options: Options, outcome: ClusterOutcome) -> None:
+    sys.stdout.writelines(f"{line}\n" for line in outcome.trace)
+    if arguments.story:
+        sys.stdout.writelines(f"{at:9.3f} s  {what}\n" for at, what in outcome.timeline)
+    if outcome.violations or arguments.seed is not None:
+        _print_outcome(arguments.workload, options, outcome)
+    if outcome.violations and arguments.shrink:
+        _print_shrunk(arguments.workload, shrink_run(arguments.workload, options, outcome), outcome)
 
 
 def _configure_logging(level: str) -> None:
@@ -195,7 +205,8 @@ def _add_fault_options(parser: argparse.ArgumentParser) -> None:
         dest="omitted",
         default="",
         metavar="NAMES",
-        help="the parts and faults that no combined seed has",
+        help="the parts and faults that no combined seed has. A seed without a transactor always "
+        "has a writer.",
     )
     parser.add_argument(
         "--faults",

@@ -1,6 +1,7 @@
 """Runs many seeds of a workload, sums up what they covered, and shrinks those that fail."""
 
 import gc
+import signal
 import time
 import traceback
 from collections import Counter
@@ -54,9 +55,10 @@ def run_seed(workload: str, options: Options, seed: int) -> ClusterOutcome:
         unknown = parameters.ClusterParameters(options.topology or "any", {})
         violations = [f"{NO_EXCEPTION}: {traceback.format_exc()}"]
         outcome = ClusterOutcome(seed, unknown, [], violations, 0, 0, 0.0, 0, 0, {}, {}, [], [])
-    # A full collection is needed now and then, because finalizers keep some objects alive.
-    gc.collect(0 if seed % 20 else 2)
-    gc.enable()
+    finally:
+        # A full collection is needed now and then, because finalizers keep some objects alive.
+        gc.collect(0 if seed % 20 else 2)
+        gc.enable()
     return outcome._replace(cpu_s=time.process_time() - began_s)
 
 
@@ -64,12 +66,17 @@ def run_in_processes(
     run: Callable[[int], ClusterOutcome], seeds: Iterator[int], jobs: int, init: Callable[[], None]
 ) -> Iterator[ClusterOutcome]:
     """Yield the outcomes as they finish. A seed is taken only when a process is free for it."""
-    with ProcessPoolExecutor(jobs, initializer=init) as pool:
+    with ProcessPoolExecutor(jobs, initializer=_start_worker, initargs=(init,)) as pool:
         running = {pool.submit(run, seed) for seed in islice(seeds, jobs)}
         while running:
             done, running = wait(running, return_when=FIRST_COMPLETED)
             running |= {pool.submit(run, seed) for seed in islice(seeds, len(done))}
             yield from (future.result() for future in done)
+
+
+def _start_worker(init: Callable[[], None]) -> None:
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C ends a worker without a traceback.
+    init()
 
 
 def shrink_run(workload: str, options: Options, failed: ClusterOutcome) -> Options:

@@ -17,8 +17,6 @@ from minikafka.sim.combined.world import World
 from minikafka.sim.loop import simulation
 from minikafka.sim.runner import Options, Plan
 
-pytestmark = pytest.mark.usefixtures("quiet")
-
 
 def plan(seed: int, **options) -> Plan:
     with simulation(seed) as loop:
@@ -86,6 +84,15 @@ def test_search_continues_after_an_exception(command, monkeypatch) -> None:
     status, output = command("--first 5 --seeds 2")
     assert (status, output.splitlines()[-1]) == (1, "failed seeds: 5, 6")
     assert "again: python -m minikafka.sim --seed 6 --workload combined --nodes 1" in output
+
+
+def test_interrupted_search_prints_its_summary(command, monkeypatch) -> None:
+    def interrupt(_: Audit) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(Audit, "patches", interrupt)
+    status, output = command("--minutes 10")
+    assert (status, output.partition(",")[0]) == (130, "0 seeds")
 
 
 @pytest.mark.slow
