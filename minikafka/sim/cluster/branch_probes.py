@@ -6,9 +6,10 @@ its event from the object's state before the call and from the call's result or 
 
 import asyncio
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
-from functools import wraps
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from functools import partial
 from typing import Any, Final, NamedTuple
+from unittest.mock import patch
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.slices import Steps
@@ -105,19 +106,19 @@ _PROBES: Final = (
 )
 
 
-@contextmanager
-def loading_in_chunks(size_bytes: int) -> Iterator[None]:
+def wrap(owner: object, name: str, wrapper: Callable[..., Any]) -> AbstractContextManager[object]:
+    """Patch a method or function with `wrapper`, whose first argument is the original."""
+    original = getattr(owner, name)
+    return patch.object(owner, name, lambda *args, **named: wrapper(original, *args, **named))
+
+
+def loading_in_chunks(size_bytes: int) -> AbstractContextManager[object]:
     """Make coordinators load their logs in chunks of `size_bytes` inside the `with` block.
 
     Simulated logs are short, so with the normal chunk size no request would ever reach a
     coordinator that is still loading.
     """
-    usual = coordinator_loader._PIECE_BYTES
-    coordinator_loader._PIECE_BYTES = size_bytes
-    try:
-        yield
-    finally:
-        coordinator_loader._PIECE_BYTES = usual
+    return patch.object(coordinator_loader, "_PIECE_BYTES", size_bytes)
 
 
 @contextmanager
@@ -127,61 +128,39 @@ def frequent_snapshots() -> Iterator[None]:
     They take a snapshot every few batches, write it in steps, and resume there after a crash.
     Loading logs and rebuilding producer state take time, in which the cluster can change.
     """
-    with ExitStack() as stack:
-        for owner, name, value in (
-            (snapshots, "MIN_SEGMENT_BYTES", 1),
-            (snapshotter, "DUE_BATCH_COUNT", 2),
-            (snapshots, "PRODUCERS_PER_STEP", 2),
-            (maintenance, "MAX_BACKLOG_BATCHES", 0),
-            (maintenance, "BACKLOG_CHECK_MS", 300),
-            (LogManager, "load", _slowly(LogManager.load)),
-            (partition_log, "rebuild_producers", _slowly(vars(partition_log)["rebuild_producers"])),
-        ):
-            stack.callback(setattr, owner, name, getattr(owner, name))
-            setattr(owner, name, value)
+    with (
+        patch.multiple(snapshots, MIN_SEGMENT_BYTES=1, PRODUCERS_PER_STEP=2),
+        patch.multiple(snapshotter, DUE_BATCH_COUNT=2),
+        patch.multiple(maintenance, MAX_BACKLOG_BATCHES=0, BACKLOG_CHECK_MS=300),
+        wrap(LogManager, "load", _slowly),
+        wrap(partition_log, "rebuild_producers", _slowly),
+    ):
         yield
 
 
-def _slowly(start: Callable[..., Steps[Any]]) -> Callable[..., Steps[Any]]:
-    def steps(*args: Any, **named: Any) -> Steps[Any]:
-        result = yield from start(*args, **named)
-        yield lambda: asyncio.sleep(0.1)
-        return result
-
-    return steps
+def _slowly(start: Callable[..., Steps[Any]], *args: Any, **named: Any) -> Steps[Any]:
+    result = yield from start(*args, **named)
+    yield lambda: asyncio.sleep(0.1)
+    return result
 
 
 @contextmanager
 def count_branches(reach: Callable[[str], None]) -> Iterator[None]:
-    """Wrap methods of the broker code so that they report rare events while the `with` block runs.
+    """Call `reach` with the name of each event of `_PROBES` that occurs in the `with` block."""
 
-    Whenever one of the events in `_PROBES` occurs, such as a refused pre-vote, `reach` is called
-    with the event's name.
-    """
-    with ExitStack() as stack:
-        for probe in _PROBES:
-            found = getattr(probe.owner, probe.method)
-            setattr(probe.owner, probe.method, _watched(probe, found, reach))
-            stack.callback(setattr, probe.owner, probe.method, found)
-        yield
-
-
-def _watched(
-    probe: _Probe, method: Callable[..., Any], reach: Callable[[str], None]
-) -> Callable[..., Any]:
-    branch, begins, ends = probe.branch, probe.begins, probe.ends
-
-    @wraps(method)
-    def call(owner: Any, *args: Any, **named: Any) -> Any:
-        may_be = begins(owner)
+    def call(probe: _Probe, method: Any, owner: Any, *args: Any, **named: Any) -> Any:
+        may_be = probe.begins(owner)
         try:
             outcome = method(owner, *args, **named)
         except KafkaError as error:
-            if may_be and ends(error):
-                reach(branch)
+            if may_be and probe.ends(error):
+                reach(probe.branch)
             raise
-        if may_be and ends(outcome):
-            reach(branch)
+        if may_be and probe.ends(outcome):
+            reach(probe.branch)
         return outcome
 
-    return call
+    with ExitStack() as stack:
+        for probe in _PROBES:
+            stack.enter_context(wrap(probe.owner, probe.method, partial(call, probe)))
+        yield

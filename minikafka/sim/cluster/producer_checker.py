@@ -11,6 +11,7 @@ from minikafka.records.batch import BatchHeader
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import LogReader
 
@@ -22,28 +23,25 @@ def watch_producer_state(
     findings: Findings, has_expired: Callable[[BatchHeader], bool]
 ) -> Iterator[None]:
     """While the `with` block runs, check each log that a broker opens or truncates."""
-    add, truncate_to = LogDirectory.add, PartitionLog.truncate_to
 
-    def add_and_check(self: LogDirectory, log: PartitionLog) -> None:
+    def add_and_check(add: Any, self: LogDirectory, log: PartitionLog) -> None:
         add(self, log)
         _check(log, findings, has_expired)
 
-    def truncate_and_check(self: PartitionLog, offset: int, producers: Any = None) -> None:
+    def truncate_and_check(truncate_to: Any, self: PartitionLog, *args: Any, **named: Any) -> None:
         try:
-            truncate_to(self, offset, producers)
+            truncate_to(self, *args, **named)
         except OSError as error:
             if is_shortage(error):  # The log stays in use.
                 _check(self, findings, has_expired)
             raise
         _check(self, findings, has_expired)
 
-    directory_class: Any = LogDirectory
-    log_class: Any = PartitionLog
-    directory_class.add, log_class.truncate_to = add_and_check, truncate_and_check
-    try:
+    with (
+        wrap(LogDirectory, "add", add_and_check),
+        wrap(PartitionLog, "truncate_to", truncate_and_check),
+    ):
         yield
-    finally:
-        directory_class.add, log_class.truncate_to = add, truncate_to
 
 
 def _check(

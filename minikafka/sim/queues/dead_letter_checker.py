@@ -7,8 +7,7 @@ without a dead letter.
 
 import asyncio
 import logging
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from typing import Any, Final
 
 from minikafka.protocol.coordinator_records import SHARE
@@ -34,7 +33,7 @@ Job = tuple[int, int]
 """A record of the share group's topic, as (partition index, offset)."""
 
 
-class DeadLetterChecker(logging.Handler):
+class DeadLetterChecker:
     """Checks that each failed record is written to the dead-letter topic, or that the broker logs
     an error if that topic is unusable.
     """
@@ -42,7 +41,6 @@ class DeadLetterChecker(logging.Handler):
     def __init__(
         self, cluster: SimCluster, workload: WorkloadParameters, queue: QueueChecker
     ) -> None:
-        super().__init__(logging.ERROR)
         self._cluster = cluster
         self._findings = cluster.findings
         self._workload = workload
@@ -65,20 +63,8 @@ class DeadLetterChecker(logging.Handler):
                 async with asyncio.timeout(_AIM_S):
                     await self._became_due.wait()
 
-    @contextmanager
-    def reading_logs(self) -> Iterator[None]:
-        """Pass the brokers' error log messages to this checker while the `with` block runs. Logging
-        must be enabled for the level ERROR.
-        """
-        logger = logging.getLogger("minikafka.share")
-        logger.addHandler(self)
-        try:
-            yield
-        finally:
-            logger.removeHandler(self)
-
-    def emit(self, record: logging.LogRecord) -> None:
-        if "archived without a dead letter" in record.msg:
+    def check_message(self, record: logging.LogRecord) -> None:
+        if record.levelno >= logging.ERROR and "archived without a dead letter" in record.msg:
             arguments: Any = record.args
             _, name, first, last, *_ = arguments
             index = int(name.rpartition("-")[2])

@@ -6,8 +6,7 @@ lost, and locks are timed by the leader's clock. The wrappers pass on only argum
 not the leader's internal state. Another wrapper injects outages of the dead-letter topic.
 """
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Sequence
 from typing import Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -16,17 +15,16 @@ from minikafka.server.broker_services.share.delayed_share_fetch import DelayedSh
 from minikafka.server.broker_services.share.led_partition import LedSharePartition, OnWritten
 from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
 from minikafka.server.replication.share.acknowledgements import AcknowledgementBatch, runs
+from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.queues.context import QueueContext
 from minikafka.sim.queues.parameters import JOBS, WINDOW
 from minikafka.sim.queues.queue_checker import Leader, QueueChecker
+from minikafka.sim.runner import Patches
 
 
-@contextmanager
-def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
-    """While the `with` block runs, report the deliveries, acknowledgements and closed share
-    sessions of all share partition leaders to `checker`.
-    """
+def probe_leaders(checker: QueueChecker, findings: Findings) -> Patches:
+    """Report the leaders' deliveries, acknowledgements and closed share sessions to `checker`."""
 
     def acquire(original: Any, fetch: DelayedShareFetch, topic_partition: Any, *rest: Any) -> Any:
         member_id, led = fetch._session.member_id, fetch._session.partitions[topic_partition]
@@ -75,18 +73,13 @@ def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
             checker.session_ends(session.member_id)
         original(manager, session)
 
-    with ExitStack() as stack:
-        _wrap(stack, DelayedShareFetch, "_acquire_in", acquire)
-        _wrap(stack, LedSharePartition, "acknowledge", acknowledge)
-        _wrap(stack, SharePartitionManager, "close_session", close_session)
-        yield
+    yield wrap(DelayedShareFetch, "_acquire_in", acquire)
+    yield wrap(LedSharePartition, "acknowledge", acknowledge)
+    yield wrap(SharePartitionManager, "close_session", close_session)
 
 
-@contextmanager
-def inject_dead_letter_outages(context: QueueContext) -> Iterator[None]:
-    """While the `with` block runs, make writes to the dead-letter topic fail with
-    `NOT_ENOUGH_REPLICAS` whenever `context.dead_letter_outages` is above zero.
-    """
+def inject_dead_letter_outages(context: QueueContext) -> Patches:
+    """Make writes of dead letters fail whenever `context.dead_letter_outages` is above zero."""
 
     async def append(original: Any, *arguments: Any) -> None:
         if context.dead_letter_outages:
@@ -94,16 +87,7 @@ def inject_dead_letter_outages(context: QueueContext) -> Iterator[None]:
             raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS)
         await original(*arguments)
 
-    with ExitStack() as stack:
-        for name in ("_append_here", "_produce"):
-            _wrap(stack, DeadLetterTopics, name, append)
-        yield
-
-
-def _wrap(stack: ExitStack, owner: type, name: str, wrapper: Callable[..., Any]) -> None:
-    original = getattr(owner, name)
-    setattr(owner, name, lambda *arguments: wrapper(original, *arguments))
-    stack.callback(setattr, owner, name, original)
+    return [wrap(DeadLetterTopics, name, append) for name in ("_append_here", "_produce")]
 
 
 def _leader(led: LedSharePartition) -> Leader:

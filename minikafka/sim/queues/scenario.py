@@ -5,7 +5,7 @@ from functools import partial
 from typing import Final
 
 from minikafka.protocol.topic_names import SHARE_GROUP_STATE_TOPIC
-from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster, watch_log_messages
 from minikafka.sim.cluster.schedule import draw_schedule
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.queues.context import ClientMain, QueueContext, keep_running
@@ -57,9 +57,9 @@ class Queues(Part):
         cluster.fault_injector.workload_faults = self._operator.faults
 
     def patches(self) -> Patches:
-        yield probe_leaders(self._context.queue, self._cluster.findings)
-        yield inject_dead_letter_outages(self._context)
-        yield self._dead_letters.reading_logs()
+        yield from probe_leaders(self._context.queue, self._cluster.findings)
+        yield from inject_dead_letter_outages(self._context)
+        yield watch_log_messages(self._dead_letters.check_message)
 
     async def set_up(self) -> None:
         await self._cluster.until(RECOVERY_TIMEOUT_S, self._cluster.describe_down_nodes)

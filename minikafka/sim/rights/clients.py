@@ -5,7 +5,7 @@ users that keep sending requests even when they are denied.
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
@@ -34,6 +34,7 @@ from minikafka.protocol.types import Message
 from minikafka.records.builder import build_batch
 from minikafka.server.metadata.image import TOPIC_RESOURCE
 from minikafka.sim.cluster.cluster import SimCluster
+from minikafka.sim.cluster.parameters import Item, pick
 from minikafka.sim.cluster.topologies import SASL_PORT
 from minikafka.sim.rights.checker import Attempt, AuthorizationChecker
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
@@ -47,8 +48,6 @@ _PATTERNS: Final = (
 _USUAL_ACL_COUNT: Final = 4
 _TIMEOUT_S: Final = 1.0
 _DENIED: Final = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-
-Item = TypeVar("Item")
 
 
 class _Client:
@@ -75,7 +74,7 @@ class _Client:
         raise NotImplementedError
 
     def _any(self, items: Sequence[Item]) -> Item:
-        return items[int(self._random() * len(items))]
+        return pick(self._random, items)
 
 
 class Operator(_Client):

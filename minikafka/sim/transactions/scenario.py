@@ -6,13 +6,13 @@ delayed until a moment when a transaction's outcome is decided but its markers a
 """
 
 import asyncio
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
 from minikafka.server.coordinators.transaction import initialization
 from minikafka.server.coordinators.transaction.transaction import Transaction
+from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.cluster.parameters import Random, between
@@ -69,7 +69,15 @@ class Transactions(Part):
         self.machines = [f"p{slot}" for slot in range(len(workload.versions))]
 
     def patches(self) -> Patches:
-        return [_first_epoch(self._service.workload.first_epoch)]
+        """Start new transactional ids at a high epoch, because no run could exhaust 32,767."""
+        epoch = self._service.workload.first_epoch
+
+        def aged(original: Any, state: Any, name: str, known: Transaction, request: Any) -> Any:
+            if epoch and known.producer_epoch < 0:
+                return known._replace(producer_epoch=epoch)
+            return original(state, name, known, request)
+
+        return [wrap(initialization, "_next_epoch", aged)]
 
     async def set_up(self) -> None:
         await self._cluster.until(RECOVERY_TIMEOUT_S, self._cluster.describe_down_nodes)
@@ -177,26 +185,3 @@ def _plan(loop: SimLoop, options: Options) -> Plan:
 
 
 run_transactions: Final = partial(simulate, "transactions", _plan)
-
-
-@contextmanager
-def _first_epoch(epoch: int) -> Iterator[None]:
-    """Make new transactional ids start at `epoch` inside the `with` block.
-
-    Otherwise no run would be long enough to exhaust the 32,767 producer epochs.
-    """
-    next_epoch = initialization._next_epoch
-
-    def aged(
-        state: Any, transactional_id: str, transaction: Transaction, request: Any
-    ) -> Transaction | None:
-        if transaction.producer_epoch < 0:
-            return transaction._replace(producer_epoch=epoch)
-        return next_epoch(state, transactional_id, transaction, request)
-
-    if epoch:
-        initialization._next_epoch = aged
-    try:
-        yield
-    finally:
-        initialization._next_epoch = next_epoch
