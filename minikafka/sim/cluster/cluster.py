@@ -107,6 +107,7 @@ class SimCluster:
         self.partitions = PartitionChecker(
             self.nodes, self.metadata, self.unclean_shutdowns, self.findings
         )
+        self.partitions.settings = parameters.settings
         self.unclean_shutdowns.at_risk = self.partitions.put_at_risk
         MetadataChangeChecker(self.metadata, self.partitions, self.unclean_shutdowns, self.findings)
         self.bootstrap = ",".join(

@@ -9,7 +9,7 @@ The module `unclean_shutdowns` reports which committed records Kafka is allowed 
 them at the moment when the loss becomes possible, and never after a loss has been detected.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 from uuid import UUID
 
@@ -138,7 +138,8 @@ class PartitionChecker:
 
     The callbacks in `on_commit` receive the partition name and the batch when a batch is first
     committed. Those in `on_commit_by_id` can also tell a recreated topic from its predecessor.
-    `emptied` has the broker epoch in which a fault removed replicas from a broker.
+    `emptied` has the broker epoch in which a fault removed replicas from a broker. `settings` has
+    the brokers' settings, which apply unless a topic overrides them.
     """
 
     def __init__(
@@ -153,6 +154,7 @@ class PartitionChecker:
         self.leaders: dict[tuple[TopicIdPartition, int], int] = {}
         self.on_commit: list[Callable[[str, Batch], None]] = []
         self.on_commit_by_id: list[Callable[[TopicIdPartition, str, Batch], None]] = []
+        self.settings: Mapping[str, str] = {}
         self.emptied: dict[int, int] = {}
         self.ever_compacted: set[UUID] = set()
         metadata.after.append(lambda image, _: self._note_policies(image))
@@ -238,8 +240,10 @@ class PartitionChecker:
             # differ only in the leader epoch, which the CRC does not cover.
             return
         if header.base_offset < log.end_offset and key[0] in self.ever_compacted:
-            # Compaction changes batches, so the workload checks what its clients read instead.
-            return
+            # Compaction changes a batch's records, which the workload checks, but not its epoch.
+            may_differ = log.was_at_risk or self._unclean_shutdowns.has_ever_lost_power(node_id)
+            if known is None or known.epoch == header.partition_leader_epoch or may_differ:
+                return
         values = tuple(
             (record.offset, record.value or b"")
             for record in ([] if header.is_control else decode_records(batch.data))
@@ -284,11 +288,13 @@ class PartitionChecker:
         self, node_id: int, name: str, key: TopicIdPartition, batch: Batch, image: PartitionImage
     ) -> None:
         topic = self._metadata.image.topics_by_id[key[0]]
-        configs = self._metadata.image.topic_configs(topic.name)
-        durable = configs.get("flush.messages") == "1"
+        configs = {**self.settings, **self._metadata.image.topic_configs(topic.name)}
+        durable = configs.get("flush.messages", configs.get("log.flush.interval.messages")) == "1"
         for member in image.isr:
             is_emptied = self.emptied.get(member) == self._metadata.broker_epoch(member)
-            if is_emptied or (not durable and self._unclean_shutdowns.has_died(member)):
+            # A crash during a move between log directories can leave the log under another name.
+            survives_crash = durable and len(self._nodes[member].log_dirs) == 1
+            if is_emptied or (not survives_crash and self._unclean_shutdowns.has_died(member)):
                 continue  # The broker will leave the ISR before it serves again.
             disk, directory = self._files(member, name)
             if holds(disk, directory, batch, surely=durable) and (
@@ -318,6 +324,7 @@ class PartitionChecker:
             broker
             for broker in image.replicas
             if self._unclean_shutdowns.has_lost_power(broker)
+            or broker in self.emptied
             or holds(*self._files(broker, name), batch, surely=False)
         ]
         message = (

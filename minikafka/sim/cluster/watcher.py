@@ -14,6 +14,7 @@ from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.node.broker import Broker
 from minikafka.server.raft_runtime.manager import RaftManager
 from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition
 from minikafka.sim.cluster.partition_checker import PartitionChecker, partition_image
@@ -183,15 +184,18 @@ def quorum_of(broker: Broker) -> RaftManager | None:
     return quorum if quorum is not None and quorum._is_open and hasattr(quorum, "_node") else None
 
 
+def replicas_of(broker: Broker) -> ReplicaManager | None:
+    logs = broker._log_directories
+    return None if logs is None else logs.replicas
+
+
 def partitions_of(broker: Broker) -> Collection[Partition]:
     """Return the broker's partition replicas. The result is empty until they are loaded."""
-    logs = broker._log_directories
-    replicas = None if logs is None else logs.replicas
+    replicas = replicas_of(broker)
     return () if replicas is None else replicas._by_name.values()
 
 
 def directories_of(broker: Broker) -> Collection[LogDirectory]:
     """Return the broker's online log directories. The result is empty until they are loaded."""
-    logs = broker._log_directories
-    replicas = None if logs is None else logs.replicas
+    replicas = replicas_of(broker)
     return () if replicas is None else replicas.log_manager.online_directories

@@ -18,7 +18,7 @@ from minikafka.records.record import decode_records
 from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, watch_log_messages
 from minikafka.sim.cluster.parameters import Random, pick
-from minikafka.sim.cluster.watcher import directories_of, partitions_of
+from minikafka.sim.cluster.watcher import directories_of, partitions_of, replicas_of
 from minikafka.sim.combined.ledger import COPIES, Entry
 from minikafka.sim.combined.world import INTACT, World
 from minikafka.sim.runner import Part, Patches
@@ -81,10 +81,32 @@ class _Replica:
         if self.partition.is_leader and start < log.deletion_confirmed:
             message = f"{self.name} starts at {start}, below {log.deletion_confirmed}"
             world.findings.violate(STAYS_DELETED, message)
-        if "retention" not in world.parts:
-            gone = [log.entries[at] for at in range(log.deletion_asked, start) if at in log.entries]
-            if lost := list(filter(world.ledger.survives_compaction, gone)):
-                world.findings.violate(NOT_DELETED, f"{self.name} has lost {lost[:3]}")
+        self.check_deletions()
+
+    def check_deletions(self) -> None:
+        """Check that each record below the log start was old enough, or was asked to be deleted."""
+        world, log, start = self._world, self._log, self.partition.log.log_start_offset
+        settings = self.partition.log.settings
+        if settings.retention_bytes >= 0:
+            return  # The ledger does not know how large the leader's log was.
+        expired_ms = world.loop.outside.machine.wall_ms() - settings.retention_ms
+        gone = [log.entries[at] for at in range(log.deletion_asked, start) if at in log.entries]
+        recent = [entry for entry in gone if entry.record.timestamp > expired_ms]
+        if lost := list(filter(world.ledger.survives_compaction, recent)):
+            world.findings.violate(NOT_DELETED, f"{self.name} has lost {lost[:3]}")
+
+    def describe_pending_work(self) -> str:
+        """Describe an unfinished move or an overdue compaction, or return "" if there is none."""
+        log, broker = self.partition.log, self._world.cluster.nodes[self._node_id].broker
+        replicas = replicas_of(broker) if broker else None
+        if replicas and replicas.alter_log_dirs.copy_of(log):
+            return f"{self.name} is still being moved"
+        sealed = log.segments.all[:-1]
+        first_dirty = max(self._first_dirty(), log.log_start_offset)
+        dirty = sum(each.size for each in sealed if each.base_offset >= first_dirty)
+        is_due = dirty > log.settings.min_cleanable_dirty_ratio * sum(each.size for each in sealed)
+        is_compacted = "compact" in log.settings.cleanup_policy
+        return f"{self.name} is due for compaction" if is_due and is_compacted else ""
 
     def _first_dirty(self) -> int:
         """Return the offset up to which the cleaner believes that it has compacted the replica."""
@@ -135,6 +157,7 @@ async def auditor(world: World, name: str, random: Random) -> None:
         await world.pause(random)
         if found := _replicas(world):
             replica = pick(random, found)
+            replica.check_deletions()
             start, end = replica.partition.log.log_start_offset, replica.partition.high_watermark
             offset = pick(random, range(start, max(start, end) + 1))
             with suppress(KafkaError):
@@ -162,6 +185,7 @@ class Audit(Part):
         world = self._world
         await self._audit()
         world.ledger.check_transactions()
+        await world.cluster.until(RECOVERY_TIMEOUT_S, self._describe_pending_work)
         world.log_event("all nodes crash before the second audit")
         for node in world.cluster.nodes.values():
             node.crash(power="fsync" in world.parts)
@@ -173,6 +197,9 @@ class Audit(Part):
             for reader, lacking in self._world.goals.items()
             if (entries := list(islice(lacking(), 3)))
         )
+
+    def _describe_pending_work(self) -> str:
+        return "; ".join(filter(None, map(_Replica.describe_pending_work, _replicas(self._world))))
 
     async def _audit(self) -> None:
         world = self._world

@@ -33,8 +33,8 @@ class SlowMoves(Part):
 
     def patches(self) -> Patches:
         def load(*logs: Any) -> Steps[None]:
-            stalls = self._random() < 0.15 and not self._world.is_calm
-            yield lambda: asyncio.sleep(2.0 if stalls else 0.15)
+            if not self._world.is_calm:
+                yield lambda: asyncio.sleep(2.0 if self._random() < 0.15 else 0.15)
             yield from future_log.load_next_batches(*logs)
 
         return [

@@ -114,9 +114,10 @@ async def seeker(world: World, name: str, random: Random) -> None:
 async def _find(world: World, consumer: Consumer, where: TopicPartition, target: Entry) -> int:
     """Look up the time of `target`, and check that no record since then precedes the result."""
     time_ms = target.record.timestamp
-    found = (await consumer.offsets_for_times({where: time_ms})).get(where)
-    if found is None or found.offset < 0:
-        return target.offset  # The record was removed, or is not stable yet.
+    while (found := (await consumer.offsets_for_times({where: time_ms}))[where]).offset < 0:
+        if not world.ledger.must_be_read(target):
+            return target.offset
+        await asyncio.sleep(0.2)  # The record is not stable yet, but must be found in the end.
     for entry in filter(world.ledger.must_be_read, target.log.entries.values()):
         if entry.offset < found.offset and entry.record.timestamp >= time_ms:
             world.findings.violate(NONE_SKIPPED, f"time {time_ms} gave {found}, after {entry}")
