@@ -19,8 +19,9 @@ from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import EXCLUSIONS, FAULTS, PARTS, PEERS, QUORUM
 from minikafka.sim.combined.world import ENDED_EARLY, World, choose_values
 from minikafka.sim.loop import SimLoop
+from minikafka.sim.rights import scenario as rights
 from minikafka.sim.runner import Options, Part, Plan, simulate
-from minikafka.sim.transactions.parameters import short_timeouts
+from minikafka.sim.transactions import parameters as transactions
 
 BRANCHES: Final = (
     *windows.BRANCHES,
@@ -95,7 +96,7 @@ def _draw_names(loop: SimLoop, options: Options, topology: str) -> set[str]:
 
 
 def _draw_parameters(loop: SimLoop, topology: str, names: set[str]) -> ClusterParameters:
-    settings = {**short_timeouts(3 if PEERS in names else 1), **catalog.SETTINGS}
+    settings = {**transactions.short_timeouts(3 if PEERS in names else 1), **catalog.SETTINGS}
     for name, spec in PARTS.items():
         settings |= spec.settings if name in names else {}
     random = loop.stream("cluster").random
@@ -113,6 +114,7 @@ def _draw_parameters(loop: SimLoop, topology: str, names: set[str]) -> ClusterPa
         load_bytes=pick(random, (300, 64 << 10)),
         frequent_snapshots="log snapshots" in names,
         racks="racks" in names,
+        users=rights.USERS if "ACLs" in names else (),
     )
 
 
@@ -150,7 +152,7 @@ def _plan(loop: SimLoop, options: Options) -> Plan:
     parameters = _draw_parameters(loop, topology, names)
     schedule = sorted(_draw_faults(loop, parameters, options), key=lambda fault: fault.at_s)
     drawn = tuple(name for name in PARTS if name in names)
-    branches = (*BRANCHES, ENDED_EARLY)
+    branches = (*BRANCHES, *rights.BRANCHES, *transactions.BRANCHES, ENDED_EARLY)
     return Plan(parameters, schedule, partial(_make_parts, names), branches, drawn=drawn)
 
 

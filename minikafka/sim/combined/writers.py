@@ -1,13 +1,16 @@
-"""Applications that write with the SDK: idempotently, in transactions, and exactly once."""
+"""Applications that write idempotently, in transactions, and exactly once."""
 
 import asyncio
+import math
 from contextlib import suppress
 from typing import Any, Final
 
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.combined.ledger import COPIES, ID_HEADER, MAIN, Transaction, id_of
-from minikafka.sim.combined.readers import consumer_options
+from minikafka.sim.combined.readers import SESSION_MS, consumer_options
 from minikafka.sim.combined.world import API_TIMEOUT_MS, TIMEOUTS, World
+from minikafka.sim.transactions.parameters import random_workload
+from minikafka.sim.transactions.scenario import Transactions
 from minikafka_client import Consumer, Producer
 from minikafka_client.errors import ProducerFenced, TransactionAborted, TransactionOutcomeUnknown
 from minikafka_client.fetched import TopicPartition
@@ -107,6 +110,18 @@ async def transactor(world: World, name: str, random: Random) -> None:
 def _sometimes_roll_back(world: World, random: Random, share: float) -> None:
     if random() < share and not world.is_calm:
         raise _RollbackError
+
+
+def raw_transactions(world: World) -> Transactions:
+    """Return the zombies and late requests of the `transactions` workload, at this run's pace.
+
+    Other parts slow the brokers down, so transactions need to time out only by the end of the run.
+    """
+    drawn = random_workload(world.loop.stream("raw transactions").random)
+    slower = drawn._replace(
+        session_s=SESSION_MS / 1000, pause_s=2 * drawn.pause_s, timeout_check_s=math.inf
+    )
+    return Transactions(world.cluster, slower)
 
 
 async def create_copies_topic(world: World) -> None:

@@ -22,8 +22,8 @@ BRANCHES: Final = (
     "READ denied",
     "ALTER_CONFIGS allowed",
 )
-_USERS: Final = ("alice", "bob")
-_SETTINGS: Final = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "User:ANONYMOUS"}
+USERS: Final = ("alice", "bob")
+SETTINGS: Final = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "User:ANONYMOUS"}
 
 
 class Rights(Part):
@@ -32,7 +32,7 @@ class Rights(Part):
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
         self._checker = AuthorizationChecker(cluster)
-        tenants = [Tenant(cluster, user, self._checker) for user in _USERS]
+        tenants = [Tenant(cluster, user, self._checker) for user in USERS]
         self._clients = [Operator(cluster, "operator"), *tenants]
         self.machines = [client.name for client in self._clients]
 
@@ -68,7 +68,7 @@ class Rights(Part):
 def _plan(loop: SimLoop, options: Options) -> Plan:
     faults = options.faults_or(FAULTS)
     drawn = random_parameters(loop.stream("climate").random, options.topology, faults)
-    parameters = drawn._replace(settings=drawn.settings | _SETTINGS, users=_USERS, refusals=0)
+    parameters = drawn._replace(settings=drawn.settings | SETTINGS, users=USERS, refusals=0)
     schedule = draw_schedule(loop.stream("schedule").random, parameters, options.keep)
     return Plan(
         parameters, schedule, lambda cluster: [Rights(cluster)], BRANCHES, has_rough_start=True

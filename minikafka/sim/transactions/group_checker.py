@@ -7,7 +7,7 @@ advances an offset by exactly one.
 from collections import Counter, defaultdict
 from typing import Any, Final
 
-from minikafka.protocol.coordinator_records import GROUP
+from minikafka.protocol.coordinator_records import GROUP as GROUP_RECORDS
 from minikafka.protocol.records.group.consumer_group_current_member_assignment_key import (
     ConsumerGroupCurrentMemberAssignmentKey,
 )
@@ -16,6 +16,7 @@ from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.transactions.consumer import GroupMember
 from minikafka.sim.transactions.log_records import coordinator_records, indexes_of, is_commit_marker
+from minikafka.sim.transactions.parameters import GROUP
 
 ONE_OWNER: Final = "no partition has two owners"
 OFFSETS: Final = "no committed offset decreases"
@@ -129,7 +130,7 @@ class GroupChecker:
             for index, offset in pending.values() if is_commit_marker(batch) else ():
                 self._offset_committed(index, offset)
             return
-        for key, value in coordinator_records(GROUP, batch):
+        for key, value in coordinator_records(GROUP_RECORDS, batch):
             if header.is_transactional:
                 self._pending[header.producer_id][value.metadata] = key.partition, value.offset
                 member_id = self._committers[value.metadata]
@@ -138,7 +139,7 @@ class GroupChecker:
                     FENCED,
                     f"{member_id} committed an offset after its removal",
                 )
-            elif isinstance(key, ConsumerGroupCurrentMemberAssignmentKey):
+            elif isinstance(key, ConsumerGroupCurrentMemberAssignmentKey) and key.group_id == GROUP:
                 self._assignment_changed(key.member_id, value)
         held = [index for indexes in self._held.values() for index in indexes]
         if len(held) != len(set(held)):

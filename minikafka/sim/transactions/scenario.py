@@ -10,6 +10,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
+from minikafka.protocol.coordinator_records import GROUP as GROUP_RECORDS
+from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.server.coordinators.transaction import initialization
 from minikafka.server.coordinators.transaction.transaction import Transaction
 from minikafka.sim.cluster.branch_probes import wrap
@@ -22,11 +24,12 @@ from minikafka.sim.runner import Options, Part, Patches, Plan, simulate
 from minikafka.sim.transactions.client import ProtocolClient
 from minikafka.sim.transactions.consumer import fetch
 from minikafka.sim.transactions.group_checker import GroupChecker
-from minikafka.sim.transactions.log_records import describe
+from minikafka.sim.transactions.log_records import coordinator_records, describe
 from minikafka.sim.transactions.operator import Operator
 from minikafka.sim.transactions.parameters import (
     BRANCHES,
     FAULTS,
+    GROUP,
     INPUT,
     INPUT_PARTITIONS,
     OUTPUT,
@@ -58,13 +61,9 @@ class Transactions(Part):
         self._operator = Operator(cluster)
         self._prepared = asyncio.Event()
         self.transactions.on_prepare = self._prepared.set
-        cluster.partitions.on_commit += [
-            self._log_batch,
-            self.transactions.on_commit,
-            self._service.group.on_commit,
-            self._stable_offsets.on_commit,
-        ]
-        cluster.fault_injector.workload_faults = self._operator.faults
+        cluster.partitions.on_commit.append(self._check_batch)
+        for kind, action in self._operator.faults.items():
+            cluster.fault_injector.workload_faults.setdefault(kind, action)
         cluster.fault_injector.aim = self._aim
         self.machines = [f"p{slot}" for slot in range(len(workload.versions))]
 
@@ -114,9 +113,13 @@ class Transactions(Part):
         at_risk = sum(len(each.writes) for each in committed if each.ended_by_stray)
         return sum(len(each.writes) for each in committed), at_risk
 
-    def _log_batch(self, partition: str, batch: Batch) -> None:
+    def _check_batch(self, partition: str, batch: Batch) -> None:
+        if _belongs_to_other_part(partition, batch):
+            return
         for line in describe(partition, batch):
             self._cluster.findings.log_event(line)
+        for checker in (self.transactions, self._service.group, self._stable_offsets):
+            checker.on_commit(partition, batch)
 
     async def _aim(self, random: Random) -> None:
         if random() < 0.5:
@@ -175,6 +178,13 @@ class Transactions(Part):
                 offset, end = fetched.next_offset, fetched.response.high_watermark
         for index in self._input_partitions():
             await self._service.committed_offset(client, index)
+
+
+def _belongs_to_other_part(partition: str, batch: Batch) -> bool:
+    topic, header = partition.rpartition("-")[0], batch.header
+    if topic == CONSUMER_OFFSETS_TOPIC and header.is_transactional and not header.is_control:
+        return any(key.group != GROUP for key, _ in coordinator_records(GROUP_RECORDS, batch))
+    return topic not in (OUTPUT, CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC)
 
 
 def _plan(loop: SimLoop, options: Options) -> Plan:
