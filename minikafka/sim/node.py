@@ -59,6 +59,7 @@ class BrokerNode:
         self.before_power_loss: Callable[[], None] = _nothing
         self.after_crash: Callable[[bool], None] = _ignore_crash
         self.cluster_id = cluster_id
+        self.was_serving_at_crash = False
         self._stopping: asyncio.Future[None] | None = None
         # Each log directory represents a volume that an operator has already mounted.
         self.log_dirs = settings.get("log.dirs", LOG_DIR).split(",")
@@ -113,6 +114,7 @@ class BrokerNode:
             return
         if power:
             self.before_power_loss()
+        self.was_serving_at_crash = self.is_serving
         self.machine.crash(power)
         self._mark_down()
         self.after_crash(power)

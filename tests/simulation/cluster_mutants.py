@@ -38,6 +38,8 @@ from minikafka.server.replication import reading
 from minikafka.server.replication.follower import fetcher, truncation
 from minikafka.server.replication.leader import isr, isr_manager
 from minikafka.server.replication.partition import Partition
+from minikafka.sim.cluster.client_history import GROUPS
+from minikafka.sim.cluster.metadata_changes import LEAVES_THE_ELR
 from minikafka.sim.cluster.parameters import FAULTS
 from minikafka.sim.cluster.scenario import run_cluster
 
@@ -324,8 +326,8 @@ MUTANTS: dict[str, Mutant] = {
     "read beyond the high watermark": mutant(read_beyond_the_high_watermark),
     "epoch check of ISR reports skipped": mutant(skip_alter_partition_epoch_check),
     "offline brokers stay in the ISR": mutant(keep_offline_brokers_in_isr),
-    "unclean brokers stay eligible": mutant(keep_unclean_brokers_eligible),
-    "offsets answered before commit": mutant(respond_before_commit),
+    "unclean brokers stay eligible": mutant(keep_unclean_brokers_eligible, LEAVES_THE_ELR),
+    "offsets answered before commit": mutant(respond_before_commit, GROUPS),
     "loaded again after a refused write": mutant(
         load_again_after_a_refused_write,
         "a rejected write affects no other request",

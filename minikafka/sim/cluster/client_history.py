@@ -7,11 +7,15 @@ Every record has a unique value. Each response is checked twice: on arrival agai
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
+from minikafka.protocol.coordinator_records import GROUP
+from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.sim.cluster.findings import Findings
+from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.cluster.partition_checker import PartitionChecker
+from minikafka.sim.transactions.log_records import coordinator_records
 
 LOST: Final = "no acknowledged record is lost"
 SERVED: Final = "a consumed record never disappears or changes"
@@ -75,6 +79,8 @@ class ClientHistory:
         self._partition_checker = partition_checker
         self._findings = findings
         self._note = note
+        self._stored_offsets: set[tuple[str, TopicPartition, int]] = set()
+        partition_checker.on_commit.append(self._note_stored_offsets)
 
     def may_be_lost(self, value: bytes, position: RecordPosition) -> bool:
         """Return whether Kafka's guarantees allow the loss of a record, for example after a power
@@ -209,10 +215,19 @@ class ClientHistory:
     # -- groups -----------------------------------------------------------------------------------
 
     def commit(self, group: str, partition: TopicPartition, offset: int) -> None:
-        """Record that an OffsetCommit request has succeeded."""
+        """Record that an OffsetCommit request has succeeded, and check that it is committed."""
         self._note("offset", group, *partition, offset)
         key = (group, partition)
         self.offsets[key] = max(offset, self.offsets.get(key, 0))
+        if (*key, offset) not in self._stored_offsets and not self._offsets_may_be_lost():
+            message = f"offset {offset} of {partition} was confirmed before it was committed"
+            self._findings.violate(GROUPS, message)
+
+    def _note_stored_offsets(self, name: str, batch: Batch) -> None:
+        if name.startswith(CONSUMER_OFFSETS_TOPIC) and not batch.header.is_control:
+            for key, value in coordinator_records(GROUP, batch):
+                if isinstance(value, OffsetCommitValue):
+                    self._stored_offsets.add((key.group, (key.topic, key.partition), value.offset))
 
     def check_final_offsets(self, group: str, found: Mapping[TopicPartition, int]) -> None:
         """Check that a consumer group's offsets at the end of the run are not below its

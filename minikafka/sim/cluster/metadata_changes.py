@@ -10,6 +10,7 @@ from minikafka.sim.cluster.partition_checker import PartitionChecker
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 
 ONLINE = "no offline replica joins an ISR"
+LEAVES_THE_ELR = "a broker leaves the ELR after an unclean shutdown"
 _FROM_THE_ISR = "leaders come from the ISR"
 
 
@@ -58,6 +59,9 @@ class MetadataChangeChecker:
             self._findings.log_event(f"broker {broker_id} is {'fenced' if now[1] else 'unfenced'}")
         if before is None:
             return
+        if before[0] != now[0] and (broker_id, before[0]) in self._unclean_shutdowns.certain:
+            kept = [name for name, each in self._partitions.items() if broker_id in each.elr]
+            self._findings.require(not kept, LEAVES_THE_ELR, f"broker {broker_id} stays in {kept}")
         if before[0] != now[0] and not before[2]:
             self._findings.reach("broker registered again after an unclean end")
         if before[0] == now[0] and now[1] and not before[1]:

@@ -19,11 +19,13 @@ class UncleanShutdowns:
     """A record of which simulated brokers have been killed or have lost power.
 
     When these shutdowns allow Kafka to lose a partition's records from some offset on, the callback
-    `at_risk` is called with the partition and that offset.
+    `at_risk` is called with the partition and that offset. `certain` has the (broker id, broker
+    epoch) of each crash that cannot have left the marker of a clean shutdown.
     """
 
     def __init__(self, nodes: dict[int, BrokerNode], metadata: MetadataChecker) -> None:
         self.at_risk: Callable[[TopicIdPartition, int], None] = _ignore_risk
+        self.certain: set[tuple[int, int]] = set()
         self._nodes = nodes
         self._metadata = metadata
         self._died: dict[int, int] = {}  # broker id -> broker epoch
@@ -60,6 +62,8 @@ class UncleanShutdowns:
         """
         epoch = self._metadata.broker_epoch(broker_id)
         self._died[broker_id] = epoch
+        if self._nodes[broker_id].was_serving_at_crash:
+            self.certain.add((broker_id, epoch))
         if power:
             self._lost_power[broker_id] = epoch
         for topic, index, partition in self._metadata.image.partitions():
