@@ -66,6 +66,9 @@ class Part:
     def start(self) -> None:
         """Start the clients."""
 
+    def calm_down(self) -> None:
+        """Tell the clients that the faults are over, so that the replicas can catch up."""
+
     async def finish(self) -> None:
         """Wait until the clients have completed their work after the last fault."""
 
@@ -129,6 +132,8 @@ async def _run_phases(cluster: SimCluster, plan: Plan, parts: Sequence[Part]) ->
         await injecting
     else:
         await asyncio.gather(inject(start_s=loop.now), asyncio.sleep(plan.parameters.faults_for_s))
+    for part in parts:
+        part.calm_down()
     for part in parts:
         await part.finish()
     for part in parts:

@@ -91,9 +91,11 @@ class Transactions(Part):
         for slot, machine in enumerate(self.machines):
             service.tasks.append(loop.machine(machine).start(Processor(service, slot).run))
 
+    def calm_down(self) -> None:
+        self._service.faults_are_over = True
+
     async def finish(self) -> None:
         cluster, loop, service = self._cluster, self._cluster.loop, self._service
-        service.faults_are_over = True
         await cluster.within(RECOVERY_TIMEOUT_S, service.tasks, "some clients have not finished")
         settling = loop.machine("members").start(self._settle_group)
         await cluster.within(RECOVERY_TIMEOUT_S, [settling], "the group has unassigned partitions")
