@@ -129,7 +129,9 @@ class TaskChecker:
         revoking = tasks_of(
             value.active_tasks_pending_revocation, value.standby_tasks_pending_revocation
         )
-        self._written[member_id] = kept + revoking
+        # A task that is demoted in place counts as active until its member confirms the change.
+        demoted = [task._replace(role=STANDBY) for task in revoking if task.role == ACTIVE]
+        self._written[member_id] = [task for task in kept if task not in demoted] + revoking
         line = f"{member_id} has {kept} in epoch {value.member_epoch}"
         self._findings.log_event(f"{line}, must revoke {revoking}" if revoking else line)
         if revoking:
