@@ -69,7 +69,7 @@ async def stalled(world: World, node: BrokerNode, random: Random) -> AsyncIterat
 @asynccontextmanager
 async def isolated(world: World, node: BrokerNode, random: Random) -> AsyncIterator[None]:
     network, name, lose = world.loop.network, node.machine.name, random() < 0.5
-    others = [other for other in world.loop.machines if other != name]
+    others = sorted({*world.loop.machines, world.loop.current.machine.name} - {name})
     for other in others:
         network.cut(name, other, both=True, lose=lose)
     yield
@@ -79,6 +79,8 @@ async def isolated(world: World, node: BrokerNode, random: Random) -> AsyncItera
 
 async def fill_all_nodes(world: World, random: Random) -> None:
     """Fill every broker up to its reserve, and free the space only by deleting a topic."""
+    if "large values" in world.parts:
+        return  # The writers would use up the freed space at once.
     cluster = world.cluster
     async with world.admin() as admin, Producer(cluster.bootstrap) as producer:
         await admin.create_topic(NewTopic(_BULK, 1, len(world.brokers)))
