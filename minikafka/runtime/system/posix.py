@@ -129,24 +129,26 @@ def disk_space(path: str) -> DiskSpace:
     status = os.statvfs(path)
     free_bytes = status.f_bavail * status.f_frsize
     # ext4 keeps blocks for privileged processes, and does not report how many of them are usable.
-    if free_bytes < WORKING_BYTES <= status.f_bfree * status.f_frsize and _can_allocate(path):
-        free_bytes = WORKING_BYTES
+    if free_bytes < WORKING_BYTES and status.f_bfree > status.f_bavail:
+        free_bytes = max(free_bytes, _privileged_bytes(path))
     has_inodes = status.f_files > 0 and 0 <= status.f_favail <= status.f_files
     inodes = (status.f_favail, status.f_files) if has_inodes else (0, 0)
     return DiskSpace(free_bytes, status.f_blocks * status.f_frsize, *inodes)
 
 
-def _can_allocate(directory: str) -> bool:
-    """Return whether a privileged process can allocate `WORKING_BYTES` in an unnamed file."""
+def _privileged_bytes(directory: str) -> int:
+    """Return how much of `WORKING_BYTES` root can allocate in an unnamed file, or 0 for others."""
+    allocated, step = 0, WORKING_BYTES // 8
     if sys.platform == "linux" and os.geteuid() == 0:
         with suppress(OSError):
             fd = os.open(directory, os.O_TMPFILE | os.O_WRONLY, 0o600)
             try:
-                os.posix_fallocate(fd, 0, WORKING_BYTES)
+                while allocated < WORKING_BYTES:
+                    os.posix_fallocate(fd, allocated, step)
+                    allocated += step
             finally:
                 os.close(fd)
-            return True
-    return False
+    return allocated
 
 
 def is_mounted_read_only(path: str) -> bool:

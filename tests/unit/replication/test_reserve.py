@@ -143,3 +143,5 @@ async def test_part_of_the_ballast_is_saved_for_the_next_start(
     restarted = SpaceMonitor(simulated.disk, PATH, 4 * MB)
     restarted.close()
     assert (restarted.metadata.level, ballast_count()) == (SpaceLevel.RESERVE, 2)
+    leave(sim_disk, restarted.metadata, 0)
+    assert (restarted.metadata.level, ballast_count()) == (SpaceLevel.RESERVE, 0)

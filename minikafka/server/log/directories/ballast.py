@@ -9,6 +9,8 @@ from contextlib import suppress
 from minikafka.runtime.disk import Disk
 
 FILE_COUNT = 16
+_FILES_FOR_STARTUP = 4
+"""A running node leaves this many ballast files, so that it can start again."""
 _MAX_FILE_BYTES = 1 << 20
 
 
@@ -20,6 +22,7 @@ class Ballast:
         self._paths = [f"{directory}/.ballast-{number:02}" for number in range(FILE_COUNT)]
         # The first `_count` files are known to exist. An earlier run may have left more.
         self._count = 0
+        self._saved_count = _FILES_FOR_STARTUP
 
     def grow(self, total_bytes: int) -> bool:
         """Provide the next file of a ballast of about `total_bytes`. Return False if all exist."""
@@ -32,14 +35,17 @@ class Ballast:
             # A file system that compresses would need no space for zeros.
             self._disk.replace(path, shake_128(bytes([self._count])).digest(size))
         self._count += 1
+        self._saved_count = _FILES_FOR_STARTUP
         return True
 
-    def release(self, keep_count: int) -> bool:
-        """Remove one file. Return False if only the first `keep_count` files are left."""
-        for number in reversed(range(keep_count, FILE_COUNT)):
+    def release(self, is_starting: bool) -> bool:
+        """Remove one file. Return False if none is left, other than those saved for a start."""
+        for number in reversed(range(0 if is_starting else self._saved_count, FILE_COUNT)):
             self._count = min(self._count, number)
             if self._disk.exists(self._paths[number]):
                 with suppress(FileNotFoundError):
                     self._disk.unlink(self._paths[number])
+                if number < self._saved_count:  # They were saved for this run.
+                    self._saved_count = 0
                 return True
         return False

@@ -273,8 +273,10 @@ class LogDirectory:
         """
         path = self.log_path(topic, partition)
         self.finish_deletion((topic, partition))
-        writer = Writer.ESSENTIAL if topic in INTERNAL_TOPICS else Writer.REPLICA
-        self.space_state.claim(_NEW_LOG_BYTES, writer)
+        if topic in INTERNAL_TOPICS:
+            self.space_state.claim(0, Writer.ESSENTIAL)
+        else:
+            self.space_state.claim(_NEW_LOG_BYTES, Writer.REPLICA)
         self.checkpoints.replace((topic, partition), LogOffsets(), may_have_gaps=False)
         is_name_taken = self.disk.exists(path)  # The file system may ignore case.
         try:

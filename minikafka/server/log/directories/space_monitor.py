@@ -14,8 +14,6 @@ _LOG = logging.getLogger("minikafka.storage")
 
 CHECK_INTERVAL_S = 1.0
 _WORKING_INODES = 4
-_FILES_FOR_STARTUP = 4
-"""A running node leaves this many ballast files, so that it can start again."""
 _ROOMY_BYTES = 4 << 30
 _ROOMY_DELAY_S = 600
 """A disk with `_ROOMY_BYTES` free gets its ballast this late, so short-lived nodes write none."""
@@ -61,7 +59,7 @@ class WatchedSpace(DirectorySpace):
         self._unchecked_bytes = 0
         self.reserve = Reserve(0, 0)
         self.measured: DiskSpace | None = None
-        self.refresh(keep_count=0)
+        self.refresh(is_starting=True)
 
     def claim(self, size: int, writer: Writer) -> None:
         if size > self._unchecked_bytes:
@@ -70,11 +68,11 @@ class WatchedSpace(DirectorySpace):
                 raise OSError(ENOSPC, "The remaining disk space is reserved", self.path)
         self._unchecked_bytes -= size
 
-    def refresh(self, needed_bytes: int = 0, keep_count: int = _FILES_FOR_STARTUP) -> None:
+    def refresh(self, needed_bytes: int = 0, *, is_starting: bool = False) -> None:
         try:
             space = self._disk.space(self.path)
             self.reserve = Reserve.of(space, self._reserve_bytes)
-            while self._is_exhausted(space, needed_bytes) and self._ballast.release(keep_count):
+            while self._is_exhausted(space, needed_bytes) and self._ballast.release(is_starting):
                 space = self._disk.space(self.path)
         except OSError as error:
             # If the disk has failed, the next write takes the directory offline.
