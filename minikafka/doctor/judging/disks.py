@@ -9,7 +9,7 @@ from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import command, duration, set_config, size, some
 from minikafka.doctor.observations import ClusterState, Directory
 from minikafka.operations.health import is_full, is_nearly_full
-from minikafka.server.log.directories.space import Reserve
+from minikafka.server.disk_reserve import Reserve
 
 
 def judge_brokers_disks(state: ClusterState) -> Iterator[Finding]:

@@ -24,7 +24,7 @@ from minikafka.protocol.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequestTopicData,
 )
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
-from minikafka.server.log.directories.space import SpaceLevel
+from minikafka.server.disk_reserve import SpaceLevel
 from minikafka.server.metadata.directory_ids import LOST, NO_SPACE, UNASSIGNED
 from minikafka.server.metadata.record_versions import has_directories
 

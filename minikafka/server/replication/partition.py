@@ -24,8 +24,7 @@ from uuid import UUID
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import LOG_APPEND_TIME, BatchHeader
 from minikafka.records.rules import ProduceRules
-from minikafka.server.log.directories.space import Writer
-from minikafka.server.log.directories.space_monitor import DirectorySpace
+from minikafka.server.disk_reserve import DirectorySpace, Writer
 from minikafka.server.metadata.image import PartitionImage
 from minikafka.server.replication.appended import Appended
 from minikafka.server.replication.leader.follower_state import NEVER_MS, Follower

@@ -14,7 +14,7 @@ from unit.replication.test_maintenance import Aging
 
 from minikafka.records.batch import read_header
 from minikafka.runtime.disk_space import DiskSpace
-from minikafka.server.log.directories.space import Reserve, SpaceLevel, Writer
+from minikafka.server.disk_reserve import Reserve, SpaceLevel, Writer
 from minikafka.server.log.directories.space_monitor import SpaceMonitor, WatchedSpace
 from minikafka.sim.disk import SimDisk
 

@@ -22,6 +22,7 @@ from minikafka.runtime.disk import Disk, Lock
 from minikafka.runtime.jobs import while_valid
 from minikafka.runtime.slices import Steps, in_slices, run_to_completion
 from minikafka.runtime.tasks import yield_to_loop
+from minikafka.server.disk_reserve import DirectorySpace, SpaceLevel, Writer
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints, LogOffsets
 from minikafka.server.log.directories.partition_directories import (
     DELETE_SUFFIX,
@@ -34,8 +35,6 @@ from minikafka.server.log.directories.partition_directories import (
     renamed_partition,
     scan_partitions,
 )
-from minikafka.server.log.directories.space import SpaceLevel, Writer
-from minikafka.server.log.directories.space_monitor import DirectorySpace
 from minikafka.server.log.errors import LogDirectoryError, tolerating_shortage
 from minikafka.server.log.formats.checkpoints import (
     CLEAN_SHUTDOWN,

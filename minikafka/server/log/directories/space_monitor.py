@@ -7,8 +7,8 @@ from errno import ENOSPC
 
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.disk_space import WORKING_BYTES, DiskSpace
+from minikafka.server.disk_reserve import DirectorySpace, Reserve, SpaceLevel, Writer
 from minikafka.server.log.directories.ballast import Ballast
-from minikafka.server.log.directories.space import Reserve, SpaceLevel, Writer
 
 _LOG = logging.getLogger("minikafka.storage")
 
@@ -25,24 +25,6 @@ _MESSAGES = {
     SpaceLevel.RESERVE: (logging.ERROR, "is down to its reserve and refuses producers" + _ADVICE),
     SpaceLevel.FULL: (logging.ERROR, "is full" + _ADVICE),
 }
-
-
-class DirectorySpace:
-    """The free space of a directory. This base class is for directories without a reserve, such as
-    those that an offline tool opens.
-    """
-
-    level = SpaceLevel.OK
-
-    def claim(self, size: int, writer: Writer) -> None:
-        """Announce a write of `size` bytes. Raises `OSError` with ENOSPC if `writer` must leave the
-        remaining space to others.
-        """
-
-    def refresh(self, needed_bytes: int = 0) -> None:
-        """Measure the free space now, and release ballast if a write of `needed_bytes` would
-        leave almost none.
-        """
 
 
 class WatchedSpace(DirectorySpace):

@@ -24,7 +24,7 @@ from minikafka.records.batch import HEADER_BYTES, in_groups, read_header, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.slices import is_slice_over, slice_clock_ns
 from minikafka.runtime.tasks import let_loop_poll
-from minikafka.server.log.directories.space import Writer
+from minikafka.server.disk_reserve import Writer
 from minikafka.server.log.errors import (
     BatchAroundStartError,
     CorruptLogError,

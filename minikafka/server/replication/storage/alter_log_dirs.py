@@ -20,6 +20,7 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.slices import in_slices
+from minikafka.server.disk_reserve import Writer
 from minikafka.server.log.directories.future_log import (
     COPY_STEP_BYTES,
     SourceReadError,
@@ -28,7 +29,6 @@ from minikafka.server.log.directories.future_log import (
     load_next_batches,
     replace_log,
 )
-from minikafka.server.log.directories.space import Writer
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.jobs import LogJob
 from minikafka.server.log.partition_log import PartitionLog

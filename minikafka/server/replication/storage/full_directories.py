@@ -12,8 +12,8 @@ import logging
 from collections.abc import Callable
 
 from minikafka.runtime.descriptors import has_free_descriptor, lacks_descriptors
+from minikafka.server.disk_reserve import MIN_FREE_BYTES, SpaceLevel
 from minikafka.server.log.directories.directory import LogDirectory
-from minikafka.server.log.directories.space import MIN_FREE_BYTES, SpaceLevel
 
 logger = logging.getLogger("minikafka.replicas")
 

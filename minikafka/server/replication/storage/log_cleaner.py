@@ -22,6 +22,7 @@ from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps, at_pace
 from minikafka.runtime.tasks import Scope
+from minikafka.server.disk_reserve import SpaceLevel, Writer
 from minikafka.server.log.compaction.dirty_range import (
     DirtySpan,
     dirty_span,
@@ -30,7 +31,6 @@ from minikafka.server.log.compaction.dirty_range import (
     load_timestamps,
 )
 from minikafka.server.log.directories.directory import LogDirectory
-from minikafka.server.log.directories.space import SpaceLevel, Writer
 from minikafka.server.log.errors import CorruptLogError, LogChangedError
 from minikafka.server.log.jobs import CompactionJob
 from minikafka.server.log.partition_log import PartitionLog

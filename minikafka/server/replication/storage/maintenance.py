@@ -16,8 +16,8 @@ from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.jobs import while_valid
 from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.runtime.tasks import Scope, yield_to_loop
+from minikafka.server.disk_reserve import SpaceLevel
 from minikafka.server.log.directories.directory import LogDirectory
-from minikafka.server.log.directories.space import SpaceLevel
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segments.retention import load_ages

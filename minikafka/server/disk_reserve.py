@@ -1,9 +1,12 @@
 """Decides which writes may use the last free bytes and inodes of a disk (ADR 77)."""
 
-from enum import Enum, IntEnum, auto
-from typing import NamedTuple
+from __future__ import annotations
 
-from minikafka.runtime.disk_space import DiskSpace
+from enum import Enum, IntEnum, auto
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from minikafka.runtime.disk_space import DiskSpace
 
 MIN_FREE_BYTES = 64 << 10
 """Below this much free space, no write is worth trying."""
@@ -42,6 +45,24 @@ class Writer(Enum):
     """Internal topics and transaction markers may use nearly all of the reserve."""
 
 
+class DirectorySpace:
+    """The free space of a directory. This base class is for directories without a reserve, such as
+    those that an offline tool opens.
+    """
+
+    level = SpaceLevel.OK
+
+    def claim(self, size: int, writer: Writer) -> None:
+        """Announce a write of `size` bytes. Raises `OSError` with ENOSPC if `writer` must leave the
+        remaining space to others.
+        """
+
+    def refresh(self, needed_bytes: int = 0) -> None:
+        """Measure the free space now, and release ballast if a write of `needed_bytes` would
+        leave almost none.
+        """
+
+
 class Reserve(NamedTuple):
     """The bytes and inodes of a file system that producers must leave free."""
 
@@ -49,7 +70,7 @@ class Reserve(NamedTuple):
     inodes: int
 
     @classmethod
-    def of(cls, space: DiskSpace, configured_bytes: int | None) -> "Reserve":
+    def of(cls, space: DiskSpace, configured_bytes: int | None) -> Reserve:
         """Return the reserve for a disk, given the value of `minikafka.disk.reserve.bytes`."""
         size, total = configured_bytes, space.total_bytes
         if size is None:
