@@ -498,3 +498,15 @@ def test_missing_segment_does_not_truncate_records_that_must_be_kept(directory):
     with pytest.raises(CorruptLogError, match="the next segment starts at 2"):
         open_log(directory, keep_below=3)
     assert (directory / f"{2:020d}.log").stat().st_size == len(batch())
+
+
+def test_crash_that_undoes_the_deletion_of_an_epoch_is_not_damage(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    log = open_log(tmp_path / "t-0", **SMALL)
+    fill(log)
+    log.advance_log_start(75)
+    log.close(clean=False)
+    log = open_log(tmp_path / "t-0", recovery_point=150, **SMALL)
+    assert log.leader_epochs.entries() == [(0, 0), (1, 50), (2, 100)]
+    assert not [each for each in caplog.records if each.levelno >= logging.WARNING]

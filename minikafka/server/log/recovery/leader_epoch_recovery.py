@@ -53,6 +53,12 @@ def verified_leader_epochs(
         fault = yield from _contradiction(epochs, segments, log_start_offset, log_end_offset)
         if fault is None:
             return epochs
+        start = min((offset for _, offset in epochs.entries()), default=0)
+        if start > log_start_offset and not (
+            yield from _contradiction(epochs, segments, start, log_end_offset)
+        ):
+            # This is not damage. A crash has undone the deletion of whole epochs.
+            return (yield from _read_from_batches(segments, log_end_offset, epochs))
         _LOG.error(
             "%s/%s: the checkpoint does not match the log: %s", directory, LEADER_EPOCHS, fault
         )
