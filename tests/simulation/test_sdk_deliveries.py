@@ -262,3 +262,20 @@ async def test_timeout_fences_a_lone_producer_with_transaction_version_1(world):
         with pytest.raises(ProducerFenced, match="transaction_timeout_ms"):
             await producer.commit_transaction()
     assert await world.stored() == []
+
+
+@simulated(1)
+async def test_lost_response_from_a_recreated_topic_causes_no_duplicate(world, monkeypatch):
+    def lose_response(sender, channel, *args):
+        monkeypatch.undo()
+        channel.close()
+        sender._on_response(channel, *args[:-3], None, 0, None)
+
+    await world.create([1])
+    async with Producer(world.bootstrap) as producer, Admin(world.bootstrap) as admin:
+        await producer.send("t", b"old")
+        await admin.delete_topic("t")
+        await world.create([1])
+        monkeypatch.setattr(Sender, "_on_response", lose_response)
+        await producer.send("t", b"once")
+    assert await world.stored() == [b"once"]

@@ -16,8 +16,11 @@ from minikafka_client.producer.batch import ProducerIdAndEpoch
 from minikafka_client.producer.incomplete_batches import IncompleteBatches
 from minikafka_client.producer.partition_queue import PartitionQueue
 
-PRODUCE_AT_MOST: Final = 12
-"""The last version of Produce that identifies topics by name instead of by id."""
+_PRODUCE_BY_NAME: Final = 12
+_PRODUCE_BY_ID: Final = 13
+"""A retry gets a new producer id once its topic is recreated, so the earlier attempt must not have
+reached the new topic. Only a request with the topic id ensures that.
+"""
 _MAX_EPOCH: Final = 32_767
 
 
@@ -46,12 +49,11 @@ class Admission(Protocol):
 class Idempotence:
     """Holds the producer id of a non-transactional producer, and bumps its epoch locally."""
 
-    produce_at_most = PRODUCE_AT_MOST
-
     def __init__(self, cluster: Cluster, incomplete: IncompleteBatches, *, enabled: bool) -> None:
         self._cluster = cluster
         self._incomplete = incomplete
         self._enabled = enabled
+        self.produce_at_most = _PRODUCE_BY_ID if enabled else _PRODUCE_BY_NAME
         self._producer = ProducerIdAndEpoch()
         self._is_renewing = False
         self._replacement_count = 0

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, TypeAlias
+from uuid import UUID
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ChannelError, ConnectionLost, RequestTimedOut, UnsupportedApi
@@ -48,7 +49,7 @@ batch may exceed the limit.
 _HEADER_BYTES: Final = 15
 """The size of a request's length prefix and header, excluding the client id."""
 _REQUEST_OVERHEAD_BYTES: Final = 16
-_BATCH_OVERHEAD_BYTES: Final = 16
+_BATCH_OVERHEAD_BYTES: Final = 32
 """Upper bounds on the fixed overhead of a request and of each batch in it. They exclude the
 transactional id and the topic names.
 """
@@ -229,7 +230,8 @@ class Sender:
         except UnsupportedApi as error:
             self._unanswered(batches, BrokerError(ErrorCode.UNSUPPORTED_VERSION, "", str(error)))
             return
-        body = encode_parts(self._request(batches), version)
+        request = self._request(batches)
+        body = encode_parts(request, version)
         limit = self._config.max_request_bytes
         if limit is not None and self._header_bytes + sum(map(len, body)) > limit:
             self._send_separately(leader, batches)
@@ -237,7 +239,8 @@ class Sender:
         self._cluster.note_activity()
         if self._config.acks:
             self._in_flight[leader] += 1
-            deliver = partial(self._on_response, channel, leader, version, batches)
+            names = {topic.topic_id: topic.name for topic in request.topic_data}
+            deliver = partial(self._on_response, channel, leader, version, batches, names)
             timeout_s = self._longer_timeouts_s.get(leader, self._timeout_s)
             channel.submit(ApiKey.PRODUCE, version, body, timeout_s, deliver)
             return
@@ -265,9 +268,11 @@ class Sender:
 
     def _request(self, batches: _Batches) -> ProduceRequest:
         topics: dict[str, TopicProduceData] = {}
-        for (topic, partition), (_, batch) in batches.items():
+        for (topic, partition), (queue, batch) in batches.items():
             if topic not in topics:
-                topics[topic] = TopicProduceData(name=topic, partition_data=[])
+                topics[topic] = TopicProduceData(
+                    name=topic, topic_id=queue.topic_id, partition_data=[]
+                )
             data = PartitionProduceData(index=partition, records=batch.encoded)
             topics[topic].partition_data.append(data)
         return ProduceRequest(
@@ -283,6 +288,7 @@ class Sender:
         leader: int,
         version: int,
         batches: _Batches,
+        names: dict[UUID, str],
         frame: Buffer | None,
         position: int,
         failure: ChannelError | None,
@@ -292,8 +298,9 @@ class Sender:
             if answer.throttle_time_ms:
                 channel.note_throttle(answer.throttle_time_ms)
             for topic in answer.responses:
+                name = topic.name or names.get(topic.topic_id, "")
                 for response in topic.partition_responses:
-                    if (sent := batches.pop((topic.name, response.index), None)) is not None:
+                    if (sent := batches.pop((name, response.index), None)) is not None:
                         queue, batch = sent
                         self._responses.handle(queue, batch, response)
                         if queue.retries:
