@@ -319,3 +319,14 @@ kafka-consumer-groups --delete --group new
 kafka-consumer-groups --delete --group told
 kafka-consumer-groups --list
 """
+
+EACH_BROKER = """
+kafka-transactions describe-producers --topic pair --partition 0 --broker-id {id}
+kafka-transactions find-hanging --broker-id {id}
+kafka-transactions find-hanging --broker-id {id} --topic pair --partition 0
+kafka-log-dirs --describe --topic-list pair --broker-list {id}
+kafka-features describe --node-id {id}
+kafka-get-offsets --topic pair
+kafka-leader-election --election-type preferred --topic pair --partition 0
+"""
+"""These commands run once per broker, which is both their target and their bootstrap server."""

@@ -71,6 +71,13 @@ class Scenario:
         self._ask(commands.LOGS)
         self._commit("told")
         self._ask(commands.GROUPS)
+        self._ask_each_broker()
+
+    def _ask_each_broker(self) -> None:
+        """Ask a partition's leader, its follower and a broker without a replica."""
+        self._cluster.create_topic("pair", assignment=[[1, 2]])
+        for node_id in (1, 2, 3):
+            self._ask(commands.EACH_BROKER.format(id=node_id), node_id)
 
     def _lose_a_node(self) -> None:
         cluster = self._cluster
@@ -110,11 +117,11 @@ class Scenario:
 
     # -- running commands
 
-    def _ask(self, part: str) -> None:
+    def _ask(self, part: str, node_id: int = 1) -> None:
         for line in part.strip().splitlines():
             command, own_words, _ = line.partition("# own words")
             tool, *arguments = shlex.split(command)
-            words = self._addressed(tool, arguments)
+            words = self._addressed(tool, arguments, node_id)
             status, printed = self._tools.run(apache.TOOLS[tool], *words)
             for name in commands.DOCUMENTS:
                 printed = printed.replace(str(self._path(name)), f"@{name}")
@@ -150,8 +157,8 @@ class Scenario:
         self._cluster.until("a change", altered)
         self._cluster.until("all nodes to apply the change", known)
 
-    def _addressed(self, tool: str, arguments: list[str]) -> list[str]:
-        asked = self._cluster[1]
+    def _addressed(self, tool: str, arguments: list[str], node_id: int) -> list[str]:
+        asked = self._cluster[node_id]
         where = {
             "@broker": ["--bootstrap-server", asked.bootstrap],
             "@controller": ["--bootstrap-controller", asked.controller_address],
