@@ -144,10 +144,6 @@ class RaftNode:
         return self._quorum.voters
 
     @property
-    def is_only_voter(self) -> bool:
-        return self.voters.is_only_voter(self.node_id, self.directory_id)
-
-    @property
     def can_write(self) -> bool:
         """False between `WriteFailed` and `WritesResumed`, unless this node is the only voter."""
         return self._quorum.can_write
@@ -226,7 +222,7 @@ class RaftNode:
             case AppendRequested():
                 self._leader.append(event)
             case Flushed() | WriteFailed() | WritesResumed():
-                self._handle_disk_event(event)
+                _handle_disk_event(event, quorum, self._leader, self._follower, self._elections)
             case RequestReceived():
                 self._handle_request(event)
             case ResponseReceived():
@@ -241,27 +237,6 @@ class RaftNode:
                 self._voter_changes.upgrade_kraft_version(event.level)
             case _:
                 assert_never(event)
-
-    def _handle_disk_event(self, event: Flushed | WriteFailed | WritesResumed) -> None:
-        quorum = self._quorum
-        if isinstance(event, WriteFailed):
-            self._handle_write_failure()
-        elif isinstance(event, WritesResumed):
-            quorum.can_write = True
-        elif event.epoch == quorum.epoch:
-            assert event.end_offset <= quorum.next_offset
-            quorum.flushed_offset = max(quorum.flushed_offset, event.end_offset)
-            self._leader.flushed(event)
-
-    def _handle_write_failure(self) -> None:
-        """Forget the unwritten records, and leave the work to the other voters if there are any."""
-        quorum = self._quorum
-        if not self.is_only_voter:
-            quorum.can_write = False
-            self._elections.stand_down()
-            self._follower.abandon_snapshot()
-        quorum.next_offset = min(quorum.next_offset, quorum.log.log_end_offset)
-        quorum.voter_set_history.truncate(quorum.next_offset)
 
     def _handle_request(self, event: RequestReceived) -> None:
         request, token = event.request, event.token
@@ -329,6 +304,29 @@ class RaftNode:
         else:
             at_ms = min(state.deadline_ms, self._follower.next_request_ms())
         return None if at_ms >= NEVER else at_ms
+
+
+def _handle_disk_event(
+    event: Flushed | WriteFailed | WritesResumed,
+    quorum: QuorumState,
+    leader: Leader,
+    follower: Follower,
+    elections: Elections,
+) -> None:
+    if isinstance(event, WriteFailed):
+        if not quorum.voters.is_only_voter(*quorum.key):
+            quorum.can_write = False
+            elections.stand_down()
+            follower.abandon_snapshot()
+        # Forget the records that did not reach the log.
+        quorum.next_offset = min(quorum.next_offset, quorum.log.log_end_offset)
+        quorum.voter_set_history.truncate(quorum.next_offset)
+    elif isinstance(event, WritesResumed):
+        quorum.can_write = True
+    elif event.epoch == quorum.epoch:
+        assert event.end_offset <= quorum.next_offset
+        quorum.flushed_offset = max(quorum.flushed_offset, event.end_offset)
+        leader.flushed(event)
 
 
 def _learn_higher_epoch(quorum: QuorumState, response: object) -> None:

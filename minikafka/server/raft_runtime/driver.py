@@ -474,4 +474,5 @@ def _can_undo(persist: Persist, error: OSError, node: RaftNode, log: RaftLog) ->
         return False
     # The only voter remains the leader, so it cannot do without its election or control records.
     has_only_data = all(isinstance(batch, DataBatch) for batch in persist.batches)
-    return not node.is_only_voter or (has_only_data and persist.election_state is None)
+    is_only_voter = node.voters.is_only_voter(node.node_id, node.directory_id)
+    return not is_only_voter or (has_only_data and persist.election_state is None)

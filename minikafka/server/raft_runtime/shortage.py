@@ -57,15 +57,15 @@ class Shortage:
 
     def report(self, error: OSError) -> None:
         """Handle a write that has failed or would fail."""
+        self._step(WriteFailed())
         if not self._is_waiting:
             self._is_waiting = True
             _LOG.error(
                 "cannot write the metadata log, so this node %s until it can: %s",
-                "refuses metadata changes" if self._node.is_only_voter else "gives up its roles",
+                "refuses metadata changes" if self._node.is_leader else "gives up its roles",
                 error,
             )
             self._spawn(self._wait_for_end(), "wait for space")
-        self._step(WriteFailed())
 
     async def _wait_for_end(self) -> None:
         node, log = self._node, self._log
