@@ -93,6 +93,7 @@ class BrokerNode:
         """Start a broker process on the current content of the disk."""
         self.loop.note("start", self.machine.name)
         self.failure = None
+        self.was_serving_at_crash = False
         free_bytes = self.disk.capacity - self.disk.used
         self.had_disk_fault = bool(self.disk.faults) or free_bytes < _MIN_FREE_BYTES
         self.down.clear()
