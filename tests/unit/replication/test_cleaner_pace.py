@@ -52,3 +52,12 @@ async def test_slices_are_long_on_a_quiet_broker_until_a_request_comes():
     assert await next_slice_ns() == QUIET_SLICE_NS
     asyncio.get_running_loop().call_soon(pass_time, 2 * IDLE_TURN_NS)
     assert [await next_slice_ns(), await next_slice_ns()] == [MIN_SLICE_NS] * 2
+
+
+async def test_clock_that_is_set_back_does_not_put_the_cleaner_to_sleep():
+    now_ns = [3600 * 10**9]
+    WALL_TIME_NS.set(lambda: now_ns[0])
+    pace = CleanerPace()
+    now_ns[0] = 0
+    async with asyncio.timeout(30):
+        await pace.rest()

@@ -41,8 +41,11 @@ class CleanerPace:
     def __init__(self, bytes_per_s: float = math.inf) -> None:
         self._bytes_per_s = bytes_per_s
         self._time_ns = WALL_TIME_NS.get()
-        self._started = self._last_served = self._time_ns()
-        self._slice_end = self._started + MIN_SLICE_NS
+        # The rate needs the monotonic clock. Otherwise, a step back would become a long sleep.
+        self._loop = asyncio.get_running_loop()
+        self._started_s = self._loop.time()
+        self._last_served = self._time_ns()
+        self._slice_end = self._last_served + MIN_SLICE_NS
         self._moved_bytes = 0
         self._steps = 0
 
@@ -63,8 +66,8 @@ class CleanerPace:
         if (now := self._time_ns()) - began > IDLE_TURN_NS:
             await yield_to_loop()  # Also run the work that those requests have scheduled.
             now = self._last_served = self._time_ns()
-        ahead_s = self._moved_bytes / self._bytes_per_s - (now - self._started) / 1e9
-        if ahead_s > 0:
+        ahead_s = self._moved_bytes / self._bytes_per_s - (self._loop.time() - self._started_s)
+        if ahead_s > 0.001:  # The event loop's clock may be no finer than this.
             await asyncio.sleep(ahead_s)
         least_ns = QUIET_SLICE_NS if now - self._last_served > QUIET_AFTER_NS else MIN_SLICE_NS
         slice_ns = min(max((now - began) // OTHERS_PER_SLICE, least_ns), MAX_SLICE_NS)
