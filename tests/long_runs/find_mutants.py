@@ -57,7 +57,7 @@ def main() -> int:
         "--unforced", action="store_true", help="search with ordinary seeds of 'combined'"
     )
     options = parser.parse_args()
-    logging.basicConfig(level=logging.ERROR, handlers=[logging.NullHandler()])
+    logging.basicConfig(level=logging.WARNING, handlers=[logging.NullHandler()])
     missed = 0
     for name, mutant in MUTANTS.items():
         if options.names and not any(part in name for part in options.names):
