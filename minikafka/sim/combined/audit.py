@@ -138,8 +138,6 @@ class _Replica:
             newest = entry.log.newest[key]
             if newest.offset < partition.log.log_start_offset:
                 continue  # The replica's own retention has overtaken the audit.
-            if newest.offset < partition.log.log_start_offset:
-                continue  # The replica's own retention has overtaken this audit.
             if newest is not entry and not self._world.ledger.is_deleted(newest):
                 self._world.findings.violate(LAST_VALUE, f"{self.name} has {entry}, not {newest}")
 

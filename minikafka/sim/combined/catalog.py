@@ -20,6 +20,7 @@ from minikafka.sim.combined.pauses import ShortSlices, SlowMoves
 from minikafka.sim.combined.storage_faults import aim, coordinator_write, log_change, shortage
 from minikafka.sim.combined.world import Action, ClientMain, Clients, Settings, World
 from minikafka.sim.node import LOG_DIR
+from minikafka.sim.rights import scenario as rights
 from minikafka.sim.runner import Part
 
 # The layout provides these two names, which can be needed like parts.
@@ -120,6 +121,8 @@ PARTS: Final = {
     ),
     "auditor": PartSpec(0.6, _clients(audit.auditor, exits=True)),
     "slow reader": PartSpec(0.1, _clients(windows.slow_reader, 3, exits=True)),
+    "raw transactions": PartSpec(0.05, writers.raw_transactions),
+    "ACLs": PartSpec(0.05, lambda world: rights.Rights(world.cluster), settings=rights.SETTINGS),
     "consumer protocol": PartSpec(0.6),
     "short sessions": PartSpec(0.7, lambda _: readers.ShortSessions()),
     "mixed protocols": PartSpec(0.4, needs=("consumer protocol",)),
@@ -238,6 +241,12 @@ EXCLUSIONS: Final = {
     "recovery does not notice a hole that a power failure leaves in a compacted log": [
         Exclusion(_POWER_LOSSES, given=(compacting,), unless=("fsync",))
         for compacting in ("compaction", "change policy", "internal segments")
+    ],
+    "a transactional id that has expired gets a new producer id": [
+        Exclusion(("raw transactions",), given=("producers expire",))
+    ],
+    "a clock that is set back postpones the timeout of an abandoned transaction": [
+        Exclusion(("wall jump",), given=("raw transactions",))
     ],
     "a node with a wrong clock expires records and producers early": [
         Exclusion(("wall jump",), given=(expiring,))

@@ -54,7 +54,7 @@ class Rights(Part):
 
     async def check(self) -> None:
         if not self._cluster.findings.violations:
-            last = self._cluster.loop.machine("last").start(self._compare)
+            last = self._cluster.loop.machine("inspector").start(self._compare)
             await self._cluster.within(RECOVERY_TIMEOUT_S, [last], "the logs cannot be read")
 
     def count_records(self) -> tuple[int, int]:
