@@ -51,3 +51,18 @@ def test_standby_runs_until_the_active_task_is_released() -> None:
         assert thread.active ^ thread.standby == BOTH
         assert not a.active & b.active
     assert (b.active, b.standby) == (standby, active)
+
+
+def test_task_stays_with_a_member_that_has_not_applied_its_promotion() -> None:
+    a, b = two_threads()
+    settle(a, b)
+    a.beat(member_epoch=-1)
+    b.beat()
+    sibling = Thread(b.bench, "c", subtopology("0", "t", logs="log"), process_id="b")
+    for _ in range(3):
+        b.active, b.standby = set(), BOTH
+        b.beat()
+        sibling.beat()
+        assert not sibling.active
+    settle(b, sibling)
+    assert len(sibling.active) == 1

@@ -36,7 +36,7 @@ def next_assignment(group: StreamsGroup, member: ModernMember, owned: Owned) -> 
     interim = {source: list(indexes) for source, indexes in target.items()}
     for name, index in promoted:
         interim.setdefault((STANDBY, name), []).append(index)
-    reached = membership.next_assignment(group, member, interim, owned)
+    reached = membership.next_assignment(group, member, interim, _with_promotions(owned, current))
     if reached is current:
         return current
     tasks = {source: dict(epochs) for source, epochs in reached.partitions.items()}
@@ -46,6 +46,22 @@ def next_assignment(group: StreamsGroup, member: ModernMember, owned: Owned) -> 
     for name, index in _changing_role(reached.revoking, ACTIVE, target, STANDBY):
         tasks.setdefault((STANDBY, name), {})[index] = reached.epoch
     return reached._replace(partitions={source: each for source, each in tasks.items() if each})
+
+
+def _with_promotions(owned: Owned, current: CurrentAssignment) -> Owned:
+    """Count the standby tasks that a member reports, but is no longer assigned, as active too.
+
+    The member may not have applied a promotion yet. If that task moves on, no other thread of the
+    same process may get it until the member has closed it.
+    """
+    if owned is None:
+        return None
+    counted = dict(owned)
+    for (role, name), indexes in owned.items():
+        if role == STANDBY:
+            unassigned = set(indexes).difference(current.partitions.get((role, name), ()))
+            counted[ACTIVE, name] = unassigned.union(owned.get((ACTIVE, name), ()))
+    return counted
 
 
 def _changing_role(held: Partitions, old: str, target: Target, new: str) -> list[tuple[str, int]]:
