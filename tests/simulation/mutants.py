@@ -149,7 +149,7 @@ def snapshot_without_fsync(patch: pytest.MonkeyPatch) -> None:
     take = Snapshotter.take
 
     async def take_without_segment(self: Any) -> None:
-        file = self._segments.active.file
+        file = self._segments.active.open_file()
         skipped.append(file)
         try:
             await take(self)

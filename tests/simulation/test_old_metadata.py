@@ -236,7 +236,7 @@ def test_a_recovery_that_drops_the_batches_after_the_snapshot_is_caught(monkeypa
     def resume_and_cut(recovery, segment, *arguments):
         offset = yield from resume(recovery, segment, *arguments)
         if offset > segment.base_offset:
-            segment.file.truncate(segment.size)
+            segment.open_file().truncate(segment.size)
         return offset
 
     monkeypatch.setattr(SegmentRecovery, "resume", resume_and_cut)

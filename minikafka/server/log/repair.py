@@ -180,7 +180,9 @@ class LogRepair:
             try:
                 for loss in own:
                     start, end = loss.damage.position, loss.damage.position + loss.damage.size
-                    copying = cut_files.keep_bytes(segment.file, start, end, loss.first_offset)
+                    copying = cut_files.keep_bytes(
+                        segment.open_file(), start, end, loss.first_offset
+                    )
                     kept.append(run_to_completion(copying))
                 self._rewrite(segment, own)
             finally:
@@ -198,7 +200,7 @@ class LogRepair:
             position = 0
             for loss in losses:
                 _copy(segment, new, position, loss.damage.position)
-                new.file.append([loss.replacement])
+                new.open_file().append([loss.replacement])
                 position = loss.damage.position + loss.damage.size
             _copy(segment, new, position, segment.size)
             for part in _parts(new):
@@ -223,12 +225,14 @@ class LogRepair:
 
 
 def _parts(segment: Segment) -> Iterator[WholeBatch | Damage]:
-    return scan_for_damage(segment.file.pread, 0, segment.file.size, segment.base_offset)
+    file = segment.open_file()
+    return scan_for_damage(file.pread, 0, file.size, segment.base_offset)
 
 
 def _copy(source: Segment, target: Segment, start: int, end: int) -> None:
     for position in range(start, end, _COPY_BYTES):
-        target.file.append([source.file.pread(min(_COPY_BYTES, end - position), position)])
+        piece = source.open_file().pread(min(_COPY_BYTES, end - position), position)
+        target.open_file().append([piece])
 
 
 def _placeholder(first_offset: int, end_offset: int, epoch: int) -> bytes:

@@ -154,7 +154,7 @@ def read_whole_batches(log: PartitionLog, offset: int, max_bytes: int) -> bytes:
             found.region.release()
     if offset < log.log_end_offset and (not data or read_header(data).base_offset > offset):
         segment = log.segments.at(offset)
-        raise CorruptLogError(segment.file.path, segment.size, f"offset {offset} is missing")
+        raise CorruptLogError(segment.open_file().path, segment.size, f"offset {offset} is missing")
     return data[: sum(header.size_bytes for _, header in walk(data))]
 
 

@@ -113,7 +113,7 @@ def _add_snapshot(check: CompatibilityCheck, end_offset: int, snapshot: Snapshot
 def _inspect_segment(check: CompatibilityCheck, segment: Segment, offset: int) -> None:
     position = _position_before(segment, offset)
     while position < segment.size:
-        piece = segment.file.pread(min(_PIECE_BYTES, segment.size - position), position)
+        piece = segment.open_file().pread(min(_PIECE_BYTES, segment.size - position), position)
         size = inspect_batches(check, piece, offset)
         if size == 0:
             return  # The segment ends with an incomplete batch.
@@ -130,7 +130,7 @@ def _position_before(segment: Segment, offset: int) -> int:
         return 0
     relative, position = index.lookup(offset - segment.base_offset)
     last_offset = segment.base_offset + relative
-    return position if batch_holding(segment.file, offset, position, last_offset) else 0
+    return position if batch_holding(segment.open_file(), offset, position, last_offset) else 0
 
 
 def inspect_batches(check: CompatibilityCheck, data: Buffer, offset: int) -> int:

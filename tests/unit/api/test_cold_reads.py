@@ -222,7 +222,7 @@ async def test_cold_data_is_sent_over_tls_without_blocking(cold: ColdBroker, mon
     monkeypatch.setattr(response_sender, "_STAYS_CACHED_S", 0)
     for number in range(8):
         cold.cluster.append("t", NOW_MS, value=bytes([number]) * 900_000)
-    node, pump = cold.disk.names.find(cold.log().segments.active.file.path), WriteSender.pump
+    node, pump = cold.disk.names.find(cold.log().segments.active.open_file().path), WriteSender.pump
 
     def pump_and_evict(sender: WriteSender) -> bool:
         is_done = pump(sender)

@@ -231,9 +231,9 @@ async def test_a_corrupt_log_does_not_keep_the_others_from_loading(broker: Broke
     for environment in broker.environments:
         commit(environment.shard(), 5)
     segment = broker.environments[0].log.segments.active
-    last = segment.file.pread(1, segment.size - 1)
-    segment.file.truncate(segment.size - 1)
-    segment.file.append([bytes([last[0] ^ 1])])
+    last = segment.open_file().pread(1, segment.size - 1)
+    segment.open_file().truncate(segment.size - 1)
+    segment.open_file().append([bytes([last[0] ^ 1])])
     segment.verified.preexisting_bytes = segment.size
     broker.runtime.start()
     await broker.loaded()

@@ -65,13 +65,13 @@ def test_large_damaged_range_is_searched_in_small_steps(tmp_path, monkeypatch):
     write_log(tmp_path, [sent(0)], batch(size=6 * BLOCK_BYTES), [sent(1), batch()], field=LENGTH)
     log, producers, sizes = open_log(tmp_path, clean=True), ProducerStates(EXPIRATION_MS), []
     segment = log.segments.all[0]
-    pread = type(segment.file).pread
+    pread = type(segment.open_file()).pread
 
     def counted(file, size, position):
         sizes.append(size)
         return pread(file, size, position)
 
-    monkeypatch.setattr(type(segment.file), "pread", counted)
+    monkeypatch.setattr(type(segment.open_file()), "pread", counted)
     for _ in rebuild_producers(
         [segment], producers, log._snapshots, log_start_offset=0, end_offset=3, wall_ms=NOW_MS
     ):

@@ -110,7 +110,7 @@ def test_first_append_after_a_restart_is_atomic(
         append(log, marker(2, 0, committed=False))
     lack.ends()
     active = log.segments.active
-    assert (len(headers(stored(log))), active.size) == (4, active.file.size)
+    assert (len(headers(stored(log))), active.size) == (4, active.open_file().size)
     assert [entry.producer_id for entry in active.transaction_index.entries()] == [1, 2]
     log.close()
 

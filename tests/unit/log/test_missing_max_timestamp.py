@@ -95,7 +95,7 @@ def assert_timestamps_are_used(log: PartitionLog) -> None:
     latest = record_at(log, None)
     assert latest is not None
     assert (latest.offset, latest.timestamp) == (2, WALL_MS + 10)
-    assert read_header(log.segments.active.file.pread(61, 0)).max_timestamp == WALL_MS + 10
+    assert read_header(log.segments.active.open_file().pread(61, 0)).max_timestamp == WALL_MS + 10
     assert log.delete_old_segments(WALL_MS + 2 * HOUR_MS, 3) == 1
 
 

@@ -246,7 +246,7 @@ async def test_failed_flush_stops_the_quorum(make_node: Any) -> None:
 async def test_failed_append_leaves_no_partial_decision(make_node: Any, tmp_path: Path) -> None:
     node = await make_node()
     await node.register()
-    node.quorum._log.log.segments.active.file.close()
+    node.quorum._log.log.segments.active.open_file().close()
     with pytest.raises(KafkaError) as refused:
         await node.create("orders")
     # The client will try the next controller.

@@ -36,7 +36,7 @@ def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generato
 
     Raises `CorruptLogError` if the CRC does not match, and `OSError` if the read fails.
     """
-    batch = segment.file.pread(header.size_bytes, position)
+    batch = segment.open_file().pread(header.size_bytes, position)
     yield len(batch)
     if compute_crc(batch) != header.crc:
         reason = f"the CRC of the batch at offset {header.base_offset} is wrong"

@@ -429,11 +429,11 @@ class CleanedSegmentWriter:
             if len(self._pending) >= BYTES_PER_STEP:
                 size = self.write()
                 yield size
-                yield self.segment.file.write_delay(self, size)
+                yield self.segment.open_file().write_delay(self, size)
 
     def write(self) -> int:
         """Write all buffered data to the segment file and return the number of bytes written."""
         pending, self._pending = self._pending, bytearray()
         if pending:
-            self.segment.file.append([pending])
+            self.segment.open_file().append([pending])
         return len(pending)

@@ -88,7 +88,7 @@ def _replay_intact(
 
     Consumers can read these batches and a repair keeps them, so the producer state must have them.
     """
-    count, read = 0, segment.file.pread
+    count, read = 0, segment.open_file().pread
     # The scan starts at the last replayed batch, because the damage may be in its length field.
     for part in scan_with_pauses(read, max(0, last_position), segment.size, segment.base_offset):
         if isinstance(part, Pause):

@@ -102,7 +102,7 @@ def _check_crcs(segment: Segment, block: Block, required: int) -> Steps[int]:
     """
     if len(block.data) < (size := block.end - block.start):
         yield from segment.warm(block.start, size)
-        block = block._replace(data=segment.file.pread(size, block.start))
+        block = block._replace(data=segment.open_file().pread(size, block.start))
     end = next((at for at, _, batch in block.batches() if not has_valid_crc(batch)), block.end)
     if end == required:
         raise segment.corrupt(NoBatchError(end, _WRONG_CRC))
@@ -124,6 +124,6 @@ def verify_if_read_again(segment: Segment, position: int, size: int) -> Steps[No
     is_repeated, segment.verified.last_read = segment.verified.last_read == position, position
     if is_repeated and position != segment.verified.last_rechecked:
         yield from segment.warm(position, size)
-        if not has_valid_crc(segment.file.pread(size, position)):
+        if not has_valid_crc(segment.open_file().pread(size, position)):
             raise segment.corrupt(NoBatchError(position, _WRONG_CRC))
         segment.verified.last_rechecked = position

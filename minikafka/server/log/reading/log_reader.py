@@ -225,7 +225,7 @@ class LogReader:
         end = active.size if max_offset == log.log_end_offset else positions.get(max_offset, 0)
         if start is None or not 0 < end - start <= max_bytes or offset < log.log_start_offset:
             return None
-        file, size = active.file, end - start
+        file, size = active.open_file(), end - start
         if size <= in_memory_max_bytes:
             data = file.pread_cached(size, start)
             return data if len(data) == size and begins_with_batch(data, offset, size) else None

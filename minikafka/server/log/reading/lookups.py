@@ -107,7 +107,7 @@ def _search_batch(
     start_offset: int,
     max_record_bytes: int,
 ) -> RecordPosition | None:
-    batch = segment.file.pread(header.size_bytes, position)
+    batch = segment.open_file().pread(header.size_bytes, position)
     if not has_valid_crc(batch):
         reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
         raise CorruptLogError(segment.files.path(LOG_SUFFIX), position, reason)

@@ -62,7 +62,7 @@ class BatchRange(NamedTuple):
 
     def region(self) -> FileRegion:
         """Return the range for reading or sending. The caller must release the result."""
-        return self.segment.file.region(self.position, self.size)
+        return self.segment.open_file().region(self.position, self.size)
 
     def for_fetch(self) -> bytes | FileRegion:
         """Like `region`, but in a form that every client can read. The result may be shorter."""

@@ -124,7 +124,7 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
         if segment.transaction_index.exists:
             loaded.written_paths.append(segment.transaction_index.path)
         if fault is not None:
-            cut = yield from examine_cut(segment.file, segment.size, segment.base_offset)
+            cut = yield from examine_cut(segment.open_file(), segment.size, segment.base_offset)
             # A file that only ends early may have been copied while it was being written.
             if end < options.keep_below and not (cut.is_torn and segment is segments[-1]):
                 raise CorruptLogError(segment.files.path(LOG_SUFFIX), segment.size, fault)
@@ -155,7 +155,7 @@ def _first_batch(segment: Segment) -> BatchHeader | None:
     """Return the header of the segment's first batch, or None if that batch is invalid."""
     try:
         path = segment.files.path(LOG_SUFFIX)
-        for _, header, _ in scan_batches(segment.file, path, segment.size):
+        for _, header, _ in scan_batches(segment.open_file(), path, segment.size):
             return header if header.base_offset >= segment.base_offset else None
     except NoBatchError:
         return None  # The segment is truncated when recovery reaches it.
@@ -169,7 +169,7 @@ def _cut_segment(
 
     If the disk is full, the bytes are not saved, so that the log can still be opened.
     """
-    file, kept = segment.file, "only zeros"
+    file, kept = segment.open_file(), "only zeros"
     if cut.end > segment.size:
         try:
             path = yield from cut_files.keep_bytes(file, segment.size, cut.end, end_offset)
@@ -200,7 +200,7 @@ def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: st
     dropped = segments[at:]
     for segment in reversed(dropped):
         path, kept = segment.files.path(LOG_SUFFIX), "nothing"
-        cut = yield from examine_cut(segment.file, 0, segment.base_offset)
+        cut = yield from examine_cut(segment.open_file(), 0, segment.base_offset)
         segment.close()
         if cut.end:
             kept = f"{cut}, kept in {cut_files.keep_file(path, segment.base_offset)}"
@@ -275,7 +275,10 @@ class SegmentRecovery:
         fault = None
         try:
             for position, header, batch in scan_batches(
-                segment.file, segment.files.path(LOG_SUFFIX), segment.file.size, segment.size
+                segment.open_file(),
+                segment.files.path(LOG_SUFFIX),
+                segment.open_file().size,
+                segment.size,
             ):
                 if position - step_position >= _STEP_BYTES:
                     step_position = position

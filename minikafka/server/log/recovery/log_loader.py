@@ -195,7 +195,8 @@ def _end_offset_from(
         raise NoBatchError(
             position, f"the index points past the end of the file ({segment.size} bytes)"
         )
-    for count, (at, header) in enumerate(walk_headers(segment.file, position, segment.size), 1):
+    headers = walk_headers(segment.open_file(), position, segment.size)
+    for count, (at, header) in enumerate(headers, 1):
         if not count % _HEADERS_PER_STEP:  # An index that has lost its end leaves much to read.
             yield
         is_gap = header.base_offset > end_offset and (at > position or not position)

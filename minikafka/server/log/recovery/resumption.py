@@ -66,7 +66,7 @@ def _require_ascending(values: Sequence[int]) -> Steps[None]:
 
 def _timestamp_at(segment: Segment, index: OffsetIndex, relative_offset: int) -> Steps[int]:
     """Return the timestamp of the batch at an offset, checking the index entry before it."""
-    file, base_offset = segment.file, segment.base_offset
+    file, base_offset = segment.open_file(), segment.base_offset
     indexed, position = index.lookup(relative_offset)
     for at, header in walk_headers(file, position, file.size):
         if at == position and 0 <= indexed != header.last_offset - base_offset:
@@ -80,7 +80,7 @@ def _timestamp_at(segment: Segment, index: OffsetIndex, relative_offset: int) ->
 def _index_up_to(segment: Segment, offset: int, interval_bytes: int) -> Steps[BatchHeader]:
     """Index the batches from `segment.size` up to `offset`, and return the last header."""
     end_offset = segment.base_offset
-    for _, header in walk_headers(segment.file, segment.size, segment.file.size):
+    for _, header in walk_headers(segment.open_file(), segment.size, segment.open_file().size):
         if header.base_offset < end_offset or header.next_offset > offset:
             break
         end_offset = header.next_offset

@@ -43,6 +43,6 @@ def without_empty_markers(segment: Segment, position: int, size: int) -> bytes |
     at = bisect_left(known, position)
     if at < len(known):
         if known[at] == position:
-            return as_data_batch(read_header(segment.file.pread(HEADER_BYTES, position)))
+            return as_data_batch(read_header(segment.open_file().pread(HEADER_BYTES, position)))
         size = min(size, known[at] - position)
-    return segment.file.region(position, size)
+    return segment.open_file().region(position, size)

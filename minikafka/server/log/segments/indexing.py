@@ -116,7 +116,7 @@ def _search(segment: Segment, offset: int) -> Steps[tuple[int, int, int, int]]:
     likely = index.batch_reaching(offset - base_offset)
     if likely is not None:  # This shortcut needs one small read instead of two.
         yield from segment.warm(likely[1], HEADER_BYTES)
-        found = batch_holding(segment.file, offset, likely[1], base_offset + likely[0])
+        found = batch_holding(segment.open_file(), offset, likely[1], base_offset + likely[0])
         if found is not None:
             return found
     relative, position = index.lookup(offset - base_offset)
@@ -124,7 +124,7 @@ def _search(segment: Segment, offset: int) -> Steps[tuple[int, int, int, int]]:
     while True:
         yield from segment.warm(position, _SEARCH_READ_BYTES)
         stop = min(position + _SEARCH_STEP_BYTES, segment.size)
-        found = find_batch(segment.file, offset, position, segment.size, expected, stop)
+        found = find_batch(segment.open_file(), offset, position, segment.size, expected, stop)
         if found[1] or found[0] >= segment.size:
             return found
         position, expected, step_count = found[0], -1, step_count + 1

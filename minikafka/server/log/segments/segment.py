@@ -110,9 +110,8 @@ class Segment:
         with tolerating_shortage():
             self._file.reserve(reserved_bytes)
 
-    @property
-    def file(self) -> DataFile:
-        """The segment's `.log` file, which is opened on first use."""
+    def open_file(self) -> DataFile:
+        """Return the `.log` file, and open it if necessary. It stays open until `close`."""
         file = self._file
         if file is None:
             file = self._file = self.files.disk.open(self.files.path(LOG_SUFFIX), create=False)
@@ -163,7 +162,7 @@ class Segment:
         size = min(stop - position + HEADER_BYTES, self.size - position, BLOCK_BYTES)
         yield from self.warm(position, size)
         try:
-            return decode_block(self.file.pread(size, position), position, stop, self.size)
+            return decode_block(self.open_file().pread(size, position), position, stop, self.size)
         except NoBatchError as fault:
             raise self.corrupt(fault) from fault
 
@@ -177,7 +176,7 @@ class Segment:
         Raises `CorruptLogError` at a damaged batch.
         """
         try:
-            yield from walk_headers(self.file, position, self.size if end < 0 else end)
+            yield from walk_headers(self.open_file(), position, self.size if end < 0 else end)
         except NoBatchError as fault:
             raise self.corrupt(fault) from fault
 
@@ -202,11 +201,11 @@ class Segment:
         """Truncate the segment's `.log` file to `self.size`, which recovery or `truncate` has
         set to the end of the last valid batch.
         """
-        self.file.truncate(self.size)
+        self.open_file().truncate(self.size)
 
     async def flush(self) -> None:
         """Flush all files of a completely written segment."""
-        await self.file.fsync()
+        await self.open_file().fsync()
         await self.files.disk.sync_paths(self.files.existing())
 
     def close(self) -> None:

@@ -69,7 +69,7 @@ class LogAppender:
             self._begin_epoch(leader_epoch, base_offset)
         assign_offsets(batch, base_offset, leader_epoch)
         try:
-            segments.active.file.append((batch,))
+            segments.active.open_file().append((batch,))
         except OSError:
             assign_offsets(batch, 0, NO_EPOCH)
             raise
@@ -150,7 +150,7 @@ class LogAppender:
                 if header.partition_leader_epoch != segments.last_batch_epoch:
                     # Do this first, because nothing may fail once the batches are in the log.
                     self._begin_epoch(header.partition_leader_epoch, header.base_offset)
-            segments.active.file.append([batch for _, batch in batches])
+            segments.active.open_file().append([batch for _, batch in batches])
         except OSError:
             # A follower must not report an epoch of which it has no batch. The next append
             # rewrites the checkpoint, and recovery ignores the entries beyond the log end.

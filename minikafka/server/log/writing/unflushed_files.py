@@ -118,7 +118,7 @@ class UnflushedFiles:
         try:
             for segment in unflushed:
                 if segment in segments.all:
-                    await segment.file.fsync()
+                    await segment.open_file().fsync()
             if paths:
                 await self._disk.sync_paths(paths)
         except OSError as failure:
