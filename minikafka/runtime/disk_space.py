@@ -10,6 +10,7 @@ class DiskSpace(NamedTuple):
     """The size of a file system, and the part that this process can still use.
 
     Both inode counts are 0 if the file system has no limit on its files or does not report it.
+    Some FUSE file systems report no size either, and then `total_bytes` is 0.
     """
 
     free_bytes: int

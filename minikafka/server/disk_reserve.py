@@ -62,6 +62,13 @@ class DirectorySpace:
         leave almost none.
         """
 
+    def write_failed(self, error: OSError) -> None:
+        """Update the level after a write has failed with a shortage."""
+
+    def usable_bytes(self, free_bytes: int) -> int:
+        """Return how much of `free_bytes` to report to clients. 0 means that producers fail."""
+        return free_bytes
+
 
 class Reserve(NamedTuple):
     """The bytes and inodes of a file system that producers must leave free."""
@@ -85,8 +92,11 @@ class Reserve(NamedTuple):
             and space.free_inodes >= times * self.inodes
         )
 
-    def level(self, space: DiskSpace, previous: SpaceLevel) -> SpaceLevel:
-        """Return a disk's level. Leaving a level takes more free space than entering it."""
+    def level(self, space: DiskSpace, previous: SpaceLevel, refused_bytes: int = 0) -> SpaceLevel:
+        """Return a disk's level. Leaving a level takes more free space than entering it.
+
+        A low disk that has refused a write of `refused_bytes` is at its reserve until that fits.
+        """
         min_bytes = _METADATA_BYTES if previous is SpaceLevel.FULL else MIN_FREE_BYTES
         if self.size_bytes:  # The level must show it when essential writes are refused.
             min_bytes += _METADATA_BYTES
@@ -94,7 +104,7 @@ class Reserve(NamedTuple):
             return SpaceLevel.FULL
         for level, times in (SpaceLevel.RESERVE, 1), (SpaceLevel.LOW, _LOW):
             if not self.fits(space, times + _HYSTERESIS if previous >= level else times):
-                return level
+                return level if self.fits(space, 1, refused_bytes) else SpaceLevel.RESERVE
         return SpaceLevel.OK
 
     def admits(self, space: DiskSpace, level: SpaceLevel, writer: Writer, size: int) -> bool:
@@ -105,6 +115,13 @@ class Reserve(NamedTuple):
             return False
         # A producer's last batch crosses into the reserve, so that the level shows the refusals.
         return self.fits(space, 1.25 if writer is Writer.BACKGROUND else 0.5, size)
+
+    def spare_bytes(self, space: DiskSpace) -> int:
+        """Estimate how much producers can write before they reach the reserve."""
+        spare = space.free_bytes - self.size_bytes
+        if self.inodes:
+            spare = min(spare, (space.free_inodes - self.inodes) * _BYTES_PER_INODE)
+        return spare
 
     def unchecked_bytes(self, space: DiskSpace) -> int:
         """Return how much may be written before the free space must be measured again.

@@ -9,6 +9,7 @@ from minikafka.server.metadata.directory_ids import NO_SPACE
 from minikafka.server.node import assignments_manager
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters
+from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
 from minikafka.sim.device import Fault
 from minikafka.sim.loop import simulation
@@ -21,7 +22,7 @@ WRITES = ("append", "create")
 SETTINGS = {"min.insync.replicas": "2", "offsets.topic.num.partitions": "1"}
 
 
-def run(scenario):
+def run(scenario, settings=()):
     """Run `scenario(cluster, producer, admin)`, and check that all nodes recover with space."""
 
     async def client():
@@ -36,7 +37,7 @@ def run(scenario):
             await longest_wait_s(producer, rounds=1)
 
     with simulation(limit_s=100) as loop:
-        cluster = SimCluster(loop, ClusterParameters("3", SETTINGS))
+        cluster = SimCluster(loop, ClusterParameters("3", SETTINGS | dict(settings)))
         for node in cluster.nodes.values():
             node.start()
         loop.run_until_complete(asyncio.sleep(3))
@@ -150,3 +151,43 @@ def test_replicas_that_fill_together_keep_the_minimum_isr(monkeypatch):
 
     monkeypatch.setattr(assignments_manager, "_MAX_JITTER_S", 0.0001)
     run(scenario)
+
+
+def test_voter_stays_out_until_the_metadata_that_it_lacks_fits():
+    async def scenario(cluster, producer, admin):
+        node = cluster.nodes[full := active_controller(cluster) % 3 + 1]
+        leave_free(node, 0)
+        await asyncio.sleep(2)
+        large = {"leader.replication.throttled.replicas": ",".join(map("{}:1".format, range(4000)))}
+        for number in range(12):
+            topic = NewTopic(f"large{number}", assignments={0: [full % 3 + 1]}, configs=large)
+            await admin.create_topic(topic)
+        leave_free(node, 140_000)
+        await asyncio.sleep(2.5)  # One attempt shows how much is missing.
+        for _ in range(1500):
+            assert not node.broker.quorum.node.can_write
+            await asyncio.sleep(0.002)
+        assert not cluster.metadata.image.brokers[full].is_active
+
+    run(scenario)
+
+
+def test_transaction_commits_after_followers_have_stopped_storing_records():
+    async def scenario(cluster, producer, admin):
+        async with (
+            Producer(cluster.bootstrap, transactional_id="x") as writer,
+            writer.transaction(),
+        ):
+            await writer.send("t", b"last", partition=0)
+            for node in cluster.nodes.values():
+                leave_free(node, 300_000)
+            await asyncio.sleep(2)
+        await asyncio.sleep(1)
+        for node in cluster.nodes.values():
+            (replica,) = (each for each in partitions_of(node.broker) if each.name == "t-0")
+            assert replica.high_watermark == 3
+
+    run(
+        scenario,
+        {"minikafka.disk.reserve.bytes": "1000000", "transaction.state.log.num.partitions": "1"},
+    )

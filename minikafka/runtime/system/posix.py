@@ -14,7 +14,6 @@ assert sys.platform != "win32", "this module is not for Windows"
 
 import fcntl
 import resource
-import sys
 import termios
 
 from minikafka.runtime.disk_space import WORKING_BYTES, DiskSpace
@@ -131,7 +130,8 @@ def disk_space(path: str) -> DiskSpace:
     # ext4 keeps blocks for privileged processes, and does not report how many of them are usable.
     if free_bytes < WORKING_BYTES and status.f_bfree > status.f_bavail:
         free_bytes = max(free_bytes, _privileged_bytes(path))
-    has_inodes = status.f_files > 0 and 0 <= status.f_favail <= status.f_files
+    # A file system without inodes may report a placeholder, such as one used inode of one.
+    has_inodes = status.f_files > 1 and 0 <= status.f_favail <= status.f_files
     inodes = (status.f_favail, status.f_files) if has_inodes else (0, 0)
     return DiskSpace(free_bytes, status.f_blocks * status.f_frsize, *inodes)
 

@@ -114,6 +114,12 @@ class Persist:
         self.truncate_to = truncate_to
         self.snapshot = snapshot
 
+    @property
+    def fetched_bytes(self) -> int:
+        """The size of the batches and the snapshot chunk that came from the leader."""
+        parts = (*self.batches, self.snapshot)
+        return sum(len(p.data) for p in parts if isinstance(p, (ReplicatedBatches, SnapshotChunk)))
+
 
 class Request:
     """A Raft request that must be sent to another node. The outcome must be passed back to the

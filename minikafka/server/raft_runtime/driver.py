@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.tasks import fail_with
+from minikafka.server.disk_reserve import MIN_FREE_BYTES
 from minikafka.server.log.errors import is_shortage
 from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.raft_core.effects import (
@@ -44,7 +45,6 @@ from minikafka.server.raft_runtime.history_check import (
     explain_conflict,
 )
 from minikafka.server.raft_runtime.inspection import inspect_batches, inspect_snapshot
-from minikafka.server.raft_runtime.log import MIN_FREE_BYTES
 from minikafka.server.raft_runtime.peers import QuorumPeers
 from minikafka.server.raft_runtime.replay import image_of_snapshot
 from minikafka.server.raft_runtime.request_handler import RaftRequestHandler
@@ -341,7 +341,7 @@ class RaftDriver:
         log, node = self._log, self._node
         if not node.can_write:
             return  # Only the election state can have changed, and `shortage` writes it later.
-        log.make_room(MIN_FREE_BYTES)
+        log.make_room(persist.fetched_bytes + MIN_FREE_BYTES)
         if persist.election_state is not None:
             log.write_election_state(persist.election_state, node.kraft_version, node.voters)
         if persist.truncate_to is not None:
@@ -374,7 +374,7 @@ class RaftDriver:
             elif not isinstance(send, SendApiVersions):
                 self.request_handler.refuse(send)
         self._to_apply += (each for each in effects.apply if not isinstance(each, Elected))
-        self.shortage.report(error)
+        self.shortage.report(error, effects.persist.fetched_bytes)
 
     def _check_fetched(self, batches: ReplicatedBatches) -> None:
         """Raise `StorageError` instead of storing metadata that needs a newer version.

@@ -12,6 +12,7 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.records.batch import HEADER_BYTES, read_header
+from minikafka.server.disk_reserve import MIN_FREE_BYTES
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.raft_core.effects import ControlBatch, DataBatch
 from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState
@@ -49,8 +50,6 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.quorum")
 
 PART_SUFFIX = ".part"
-MIN_FREE_BYTES = 64 << 10
-"""The disk space that the active controller leaves free for elections and restarts."""
 _SNAPSHOT_HEADER_MAX_BYTES = 64 << 10
 
 

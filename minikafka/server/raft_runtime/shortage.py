@@ -13,9 +13,9 @@ import logging
 import os
 from typing import TYPE_CHECKING, Final
 
+from minikafka.server.disk_reserve import MIN_FREE_BYTES
 from minikafka.server.log.errors import tolerating_shortage
 from minikafka.server.raft_core.events import WriteFailed, WritesResumed
-from minikafka.server.raft_runtime.log import MIN_FREE_BYTES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -44,6 +44,7 @@ class Shortage:
         self._step = step
         self._spawn = spawn
         self._is_waiting = self._is_closed = False
+        self._needed_bytes = 0
 
     def close(self) -> None:
         self._is_closed = True
@@ -52,14 +53,16 @@ class Shortage:
         """Return whether the leader may append `size` bytes, and report a shortage if not."""
         if self._log.has_space_for(size):
             return True
-        self.report(OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), self._log.directory))
+        self.report(OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), self._log.directory), size)
         return False
 
-    def report(self, error: OSError) -> None:
-        """Handle a write that has failed or would fail."""
+    def report(self, error: OSError, size: int = 0) -> None:
+        """Handle a write of `size` bytes that has failed or would fail."""
         self._step(WriteFailed())
         if not self._is_waiting:
             self._is_waiting = True
+            # With less space, the node would take its roles back only to fail again.
+            self._needed_bytes = size + MIN_FREE_BYTES
             _LOG.error(
                 "cannot write the metadata log, so this node %s until it can: %s",
                 "refuses metadata changes" if self._node.is_leader else "gives up its roles",
@@ -73,7 +76,7 @@ class Shortage:
             await asyncio.sleep(RETRY_S)
             if self._is_closed:
                 return
-            if not log.has_space_for(MIN_FREE_BYTES):  # The margin prevents flapping.
+            if not log.has_space_for(self._needed_bytes):
                 continue
             with tolerating_shortage():
                 log.write_election_state(

@@ -1,8 +1,10 @@
 """Tests who may use the last free space of a disk, and how a node frees space (ADR 77)."""
 
 import asyncio
+import errno
 from collections.abc import AsyncIterator
 from contextlib import suppress
+from copy import copy
 from typing import Any
 
 import pytest
@@ -12,10 +14,12 @@ from unit.replication.test_full_directories import append, refused
 from unit.replication.test_log_cleaner import Cleaning
 from unit.replication.test_maintenance import Aging
 
+from minikafka.operations.health import is_nearly_full
 from minikafka.records.batch import read_header
 from minikafka.runtime.disk_space import DiskSpace
-from minikafka.server.disk_reserve import Reserve, SpaceLevel, Writer
+from minikafka.server.disk_reserve import DirectorySpace, Reserve, SpaceLevel, Writer
 from minikafka.server.log.directories.space_monitor import SpaceMonitor, WatchedSpace
+from minikafka.sim.device import Fault
 from minikafka.sim.disk import SimDisk
 
 MB = 1 << 20
@@ -145,3 +149,76 @@ async def test_part_of_the_ballast_is_saved_for_the_next_start(
     assert (restarted.metadata.level, ballast_count()) == (SpaceLevel.RESERVE, 2)
     leave(sim_disk, restarted.metadata, 0)
     assert (restarted.metadata.level, ballast_count()) == (SpaceLevel.RESERVE, 0)
+
+
+@pytest.mark.parametrize("writer", [Writer.PRODUCER, Writer.REPLICA])
+async def test_refused_large_write_shows_in_the_level_until_it_fits(
+    space: WatchedSpace, sim_disk: SimDisk, writer: Writer
+) -> None:
+    leave(sim_disk, space, 1.4)
+    with pytest.raises(OSError, match="reserved"):
+        space.claim(MB, writer)
+    for free_mb, level in (1.9, SpaceLevel.RESERVE), (2, SpaceLevel.LOW), (1.1, SpaceLevel.LOW):
+        leave(sim_disk, space, free_mb)
+        assert space.level is level
+
+
+async def test_tools_warn_before_a_reserve_of_more_than_a_tenth(
+    simulated: Any, space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    simulated.disk.replace(f"{PATH}/other", bytes(7 * MB))
+    leave(sim_disk, space, 1.5)
+    total_bytes, usable_bytes = simulated.replicas.log_manager.online_directories[0].space()
+    assert usable_bytes == MB // 2
+    assert is_nearly_full(total_bytes, usable_bytes)
+
+
+async def test_large_essential_write_gets_ballast(space: WatchedSpace, sim_disk: SimDisk) -> None:
+    while space.grow_ballast(uptime_s=0):
+        pass
+    leave(sim_disk, space, 0.25)
+    space.claim(200_000, Writer.ESSENTIAL)
+    assert sim_disk.capacity - sim_disk.used > 400_000
+
+
+async def test_disk_that_reports_no_size_is_not_full(
+    space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    sim_disk.capacity = 0
+    space.claim(20 * MB, Writer.PRODUCER)
+    assert space.level is SpaceLevel.OK
+
+
+async def test_exceeded_quota_releases_ballast_and_keeps_it_from_producers(
+    simulated: Any, space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    simulated.create("orders")
+    partition = simulated.replicas.partition("orders", 0)
+    while space.grow_ballast(uptime_s=0):
+        pass
+    names = set(simulated.disk.listdir(PATH))
+    sim_disk.faults.append(Fault("append", "/", errno.EDQUOT, 0, None))
+    with pytest.raises(OSError, match="quota") as failure:
+        append(partition, batch())
+    simulated.replicas.storage_failed(partition, failure.value)
+    levels = []
+    for _ in range(2):
+        space.check_quota()
+        space.refresh()
+        levels.append(space.level)
+        assert names ^ set(simulated.disk.listdir(PATH)) == {".ballast-15"}
+        sim_disk.heal()
+    assert levels == [SpaceLevel.RESERVE, SpaceLevel.OK]
+
+
+async def test_new_log_avoids_a_full_directory(
+    simulated: Any, space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    simulated.create("orders")
+    logs = simulated.replicas.log_manager
+    other = copy(logs.online_directories[0])
+    other.space_state = DirectorySpace()
+    logs.online_directories.append(other)
+    leave(sim_disk, space, 0.4)
+    unassigned = simulated.image.partition("orders", 0)._replace(directories=())
+    assert logs.choose_directory("new", 0, unassigned) is logs.online_directories.pop()

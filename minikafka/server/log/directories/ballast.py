@@ -4,6 +4,7 @@ There are several, because each also holds an inode, and because the other progr
 whatever is released. Kafka ignores unknown files in a log directory, but not subdirectories.
 """
 
+import os
 from contextlib import suppress
 
 from minikafka.runtime.disk import Disk
@@ -19,6 +20,7 @@ class Ballast:
 
     def __init__(self, disk: Disk, directory: str) -> None:
         self._disk = disk
+        self._trial_path = f"{directory}/.ballast-trial"
         self._paths = [f"{directory}/.ballast-{number:02}" for number in range(FILE_COUNT)]
         # The first `_count` files are known to exist. An earlier run may have left more.
         self._count = 0
@@ -30,10 +32,7 @@ class Ballast:
             return False
         path, size = self._paths[self._count], min(total_bytes // FILE_COUNT, _MAX_FILE_BYTES)
         if not self._disk.exists(path) or self._disk.stat(path).size < size:
-            from hashlib import shake_128  # Imported late for a faster startup.
-
-            # A file system that compresses would need no space for zeros.
-            self._disk.replace(path, shake_128(bytes([self._count])).digest(size))
+            self._write(path, size)
         self._count += 1
         self._saved_count = _FILES_FOR_STARTUP
         return True
@@ -49,3 +48,19 @@ class Ballast:
                     self._saved_count = 0
                 return True
         return False
+
+    def require_room(self) -> None:
+        """Raise `OSError` unless more can be written than the release of one file explains."""
+        self._write(self._trial_path, 2 * _MAX_FILE_BYTES)
+        self._disk.unlink(self._trial_path)
+
+    def _write(self, path: str, size: int) -> None:
+        from hashlib import shake_128  # Imported late for a faster startup.
+
+        try:
+            # A file system that compresses would need no space for zeros.
+            self._disk.replace(path, shake_128(os.fsencode(path)).digest(size))
+        except OSError:
+            with suppress(FileNotFoundError):
+                self._disk.unlink(f"{path}.tmp")
+            raise

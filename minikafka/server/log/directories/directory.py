@@ -191,10 +191,9 @@ class LogDirectory:
     def space(self) -> tuple[int, int]:
         """Return the total and usable bytes of the volume that contains this directory.
 
-        No bytes are usable while producers are refused. Raises `OSError` if the disk fails.
+        Once space is low, the reserve does not count as usable. Raises `OSError` if the disk fails.
         """
-        is_refusing = self.space_state.level >= SpaceLevel.RESERVE
-        usable_bytes = 0 if is_refusing else self.disk.free_space(self.path)
+        usable_bytes = self.space_state.usable_bytes(self.disk.free_space(self.path))
         return self.disk.space(self.path).total_bytes, usable_bytes
 
     def log_path(self, topic: str, partition: int) -> str:

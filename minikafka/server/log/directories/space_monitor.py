@@ -3,7 +3,8 @@
 import asyncio
 import logging
 from collections.abc import Callable
-from errno import ENOSPC
+from contextlib import suppress
+from errno import EDQUOT, ENOSPC
 
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.disk_space import WORKING_BYTES, DiskSpace
@@ -38,21 +39,52 @@ class WatchedSpace(DirectorySpace):
         self._reserve_bytes = reserve_bytes
         self._on_change = on_change
         self._ballast = Ballast(disk, path)
-        self._unchecked_bytes = 0
+        self._unchecked_bytes = self._refused_bytes = 0
+        # A user's quota does not show in the free space, so this replaces it after EDQUOT.
+        self._quota_bytes: int | None = None
         self.reserve = Reserve(0, 0)
         self.measured: DiskSpace | None = None
         self.refresh(is_starting=True)
 
     def claim(self, size: int, writer: Writer) -> None:
         if size > self._unchecked_bytes:
-            self.refresh()
+            self.refresh(size if writer is Writer.ESSENTIAL else 0)
             if self.measured and not self.reserve.admits(self.measured, self.level, writer, size):
+                if self.level is SpaceLevel.LOW and writer in (Writer.PRODUCER, Writer.REPLICA):
+                    self._refused_bytes = size
+                    self.refresh()
                 raise OSError(ENOSPC, "The remaining disk space is reserved", self.path)
         self._unchecked_bytes -= size
+
+    def write_failed(self, error: OSError) -> None:
+        if error.errno == EDQUOT and self.reserve.size_bytes:
+            self._quota_bytes = 0
+            with suppress(OSError):  # The directory then counts as full.
+                if self._ballast.release(is_starting=False):
+                    self._quota_bytes = self.reserve.size_bytes // 4
+        self.refresh()
+
+    def check_quota(self) -> None:
+        """Find out with a trial write whether an exceeded quota has room again."""
+        if self._quota_bytes is not None:
+            with suppress(OSError):
+                self._ballast.require_room()
+                self._quota_bytes = None
+
+    def usable_bytes(self, free_bytes: int) -> int:
+        if self.level >= SpaceLevel.RESERVE:
+            return 0
+        if self.level is SpaceLevel.LOW and self.measured:
+            # Tools do not know the reserve, but must warn before it is reached.
+            return min(free_bytes, max(1, self.reserve.spare_bytes(self.measured)))
+        return free_bytes
 
     def refresh(self, needed_bytes: int = 0, *, is_starting: bool = False) -> None:
         try:
             space = self._disk.space(self.path)
+            if not space.total_bytes:
+                self.measured = None
+                return
             self.reserve = Reserve.of(space, self._reserve_bytes)
             while self._is_exhausted(space, needed_bytes) and self._ballast.release(is_starting):
                 space = self._disk.space(self.path)
@@ -61,9 +93,14 @@ class WatchedSpace(DirectorySpace):
             _LOG.debug("cannot measure the free space of %s: %s", self.path, error)
             self.measured = None
             return
+        if self._quota_bytes is not None:
+            space = space._replace(free_bytes=min(space.free_bytes, self._quota_bytes))
         self.measured = space
-        self._unchecked_bytes = self.reserve.unchecked_bytes(space)
-        level = self.reserve.level(space, self.level)
+        level = self.reserve.level(space, self.level, self._refused_bytes)
+        if level < SpaceLevel.RESERVE:
+            self._unchecked_bytes, self._refused_bytes = self.reserve.unchecked_bytes(space), 0
+        else:
+            self._unchecked_bytes = -1
         if level is not self.level:
             self.level = level
             severity, text = _MESSAGES[level]
@@ -131,6 +168,7 @@ class SpaceMonitor:
     def _check(self) -> None:
         has_grown = False
         for each in self.directories:
+            each.check_quota()
             each.refresh()
             if self._ballast_since_s is not None and not has_grown:
                 has_grown = each.grow_ballast(self._loop.time() - self._ballast_since_s)

@@ -14,10 +14,9 @@ from collections.abc import Callable
 from minikafka.runtime.descriptors import has_free_descriptor, lacks_descriptors
 from minikafka.server.disk_reserve import MIN_FREE_BYTES, SpaceLevel
 from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.directories.space_monitor import CHECK_INTERVAL_S
 
 logger = logging.getLogger("minikafka.replicas")
-
-CHECK_INTERVAL_S = 1.0
 
 
 class FullDirectories:
@@ -43,7 +42,7 @@ class FullDirectories:
 
         An error is logged only when the shortage begins.
         """
-        directory.space_state.refresh()
+        directory.space_state.write_failed(error)
         if directory not in self._full:
             lack = "file descriptors" if lacks_descriptors(error) else "disk space"
             logger.error(

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.jobs import while_valid
+from minikafka.server.disk_reserve import SpaceLevel
 from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.metadata.directory_ids import LOST, is_real_directory
@@ -260,7 +261,7 @@ class LogManager:
 
         The first choice is a directory that was requested in advance with AlterReplicaLogDirs, and
         the second is the directory that the metadata assigns. Otherwise, choose the directory with
-        the fewest logs, preferring directories that are not in `cordoned.log.dirs`.
+        the fewest logs, preferring directories that are neither in `cordoned.log.dirs` nor full.
 
         Return None if no directory is online. Also return None if the replica's log is missing or
         may exist in an unavailable directory, and an empty log must not replace it.
@@ -279,7 +280,11 @@ class LogManager:
             return None
         return min(
             self.online_directories,
-            key=lambda directory: (self.is_cordoned(directory), len(directory.logs)),
+            key=lambda directory: (
+                self.is_cordoned(directory),
+                directory.space_state.level >= SpaceLevel.RESERVE,
+                len(directory.logs),
+            ),
             default=None,
         )
 

@@ -125,15 +125,16 @@ class Maintenance:
         for directory in list(self._replicas.log_manager.online_directories):
             if directory.space_state.level >= SpaceLevel.LOW:
                 for partition in list(self._replicas.in_directory(directory)):
-                    yield from self._try_retention(partition)
+                    # The regular check reports failures. An error per second could fill the disk.
+                    yield from self._try_retention(partition, logging.DEBUG)
 
-    def _try_retention(self, partition: Partition) -> Steps[None]:
+    def _try_retention(self, partition: Partition, severity: int = logging.ERROR) -> Steps[None]:
         try:
             yield from self._apply_retention(partition)
         except OSError as error:
             self._replicas.storage_failed(partition, error)
         except CorruptLogError as error:
-            logger.error("retention is skipping a corrupt log: %s", error)
+            logger.log(severity, "retention is skipping a corrupt log: %s", error)
         except Exception:
             logger.exception("%s: retention failed", partition.name)
         yield
