@@ -117,3 +117,14 @@ async def test_full_nodes_restart_and_recover_with_the_doctors_advice(
         assert await read_orders(cluster, "afterwards", 101) == [*ORDERS, b"again"]
         wait_until(lambda: all((disk.path / ".ballast-15").exists() for disk in disks))
         assert not any("Traceback" in node.output_file.read_text() for node in cluster.nodes)
+
+
+def test_full_metadata_directory_is_unhealthy(tmp_path: Path) -> None:
+    with (
+        small_disk(tmp_path / "metadata", 8 << 20) as disk,
+        RunningCluster(tmp_path, 1, {"metadata.log.dir": str(disk.path)}) as cluster,
+    ):
+        assert run(cluster, "minikafka cluster health").returncode == 0
+        disk.exhaust()
+        wait_until(lambda: str(disk.path) in run(cluster, "minikafka cluster health").stdout)
+        assert run(cluster, "minikafka cluster health").returncode == 1

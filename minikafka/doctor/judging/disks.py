@@ -11,6 +11,8 @@ from minikafka.doctor.observations import ClusterState, Directory
 from minikafka.operations.health import is_full, is_nearly_full
 from minikafka.server.disk_reserve import Reserve
 
+_WORTH_DELETING_BYTES = 1 << 20
+
 
 def judge_brokers_disks(state: ClusterState) -> Iterator[Finding]:
     """Yield a finding for each log directory for which its broker reports little free space."""
@@ -22,7 +24,7 @@ def judge_brokers_disks(state: ClusterState) -> Iterator[Finding]:
             for topic_partition, replica in each.replicas.items():
                 sizes[topic_partition.topic] += replica.size_bytes
             condition = (
-                "has no space or inodes left for records, so the broker refuses producers"
+                "has no space or inodes left for the records of producers"
                 if is_full(each)
                 else f"has only {size(each.usable_bytes)} free"
             )
@@ -45,7 +47,7 @@ def _ways_to_delete(state: ClusterState, sizes: Counter[str]) -> str:
     text = f"The most space is used by {some(f'{t} ({size(count)})' for t, count in ranked[:3])}. "
     # Topics such as __consumer_offsets and _schemas must never be deleted.
     topic = next((name for name, _ in ranked if not name.startswith("_")), None)
-    if topic is None:
+    if topic is None or sizes[topic] < _WORTH_DELETING_BYTES:
         return text
     configs, ways = state.topic_configs.get(topic, {}), []
     if "delete" in configs.get("cleanup.policy", "delete"):

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.transaction.coordinator_shard import (
         TransactionCoordinatorShard,
     )
+    from minikafka.server.log.directories.space_monitor import WatchedSpace
     from minikafka.server.metadata.image import MetadataImage, TopicImage
     from minikafka.server.raft_runtime.manager import RaftManager
     from minikafka.server.replication.fetch_session import FetchSessionCache
@@ -145,12 +146,14 @@ class BrokerServices(NodeServices):
         replicas: ReplicaManager,
         fetch_sessions: FetchSessionCache,
         purgatory: Purgatory,
+        metadata_space: WatchedSpace | None = None,
         **node_kwargs: Any,
     ) -> None:
         super().__init__(**node_kwargs)
         self.replicas = replicas
         self.fetch_sessions = fetch_sessions
         self.purgatory = purgatory
+        self.metadata_space = metadata_space
         self.reader = PartitionReader(replicas, self.image, self.settings)
         self.appender = RecordAppender(
             replicas=replicas, purgatory=purgatory, image=self.image, wall_clock=self.wall_clock

@@ -157,6 +157,7 @@ class BrokerServer:
                 self._settings.max_incremental_fetch_session_cache_slots, self._random
             ),
             purgatory=self._purgatory,
+            metadata_space=self._status.space.metadata if self._status.space else None,
             **node_arguments,
         )
         dispatcher = self._status.dispatcher = BrokerDispatcher(services, SERVED)

@@ -12,6 +12,7 @@ from harness.broker import free_port
 
 from minikafka.doctor import Finding, Report, examine_cluster
 from minikafka.doctor.judging.connection import judge_connection
+from minikafka.doctor.judging.disks import judge_brokers_disks
 from minikafka.doctor.judging.host import judge_closed_port, judge_host
 from minikafka.doctor.judging.quorum import judge_quorum
 from minikafka.doctor.judging.replication import INTERNAL_TOPICS, judge_replication
@@ -41,6 +42,7 @@ from minikafka_client import (
     PartitionInfo,
     QuorumDescription,
     QuorumReplica,
+    ReplicaSize,
     TopicDescription,
     TopicPartition,
 )
@@ -244,3 +246,10 @@ async def test_port_used_by_another_program_is_reported(tmp_path: Path) -> None:
         for ports in ((taken, free_port()), (free_port(), taken)):
             (finding,) = (await stopped_node(tmp_path, *ports)).findings
             assert (finding.code, finding.subjects) == ("port-taken", (f"127.0.0.1:{taken}",))
+
+
+@pytest.mark.parametrize("size_bytes", [300, GIB])
+def test_deletion_is_advised_only_if_it_frees_space(size_bytes: int) -> None:
+    disk = FULL[1][0]._replace(replicas={PARTITION: ReplicaSize(size_bytes, 0, False)})
+    (finding,) = judge_brokers_disks(cluster(log_dirs={1: [disk]}))
+    assert ("topics delete" in finding.remedy) == (size_bytes == GIB)

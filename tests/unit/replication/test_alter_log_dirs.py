@@ -12,6 +12,7 @@ from unit.replication.conftest import BrokerReplicas
 
 from minikafka.records.batch import read_header
 from minikafka.runtime.tasks import Scope
+from minikafka.server.log.directories.space_monitor import WatchedSpace
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.errors import ProcessGone
@@ -278,3 +279,15 @@ async def test_power_failure_during_the_move_of_an_empty_log_leaves_it_online() 
         broker.replicas = broker.fresh_replicas()
         broker.replicas.load()
         assert list(broker.replicas.log_manager.absent) == []
+
+
+async def test_move_stops_short_of_the_reserve(two_disks: Any, scope: Scope) -> None:
+    run(two_disks, scope)
+    two_disks.create("t", directories=two_disks.directory_ids[:1])
+    append(two_disks, RECORDS)
+    target = two_disks.replicas.log_manager.online_directories[1]
+    reserve_bytes = int(target.disk.free_space(target.path) / 1.1)
+    target.space_state = WatchedSpace(target.disk, target.path, reserve_bytes, lambda: None)
+    move(two_disks, 1)
+    await until_moved(two_disks)
+    assert (directory_of(two_disks), values(two_disks)) == (0, RECORDS)

@@ -16,6 +16,7 @@ from unit.replication.test_maintenance import Aging
 
 from minikafka.operations.health import is_nearly_full
 from minikafka.records.batch import read_header
+from minikafka.records.builder import build_batch
 from minikafka.runtime.disk_space import DiskSpace
 from minikafka.server.disk_reserve import DirectorySpace, Reserve, SpaceLevel, Writer
 from minikafka.server.log.directories.space_monitor import SpaceMonitor, WatchedSpace
@@ -222,3 +223,18 @@ async def test_new_log_avoids_a_full_directory(
     leave(sim_disk, space, 0.4)
     unassigned = simulated.image.partition("orders", 0)._replace(directories=())
     assert logs.choose_directory("new", 0, unassigned) is logs.online_directories.pop()
+
+
+async def test_active_segment_is_compacted_once_space_is_low(
+    simulated: Any, space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    cleaning = Cleaning(simulated)
+    log = cleaning.compacted("prices")
+    for _ in range(12):
+        made = build_batch([(simulated.wall_clock.now_ms(), b"key", bytes(100_000), ())])
+        append(simulated.replicas.partition("prices", 0), memoryview(bytearray(made)))
+    for free_mb, record_count in (5, 12), (2, 1):
+        leave(sim_disk, space, free_mb)
+        await cleaning.wake()
+        assert log.segments.size_bytes // 100_000 == record_count
+    await cleaning.close()

@@ -26,6 +26,7 @@ from minikafka.protocol.messages.describe_log_dirs import (
     DescribeLogDirsTopic,
 )
 from minikafka.runtime.slices import Steps
+from minikafka.server.disk_reserve import SpaceLevel
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.log.directories.directory import LogDirectory
@@ -74,7 +75,21 @@ def describe_log_dirs(
     for path in dict.fromkeys([*online, *context.services.settings.log_dirs]):
         result = (yield from _describe(context, online[path], wanted)) if path in online else None
         response.results.append(result or _failed(path, KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)))
+    if all(each.usable_bytes for each in response.results):
+        response.results += _full_metadata_directory(context)
     return response
+
+
+def _full_metadata_directory(context: RequestContext) -> list[DescribeLogDirsResult]:
+    """List the metadata log's directory while it is full, so that the node does not look healthy.
+
+    Kafka never lists a separate `metadata.log.dir`, but its node exits when that disk is full.
+    """
+    space = context.services.metadata_space
+    if not (space and space.measured and space.level >= SpaceLevel.RESERVE):
+        return []
+    path, total_bytes = _absolute(space.path), space.measured.total_bytes
+    return [DescribeLogDirsResult(log_dir=path, total_bytes=total_bytes, usable_bytes=0)]
 
 
 def _describe(

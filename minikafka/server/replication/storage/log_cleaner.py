@@ -43,11 +43,11 @@ from minikafka.server.settings.broker import BrokerSettings
 logger = logging.getLogger("minikafka.cleaner")
 
 PARTITIONS_PER_STEP = 100
-INTERNAL_ROLL_BYTES = 1 << 20
+EARLY_ROLL_BYTES = 1 << 20
 """The size from which the cleaner seals the active segment of an internal topic to compact it.
 
 A new coordinator must read its whole log before it serves requests, so the cleaner does not wait
-for `segment.bytes` (ADR 65).
+for `segment.bytes` (ADR 65). On a disk that is low on space, this applies to all topics.
 """
 
 
@@ -184,7 +184,7 @@ class LogCleaner:
         first_dirty = directory.checkpoints.first_dirty(log)
         committed = partition.high_watermark
         span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
-        if _may_roll_early(log) and is_due_once_rolled(log, span):
+        if _may_roll_early(directory, log) and is_due_once_rolled(log, span):
             log.roll(wall_ms)
             span = dirty_span(log, first_dirty, high_watermark=committed, wall_ms=wall_ms)
         return span if is_due(log, span) else None
@@ -248,14 +248,15 @@ def _writer_of(partition: Partition) -> Writer:
     return Writer.REPLICA if partition.space.level >= SpaceLevel.RESERVE else Writer.BACKGROUND
 
 
-def _may_roll_early(log: PartitionLog) -> bool:
-    return log.topic in INTERNAL_TOPICS and log.segments.active.size >= INTERNAL_ROLL_BYTES
+def _may_roll_early(directory: LogDirectory, log: PartitionLog) -> bool:
+    is_urgent = log.topic in INTERNAL_TOPICS or directory.space_state.level >= SpaceLevel.LOW
+    return is_urgent and log.segments.active.size >= EARLY_ROLL_BYTES
 
 
 def _load_for_check(directory: LogDirectory, log: PartitionLog) -> Steps[None]:
     """Load what is needed to check whether a log is due for compaction, and to roll it."""
     yield from load_timestamps(log, directory.checkpoints.first_dirty(log))
-    if _may_roll_early(log):
+    if _may_roll_early(directory, log):
         yield from load_indexes(log.segments.active)
 
 
