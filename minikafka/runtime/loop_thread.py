@@ -230,7 +230,8 @@ class CallerTask:
 
     def end(self) -> None:
         """Let the task return when it has no more calls. A later call starts another task."""
-        self._thread.loop.call_soon_threadsafe(self._put, None)
+        if not self._thread.loop.is_closed():
+            self._thread.loop.call_soon_threadsafe(self._put, None)
 
     def _put(self, call: Callable[[], Awaitable[None]] | None) -> None:
         self._calls.put_nowait(call)

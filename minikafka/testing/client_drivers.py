@@ -13,9 +13,11 @@ from typing import Any, Final
 
 from minikafka.runtime.clock import WALL_TIME_NS
 from minikafka.runtime.unpatched import real_time_ns
+from minikafka.testing.client_loop import ClientLoop
 from minikafka_client import Delivery, HeadersLike, Producer
 from minikafka_client.blocking.client import Driver
 from minikafka_client.blocking.outbox import Outbox
+from minikafka_client.blocking.process import ClientThread, Process
 
 _AHEAD_MAX_NS: Final = 3500 * 10**9
 """How far a record's timestamp may be ahead of real time. This is just below the default of
@@ -24,12 +26,31 @@ _AHEAD_MAX_NS: Final = 3500 * 10**9
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
 
+class KitThread(ClientThread, ClientLoop):
+    """The loop thread of one fixture or `with` block.
+
+    It is not shared, so a hook may block or wait for other clients, and no task outlives its test.
+    """
+
+    def __init__(self) -> None:
+        super().__init__(Process.current())
+
+
 class KitDriver(Driver[Any]):
     """Operates a client that a fixture or a `with` block starts and closes."""
 
-    def __init__(self, *arguments: Any, **options: Any) -> None:
+    def __init__(self, thread: KitThread, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
         self.is_started = True  # A call must never start the client implicitly.
+        self._thread = thread
+
+    @property
+    def thread(self) -> KitThread:
+        return self._thread
+
+    def release(self) -> None:
+        """Prepare for the end of the loop thread."""
+        self.is_closed = True
 
     def register(self) -> None:
         """Do not close the client at exit, when its brokers are gone."""
@@ -44,7 +65,7 @@ class KitDriver(Driver[Any]):
 
     def evaluate(self, function: Callable[[], Any]) -> Any:
         """Call `function` in the background thread, and return its result without awaiting it."""
-        if self.process.thread.is_current:
+        if self.thread.is_current:
             return function()
         return self.call(lambda: [function()])[0]
 
@@ -52,9 +73,13 @@ class KitDriver(Driver[Any]):
 class KitOutbox(KitDriver, Outbox):
     """Passes each record to the asyncio producer at once, and lets that producer serialize it."""
 
-    def __init__(self, client: Producer[Any, Any]) -> None:
-        super().__init__(client, max_block_ms=0)
+    def __init__(self, thread: KitThread, client: Producer[Any, Any]) -> None:
+        super().__init__(thread, client, max_block_ms=0)
         client._serializer, self.serializer = self.serializer, None
+
+    def release(self) -> None:
+        super().release()
+        self.transactions.end_tasks()
 
     def put(
         self,

@@ -23,19 +23,21 @@ class ClientLoop(LoopThread):
         super().__init__()
 
     def submit(self, begin: Callable[[], Awaitable[T]]) -> Future[T]:
-        """Await `begin()` in a task on this event loop, and return a future for the result.
+        """Await `begin()` in a task on this event loop, and return a future for the result."""
+        self.check_open()
+        return super().submit(begin)
 
-        Raises RuntimeError if the loop is closed or was started by the parent of a forked process.
-        """
+    def check_open(self) -> None:
+        """Raise RuntimeError if the loop is closed or belongs to the parent of a forked process."""
         if self._is_closed:
             raise RuntimeError("this client is closed because its test or `with` block has ended")
         if real_os.getpid() != self._pid:
             raise RuntimeError(
                 "this client was opened before a fork; open a new one in this process"
             )
-        return super().submit(begin)
 
     def close(self) -> None:
         """Cancel the remaining tasks and wait until the event loop is closed."""
         self._is_closed = True
-        super().close()
+        if real_os.getpid() == self._pid:
+            super().close()

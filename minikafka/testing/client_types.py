@@ -11,12 +11,12 @@ import asyncio
 import inspect
 from collections.abc import AsyncIterator, Callable, Generator
 from concurrent.futures import Future
+from contextlib import ExitStack, closing
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from minikafka.runtime.threads import result_of
 from minikafka.testing.awaitable import in_thread, running_library
-from minikafka.testing.client_drivers import KitDriver, KitOutbox
+from minikafka.testing.client_drivers import KitDriver, KitOutbox, KitThread
 from minikafka.testing.read_timeouts import read_in_time
 from minikafka.testing.timing import Duration
 from minikafka_client import Admin, Consumer, Producer, ShareConsumer, blocking
@@ -51,12 +51,7 @@ class KitClient:
 
     @property
     def _driver(self) -> Any:
-        if self._latest.is_closed:
-            raise RuntimeError("this client is closed because its test or `with` block has ended")
-        if self._latest.process.is_inherited:
-            raise RuntimeError(
-                "this client was opened before a fork; open a new one in this process"
-            )
+        self._latest.thread.check_open()
         return self._latest
 
     def __enter__(self) -> Self:
@@ -91,7 +86,7 @@ class KitClient:
 
     def _call(self, function: Callable[[], Any], reader: KitClient | None = None) -> Any:
         driver = self._driver
-        result, thread = driver.evaluate(function), driver.process.thread
+        result, thread = driver.evaluate(function), driver.thread
         if thread.is_current:  # The caller is a client's callback.
             return result
         if not inspect.isawaitable(result):
@@ -109,7 +104,7 @@ class KitClient:
             return self
         if isinstance(value, AsyncIterator):
             return _Reads(self._latest, value, reader)
-        return KitClient(self._latest, value) if hasattr(value, "__aenter__") else value
+        return _counterpart(self._latest.thread, value) if hasattr(value, "__aenter__") else value
 
 
 def _in_either_mode(name: str, inherited: Any, awaited: Any) -> Callable[..., Any]:
@@ -148,7 +143,7 @@ class _Pending:
         if running_library() == "asyncio":
             return (yield from asyncio.wrap_future(self._future))
         try:
-            return (yield from in_thread(partial(result_of, self._future)).__await__())
+            return (yield from in_thread(self._future.result).__await__())
         finally:
             self._future.cancel()
 
@@ -166,6 +161,10 @@ class BlockingConsumer(KitClient, blocking.Consumer[K, V], awaited_as=Consumer):
         read_timeout: How long a read without `timeout_ms` waits for each record before it raises
             WaitTimeout. None selects the test kit's timeout.
     """
+
+    def _use_transactions(self) -> None:
+        # A transaction may begin while a hook blocks. Later reads are queued behind this call.
+        self._driver.thread.submit(partial(self._driver.perform, self._target._use_transactions))
 
 
 class BlockingShareConsumer(KitClient, blocking.ShareConsumer[K, V], awaited_as=ShareConsumer):
@@ -190,8 +189,14 @@ _TYPES: Final[tuple[tuple[type[Any], type[KitClient]], ...]] = (
 )
 
 
-def create_client(create: Callable[[], Any]) -> Any:
-    """Create an asyncio client in the background thread, and return its counterpart for tests."""
-    client = KitDriver(None).evaluate(create)
-    driver = KitOutbox(client) if isinstance(client, Producer) else KitDriver(client)
-    return next(ours for kind, ours in _TYPES if isinstance(client, kind))(driver, client)
+def create_client(create: Callable[[], Any], until: ExitStack) -> Any:
+    """Create an asyncio client in a new loop thread, and return its counterpart for tests."""
+    thread = until.enter_context(closing(KitThread()))
+    client = _counterpart(thread, KitDriver(thread, None).evaluate(create))
+    until.callback(client._latest.release)
+    return client
+
+
+def _counterpart(thread: KitThread, target: Any) -> KitClient:
+    driver = (KitOutbox if isinstance(target, Producer) else KitDriver)(thread, target)
+    return next(ours for kind, ours in _TYPES if isinstance(target, kind))(driver, target)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
 from functools import partial
 from typing import Any, Final, Generic, TypeVar, overload
 
@@ -36,30 +37,27 @@ class Connection(Generic[Blocking, Client]):
 
     def __init__(self, create: Callable[[], Client]) -> None:
         self._create = create
+        self._opened = ExitStack()
 
     def __enter__(self) -> Blocking:
-        self._client: Any = create_client(self._create)
-        entered: Blocking = self._client.__enter__()
+        with ExitStack() as opened:
+            entered: Blocking = opened.enter_context(create_client(self._create, opened))
+            self._opened = opened.pop_all()
         return entered
 
-    def __exit__(self, *error: object) -> None:
-        driver = self._client._latest
-        try:
-            if not driver.is_closed:
-                self._client.__exit__(*error)
-        finally:
-            driver.is_closed = True
+    def __exit__(self, *error: Any) -> None:
+        self._opened.__exit__(*error)
 
     async def __aenter__(self) -> Client:
-        self._client = create_client(self._create)
-        entered: Client = await self._client.__aenter__()
+        with ExitStack() as opened:
+            self._client = create_client(self._create, opened)
+            entered: Client = await self._client.__aenter__()
+            self._opened = opened.pop_all()
         return entered
 
     async def __aexit__(self, *error: object) -> None:
-        try:
+        with self._opened:
             await self._client.__aexit__(*error)
-        finally:
-            self._client._latest.is_closed = True
 
 
 @overload

@@ -11,7 +11,7 @@ from concurrent.futures import Future
 from functools import partial, wraps
 from typing import Any, ClassVar, Concatenate, Final, Generic, ParamSpec, Self, TypeVar, cast
 
-from minikafka_client.blocking.process import THREAD_IS_BLOCKED, Process
+from minikafka_client.blocking.process import THREAD_IS_BLOCKED, ClientThread, Process
 from minikafka_client.callbacks import check_hook
 from minikafka_client.errors import ClientError, Closed, ConfigError, Timeout
 from minikafka_client.options.calls import ExplainsMethods, explains_arguments
@@ -39,10 +39,15 @@ class Driver(Generic[C]):
         self.is_used = self.is_started = self.is_closed = False
         self._starting = asyncio.Lock()
 
+    @property
+    def thread(self) -> ClientThread:
+        """The loop thread that runs the client."""
+        return self.process.thread
+
     def register(self) -> None:
         """Make sure that the client is closed when the process exits."""
         if not self.is_closed:
-            self.process.thread.clients[self] = None
+            self.thread.clients[self] = None
             self.is_used = True
 
     def call(self, function: Callable[[], Any]) -> Any:
@@ -51,8 +56,8 @@ class Driver(Generic[C]):
         return self.wait(partial(self.perform, function))
 
     def wait(self, begin: Callable[[], Awaitable[T]]) -> T:
-        self.process.thread.check_may_block()
-        return self.process.thread.call(begin)
+        self.thread.check_may_block()
+        return self.thread.call(begin)
 
     async def perform(self, function: Callable[[], Any]) -> Any:
         if not self.is_started:
@@ -76,7 +81,7 @@ class Driver(Generic[C]):
 
     def close(self, *timeout_ms: float | None) -> None:
         if self.is_used and not (self.process.is_inherited or sys.is_finalizing()):
-            self.process.thread.check_may_block()
+            self.thread.check_may_block()
             self.begin_close(*timeout_ms)()
         self.is_closed = True
 
@@ -86,13 +91,13 @@ class Driver(Generic[C]):
             self.synchronize()
             await self.client.close(*timeout_ms)
         finally:
-            self.process.thread.clients.pop(self, None)
+            self.thread.clients.pop(self, None)
 
     def begin_close(self, *timeout_ms: float | None) -> Callable[[], object]:
         """Begin to close the client, and return a function that waits until it is closed."""
         limits_ms = [each for each in timeout_ms if each is not None]
         limit_ms = limits_ms[0] if limits_ms else self.client._config.close_timeout_ms
-        closing = self.process.thread.submit(partial(self.shut_down, *timeout_ms))
+        closing = self.thread.submit(partial(self.shut_down, *timeout_ms))
         return partial(finish_in_time, closing, limit_ms)
 
     def begin_exit(self) -> Callable[[], object]:
@@ -101,7 +106,7 @@ class Driver(Generic[C]):
     def abandon(self) -> None:
         """Close the client in the background, because the application has dropped it."""
         if self.is_used and not (self.is_closed or self.process.is_inherited):
-            self.process.thread.submit(self.shut_down)
+            self.thread.submit(self.shut_down)
 
 
 def finish_in_time(call: Future[T], limit_ms: float) -> T:

@@ -168,6 +168,9 @@ class Consumer(BlockingClient[ConsumerDriver], Generic[K, V]):
     end_offsets = forward(AsyncConsumer.end_offsets)
     partitions = forward(AsyncConsumer.partitions)
     lag = forward_plain(AsyncConsumer.lag)
+    # A producer on another event loop calls these two during a transaction.
+    _use_transactions = forward_plain(AsyncConsumer._use_transactions)
+    _stage_offsets = forward_plain(AsyncConsumer._stage_offsets)
 
     def stalls(self) -> dict[TopicPartition, Stall]:
         """Return the partitions from which the consumer is currently unable to return records."""

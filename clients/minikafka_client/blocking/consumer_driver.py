@@ -24,7 +24,7 @@ from minikafka_client.consumer import Consumer
 from minikafka_client.consumer.hooks import QueuedHook
 from minikafka_client.consumer.leases import Lease
 from minikafka_client.consumer.runtime import ConsumerRuntime
-from minikafka_client.errors import ClientError, DeserializationError
+from minikafka_client.errors import ClientError
 
 T = TypeVar("T")
 
@@ -78,17 +78,16 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
                 if not self.is_closed:
                     self._is_idle.clear()
 
-        return self._call_as_reader(begin)
+        return self.call_as_reader(begin)
 
-    def skip_unreadable(self, lease: Lease, error: DeserializationError) -> None:
-        self._call_as_reader(partial(self.runtime.reader.skip_unreadable, lease, error))
+    def call_as_reader(self, function: Callable[[], Awaitable[T]]) -> T:
+        """Make a call as the consuming thread, and run hooks while it waits."""
 
-    def _call_as_reader(self, function: Callable[[], Awaitable[T]]) -> T:
         def begin() -> Awaitable[T]:
             self._has_returned.set()
             return function()
 
-        self.process.thread.check_may_block()
+        self.thread.check_may_block()
         self.register()
         try:
             self._reads.append(None)
@@ -139,7 +138,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     @cached_property
     def _task(self) -> CallerTask:
-        return CallerTask(self.process.thread)
+        return CallerTask(self.thread)
 
     def _run(
         self,
@@ -154,7 +153,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
                 self._task.end()
             return begin()
 
-        thread, caller = self.process.thread, threading.get_ident()
+        thread, caller = self.thread, threading.get_ident()
         thread.check_may_block()
         is_consumer = caller == self.consuming_thread
         hook_context = self._hook_contexts.get(caller)
@@ -169,7 +168,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
             call.cancel()
 
     def _serve(self, call: Future[T]) -> T:
-        return self._relay.serve(call, self.process.thread.new_waiter(), self._run_hook)
+        return self._relay.serve(call, self.thread.new_waiter(), self._run_hook)
 
     def _run_hook(self, job: Job) -> None:
         caller, busy_since = threading.get_ident(), self._busy_since
@@ -180,7 +179,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
             self._hook_contexts.pop(caller, None)
             self._busy_since = busy_since
             if busy_since is None:
-                self.process.thread.loop.call_soon_threadsafe(self._has_returned.set)
+                self.thread.loop.call_soon_threadsafe(self._has_returned.set)
 
     # --- in the loop thread
 
@@ -191,7 +190,7 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
         check_hook(hook)
 
         def call(argument: object) -> object:
-            self.process.thread.loop.call_soon_threadsafe(queued.started.set)
+            self.thread.loop.call_soon_threadsafe(queued.started.set)
             if name == "on_assigned" and queued.was_interrupted and not self._reads:
                 # A program that is closing the consumer after Ctrl-C must not wait for it again.
                 raise CallbackInterrupted("only a read repeats an interrupted on_assigned")
@@ -241,6 +240,9 @@ class ConsumerDriver(Driver[Consumer[Any, Any]]):
 
     def synchronize_fully(self) -> None:
         """Also put back the records that a read has taken but not returned."""
+        if not self.thread.is_current:  # A transaction's producer has another loop thread.
+            self.call(self.synchronize_fully)
+            return
         self.synchronize()
         lease, self.unreceived = self.unreceived, None
         if lease is not None:
@@ -272,7 +274,7 @@ def _release_fellow_members(driver: ConsumerDriver, has_deadline: bool) -> None:
 
     A member with unfinished records keeps its partitions if the thread can come back to it.
     """
-    for other in driver.process.thread.clients.copy():
+    for other in driver.thread.clients.copy():
         if (
             isinstance(other, ConsumerDriver)
             and other.consuming_thread == driver.consuming_thread

@@ -105,7 +105,7 @@ class Outbox(Driver[Producer[Any, Any]]):
         if not self._is_scheduled:
             try:
                 self._is_scheduled = True
-                self.process.thread.loop.call_soon_threadsafe(self.synchronize)
+                self.thread.loop.call_soon_threadsafe(self.synchronize)
             except BaseException:  # Ctrl-C must not leave later records without a wake-up.
                 self._is_scheduled = False
                 raise
@@ -114,7 +114,7 @@ class Outbox(Driver[Producer[Any, Any]]):
 
     def submit(self, *record: Any) -> Future[RecordMetadata]:
         """Call `put`, and return a future for the record's result."""
-        future = self.process.thread.new_future()
+        future = self.thread.new_future()
         future.set_running_or_notify_cancel()  # A queued record cannot be cancelled.
         self.put(*record, observer=partial(_report, future))  # type: ignore[misc]
         return future
@@ -133,7 +133,7 @@ class Outbox(Driver[Producer[Any, Any]]):
         if self._is_transactional or self.is_closed:
             return self.begin_close()
         limit_ms = self.client._config.close_timeout_ms
-        flushing = self.process.thread.submit(partial(self._flush_or_close, limit_ms))
+        flushing = self.thread.submit(partial(self._flush_or_close, limit_ms))
         return partial(then_report, self, partial(finish_in_time, flushing, limit_ms))
 
     def _wait_for_space(self) -> None:
@@ -142,7 +142,7 @@ class Outbox(Driver[Producer[Any, Any]]):
         self.register()
         if self.undelivered is not None:
             self.undelivered.start()
-        if not (thread := self.process.thread).is_current:
+        if not (thread := self.thread).is_current:
             thread.check_may_block()
             if self.undelivered is not None:
                 self.undelivered.make_room(self._buffer_bytes, self._max_block_ms)

@@ -39,11 +39,8 @@ class OpenClient(Protocol):
 _Ending = Callable[[OpenClient], Callable[[], object]]
 
 
-class SharedThread(LoopThread):
-    """The loop thread of all blocking clients.
-
-    They share one loop because a transaction or a schema registry can involve several clients.
-    """
+class ClientThread(LoopThread):
+    """A loop thread for blocking clients, which refuses the waits that could never end."""
 
     def __init__(self, process: Process) -> None:
         eventlet = sys.modules.get("eventlet.patcher")
@@ -109,7 +106,7 @@ class Process:
         # The parent's clients must never be finalized here, because they share its sockets.
         self._parent = parent
         self._starting = real_lock()
-        self._thread: SharedThread | None = None
+        self._thread: ClientThread | None = None
         self._resumed: SimpleQueue[None] = SimpleQueue()
 
     @classmethod
@@ -129,12 +126,15 @@ class Process:
         Process._latest = self._successors.setdefault(getpid(), Process(self))
 
     @property
-    def thread(self) -> SharedThread:
-        """The loop thread. It starts on first use, so that a server can fork without threads."""
+    def thread(self) -> ClientThread:
+        """The loop thread. It starts on first use, so that a server can fork without threads.
+
+        The clients share it because a transaction or a schema registry can involve several of them.
+        """
         if self._thread is None:
             with self._starting:
                 if self._thread is None:
-                    self._thread = SharedThread(self)
+                    self._thread = ClientThread(self)
                     self._watch_multiprocessing()
         return self._thread
 

@@ -142,7 +142,7 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
             Exception: An error of `post`, or the ClientError with which the delivery failed.
         """
         outbox = self._driver
-        outbox.process.thread.check_may_block()
+        outbox.thread.check_may_block()
         return outbox.submit(topic, key, value, headers, partition, timestamp_ms).result()
 
     def submit(
@@ -222,7 +222,7 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
         timeout_ms: float | None = None,
     ) -> None:
         """Add a consumer's offsets to the open transaction, like the asyncio producer's method."""
-        self._driver.transactions.send_offsets(_blocking(consumer)._driver, offsets, timeout_ms)
+        self._driver.transactions.send_offsets(_blocking(consumer), offsets, timeout_ms)
 
     def begin_transaction(self, timeout_ms: float | None = None) -> None:
         """Begin a transaction for the calling thread, like the asyncio producer's method."""

@@ -52,8 +52,12 @@ def poll(driver: ConsumerDriver, max_records: int, timeout_ms: float | None) -> 
         except BaseException:  # After Ctrl-C, the records must be delivered again.
             driver.unreceived = lease
             raise
-        driver.skip_unreadable(lease, error)
+        _skip_unreadable(driver, lease, error)
     return []
+
+
+def _skip_unreadable(driver: ConsumerDriver, lease: Lease, error: DeserializationError) -> None:
+    driver.call_as_reader(partial(driver.runtime.reader.skip_unreadable, lease, error))
 
 
 def _take_list(
@@ -117,7 +121,7 @@ class RecordIterator(Iterator[ConsumerRecord[Any, Any]]):
             except IndexError:  # The offer is used up or withdrawn.
                 self._offer = None
             except DeserializationError as error:
-                driver.skip_unreadable(offer.lease, error)
+                _skip_unreadable(driver, offer.lease, error)
             except BaseException:  # After Ctrl-C, the record must be delivered again.
                 self._offer, driver.unreceived = None, offer.lease
                 raise

@@ -36,7 +36,7 @@ class ThreadTransactions:
         self.caller_task().call(partial(self.driver.perform, function))
 
     def caller_task(self) -> CallerTask:
-        thread = self.driver.process.thread
+        thread = self.driver.thread
         thread.check_may_block()
         # It is created late, because gevent may patch `threading` after the producer is created.
         local = vars(self).setdefault("_local", threading.local())
@@ -45,6 +45,10 @@ class ThreadTransactions:
             weakref.finalize(local.marker, local.task.end).atexit = False
         task: CallerTask = local.task
         return task
+
+    def end_tasks(self) -> None:
+        """Let the tasks of all threads return, so that the loop can be closed."""
+        vars(self).pop("_local", None)
 
     def begin(self, timeout_ms: float | None) -> None:
         """Begin a transaction. If the call raises, it leaves none open."""
@@ -67,15 +71,16 @@ class ThreadTransactions:
 
     def send_offsets(
         self,
-        reader: ConsumerDriver,
+        consumer: BlockingClient[ConsumerDriver],
         offsets: Mapping[TopicPartition, int] | None,
         timeout_ms: float | None,
     ) -> None:
         def send() -> object:
-            reader.synchronize_fully()
+            reader.synchronize()
             return self.driver.client.send_offsets(reader.client, offsets, timeout_ms=timeout_ms)
 
-        _ensure_started(reader)
+        reader = _Input(consumer, self.driver)
+        reader.ensure_started()
         self.call(send)
 
     def commit(self, timeout_ms: float | None) -> None:
@@ -107,6 +112,25 @@ class ThreadTransactions:
                 raise
             with suppress(TransactionAborted):
                 await self._commit(timeout_ms)
+
+
+class _Input:
+    """A transaction's consumer, as the producer's loop thread sees it.
+
+    The test kit's clients do not share a loop thread. The asyncio producer then gets the blocking
+    consumer, whose methods pass each call to the right thread.
+    """
+
+    def __init__(self, consumer: BlockingClient[ConsumerDriver], producer: Driver[Any]) -> None:
+        self._driver = driver = consumer._driver
+        self.client: Any = driver.client if driver.thread is producer.thread else consumer
+
+    def ensure_started(self) -> None:
+        if not (self._driver.is_started or self._driver.is_closed):
+            self._driver.call(self._driver.start)
+
+    def synchronize(self) -> None:
+        self._driver.synchronize_fully()
 
 
 class _Marker:
@@ -141,7 +165,7 @@ class TransactionBlock(ContextDecorator):
         self._clients = producer, consumer
         self._calls: ThreadTransactions = producer._driver.transactions
         self._producer = self._calls.driver
-        self._consumer = None if consumer is None else consumer._driver
+        self._consumer = None if consumer is None else _Input(consumer, self._producer)
         self._timeout_ms = timeout_ms
         self._watch: object = None
         self._is_entered = False
@@ -153,7 +177,7 @@ class TransactionBlock(ContextDecorator):
         try:
             self._is_entered = True
             if self._consumer is not None:
-                _ensure_started(self._consumer)
+                self._consumer.ensure_started()
             self._calls.call(self._begin)
         except BaseException:
             self._abandon()
@@ -214,9 +238,4 @@ class TransactionBlock(ContextDecorator):
     def _synchronize(self) -> None:
         self._producer.synchronize()
         if self._consumer is not None:
-            self._consumer.synchronize_fully()
-
-
-def _ensure_started(consumer: ConsumerDriver) -> None:
-    if not (consumer.is_started or consumer.is_closed):
-        consumer.call(consumer.start)
+            self._consumer.synchronize()

@@ -770,6 +770,16 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
             raise Closed("the consumer is closed or has not been started")
         return self._runtime
 
+    def _use_transactions(self) -> None:
+        self._open.committer.use_transactions()
+
+    def _stage_offsets(
+        self,
+    ) -> tuple[GroupMetadata, dict[TopicPartition, OffsetAndEpoch], Callable[[], None]]:
+        """Return all that `send_offsets` needs in one call, which no rebalance can interrupt."""
+        group, offsets = self.group_metadata(), self.consumed_offsets()
+        return group, offsets, self._open.committer.ownership_check()
+
     def _deadline(self, timeout_ms: float | None) -> float:
         return self._open.cluster.deadline(None if timeout_ms is None else timeout_ms / 1000)
 

@@ -275,7 +275,7 @@ class Pipeline:
         transactions = self.require_transactions()
         transactions.check_open()
         try:
-            group, staged = consumer.group_metadata(), consumer.consumed_offsets()
+            group, staged, check_ownership = consumer._stage_offsets()
         except ClientError as error:
             transactions.fail(error)
             raise
@@ -284,7 +284,6 @@ class Pipeline:
                 topic_partition: OffsetAndEpoch(offset)
                 for topic_partition, offset in offsets.items()
             }
-        check_ownership = consumer._open.committer.ownership_check()
         await transactions.send_offsets(group, staged, check_ownership, deadline)
 
     async def commit_transaction(self, deadline: float) -> None:

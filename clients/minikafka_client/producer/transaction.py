@@ -39,7 +39,7 @@ class Transaction:
         if self._consumer is not None:
             # Leaving the block reports a consumer that is closed or has no group.
             with contextlib.suppress(ClientError):
-                self._consumer._open.committer.use_transactions()
+                self._consumer._use_transactions()
         try:
             await self._manager.begin(self._pipeline.deadline(self._timeout_ms), self._consumer)
         except TransactionStateError:
