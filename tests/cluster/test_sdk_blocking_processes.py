@@ -296,6 +296,38 @@ def test_a_logging_handler_that_outlives_dictconfig_may_wait(run_program, stage)
     assert numbers(stage) == [0]
 
 
+def test_the_loop_may_already_wait_for_a_handler_at_its_first_call(run_program, stage):
+    program = """
+        def partition(*_):
+            if not contended.is_set():
+                locked.wait()
+                logging.warning("1")
+            return 0
+
+        class ToKafka(logging.Handler):
+            def filter(self, record):
+                result = super().filter(record)
+                if record.msg == "1":
+                    contended.set()
+                return result
+
+            def emit(self, record):
+                if record.msg == "2":
+                    locked.set()
+                    contended.wait()
+                    producer.flush()
+                producer.post(topic, record.msg.encode())
+
+        locked, contended = threading.Event(), threading.Event()
+        producer = Producer(bootstrap, partitioner=partition)
+        logging.root.addHandler(ToKafka())
+        producer.post(topic, b"0")
+        logging.warning("2")
+    """
+    assert run_program(program, first="import logging") == ""
+    assert numbers(stage) == [0, 1, 2]
+
+
 @pytest.mark.skipif(not find_spec("eventlet"), reason="needs eventlet")
 def test_eventlet_is_refused(run_program):
     program = """

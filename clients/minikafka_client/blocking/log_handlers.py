@@ -8,9 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import threading
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final
+
+from minikafka.runtime.threads import ThreadFuture
 
 _HANDLERS: Final[list[Callable[[], Any]]] = getattr(logging, "_handlerList", [])
 """Weak references to the handlers that `logging.shutdown` closes, from the last to the first.
@@ -20,6 +24,8 @@ handlers that write to Kafka are affected, and their tests fail.
 """
 _LOOP_LOGGERS: Final = (logging.root, *map(logging.getLogger, ("asyncio", "minikafka_client")))
 _RETRY_S: Final = 0.005
+_STUCK_AFTER_S: Final = 1.0
+_UNLOCKED_AT_MOST_S: Final = 2.0
 _POSTPONED_AT_MOST: Final = 10_000
 
 
@@ -29,12 +35,23 @@ def guard_calling_handlers(loop: asyncio.AbstractEventLoop) -> None:
     # `dictConfig` empties that list, even of the handlers that it leaves in use.
     for logger in _LOOP_LOGGERS:
         handlers += logger.handlers
-    for handler in handlers:
-        is_owned = getattr(getattr(handler, "lock", None), "_is_owned", None)
-        if is_owned is None or not is_owned():
-            continue
-        if not any(isinstance(each, _Guard) and each.loop is loop for each in handler.filters):
-            handler.addFilter(_Guard(handler, loop))
+    guards = {_guard_of(handler, loop) for handler in handlers if _is_held(handler)}
+    for guard in guards:
+        guard.let_earlier_line_pass()
+
+
+def _is_held(handler: object) -> bool:
+    is_owned = getattr(getattr(handler, "lock", None), "_is_owned", None)
+    return is_owned is not None and bool(is_owned())
+
+
+def _guard_of(handler: Any, loop: asyncio.AbstractEventLoop) -> _Guard:
+    for each in handler.filters:
+        if isinstance(each, _Guard) and each.loop is loop:
+            return each
+    handler.addFilter(guard := _Guard(handler, loop))
+    loop.call_soon_threadsafe(guard.in_effect.set_result, None)
+    return guard
 
 
 class _Guard:
@@ -42,8 +59,25 @@ class _Guard:
 
     def __init__(self, handler: Any, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
+        self.in_effect: ThreadFuture[None] = ThreadFuture()
+        """Done when the loop has finished the callback during which this filter was added."""
         self._handler = handler
         self._postponed: deque[logging.LogRecord] = deque(maxlen=_POSTPONED_AT_MOST)
+
+    def let_earlier_line_pass(self) -> None:
+        """End the deadlock with a line that reached the handler's lock before this filter existed.
+
+        Other threads can then enter the handler too, so it is unlocked only if the loop is stuck.
+        """
+        if not self.loop.is_running():
+            return
+        with suppress(TimeoutError):
+            self.in_effect.result(_STUCK_AFTER_S)
+        for _ in range(round(_UNLOCKED_AT_MOST_S / _RETRY_S)):
+            if self.in_effect.done():
+                return
+            # Unlike `release`, this also unlocks a lock that was acquired several times.
+            threading.Condition(self._handler.lock).wait(_RETRY_S)
 
     def filter(self, record: logging.LogRecord) -> bool:
         if asyncio._get_running_loop() is not self.loop or self._handler.lock._is_owned():
