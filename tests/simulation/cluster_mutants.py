@@ -308,7 +308,9 @@ MUTANTS: dict[str, Mutant] = {
     "vote for anybody": mutant(vote_for_anybody),
     "half is a majority": mutant(half_is_a_majority),
     "metadata acknowledged before the fsync": mutant(acknowledge_metadata_before_the_fsync),
-    "metadata log never truncated": mutant(never_truncate_metadata),
+    "metadata log never truncated": mutant(
+        never_truncate_metadata, faults=("isolate",), light=True
+    ),
     "entries of former epochs committed": mutant(commit_entries_of_former_epochs),
     "quorum leader ignores divergence": mutant(lead_without_looking_for_divergence),
     "acknowledged before the high watermark": mutant(acknowledge_before_the_high_watermark),

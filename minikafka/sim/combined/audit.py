@@ -119,6 +119,7 @@ class _Replica:
 
     async def check_records(self, client: ProtocolClient) -> None:
         partition, offset, first_dirty = self.partition, 0, self._first_dirty()
+        log = partition.log
         # Short reads depend on more index entries.
         max_bytes = _FEW_BYTES if self._world.is_damaged else _MANY_BYTES
         last: dict[bytes | None, Entry] = {}
@@ -130,6 +131,10 @@ class _Replica:
             except KafkaError:
                 await asyncio.sleep(0.2)
                 continue
+            if partition.log is not log:
+                # A move has replaced the log with a copy, which may be less compacted.
+                await self.check_records(client)
+                return
             for entry in entries:
                 if entry.offset < first_dirty and (older := last.get(entry.record.key)):
                     self._world.findings.violate(COMPACTED, f"{self.name} has {older} and {entry}")
