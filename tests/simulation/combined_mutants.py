@@ -1,4 +1,4 @@
-"""Bugs that version 0.4.0 had, each of which shows only when several features and faults meet.
+"""Bugs that show only when several features and faults meet. Version 0.4.0 had most of them.
 
 Each mutant names the parts and faults that expose it, and its runs have no others.
 """
@@ -20,6 +20,7 @@ from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.replication.leader import isr_manager
+from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.sim.cluster.metadata_changes import ONLINE
 from minikafka.sim.combined.audit import (
     COMPACTED,
@@ -148,7 +149,20 @@ def check_ownership_only_before_sending(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(OffsetCommitter, "ownership_check", lambda self: lambda: None)
 
 
+def never_compact_after_move(patch: pytest.MonkeyPatch) -> None:
+    dirty_span, homes = LogCleaner._dirty_span, {}
+
+    def unless_moved(self: LogCleaner, partition: Any, log: Any, *rest: Any) -> Any:
+        has_moved = homes.setdefault(partition, log) is not log
+        return None if has_moved else dirty_span(self, partition, log, *rest)
+
+    patch.setattr(LogCleaner, "_dirty_span", unless_moved)
+
+
 MUTANTS: dict[str, Mutant] = {
+    "moved log never compacted": mutant(
+        never_compact_after_move, "compaction, move log", "is due for compaction"
+    ),
     "moved log forgets its gaps": mutant(
         move_without_gaps, "compaction, change policy, move log", *LOST, NO_FALSE_ALARM
     ),
