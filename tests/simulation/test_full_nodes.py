@@ -156,17 +156,14 @@ def test_replicas_that_fill_together_keep_the_minimum_isr(monkeypatch):
 def test_voter_stays_out_until_the_metadata_that_it_lacks_fits():
     async def scenario(cluster, producer, admin):
         node = cluster.nodes[full := active_controller(cluster) % 3 + 1]
-        leave_free(node, 0)
-        await asyncio.sleep(2)
-        large = {"leader.replication.throttled.replicas": ",".join(map("{}:1".format, range(4000)))}
-        for number in range(12):
-            topic = NewTopic(f"large{number}", assignments={0: [full % 3 + 1]}, configs=large)
-            await admin.create_topic(topic)
         leave_free(node, 140_000)
-        await asyncio.sleep(2.5)  # One attempt shows how much is missing.
-        for _ in range(1500):
+        entity = dict.fromkeys(("user", "client-id"), "x" * 30_000)
+        keys = ("producer_byte_rate", "consumer_byte_rate", "request_percentage")
+        await admin.alter_client_quotas(entity, dict.fromkeys(keys, 1))  # One batch of 180 KB.
+        await asyncio.sleep(1)
+        for _ in range(4000):
             assert not node.broker.quorum.node.can_write
-            await asyncio.sleep(0.002)
+            await asyncio.sleep(0.0005)
         assert not cluster.metadata.image.brokers[full].is_active
 
     run(scenario)
