@@ -338,5 +338,5 @@ MUTANTS: dict[str, Mutant] = {
         faults=("refused writes",),
         light=True,
     ),
-    "stale log end offset returned": mutant(return_stale_log_end),
+    "stale log end offset returned": mutant(return_stale_log_end, faults=("clean stop",)),
 }
