@@ -142,6 +142,17 @@ def test_full_disk_rejects_writes_and_serves_reads(one, clients, writer):
     assert writer.send("t") == 1
 
 
+def test_full_disk_causes_no_handover(three, clients):
+    leader = three.leader(three.create_topic("t"))
+    writer, before = clients.writer(), three.topics()["t"]
+    assert writer.send("t") == 0
+    with three.faults.disk_full(leader), three.faults.observe("Produce", node=leader) as attempts:
+        writer.post("t")
+        wait_until(lambda: attempts.hits >= 5)
+        assert three.topics()["t"] == before
+    assert writer.outcome() == 1
+
+
 def test_disk_failure_makes_the_broker_exit(one, writer):
     with one.faults.disk_failure(1):
         assert writer.send("t") in ("KAFKA_STORAGE_ERROR", "_TRANSPORT")
