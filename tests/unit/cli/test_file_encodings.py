@@ -5,12 +5,15 @@ from argparse import Namespace
 from pathlib import Path
 
 import pytest
+from harness.certificates import Identity
 
-from minikafka.cli.commands.registry.command import _passwords
+from minikafka.cli.commands.registry.command import _passwords, _tls
 from minikafka.cli.commands.schemas.schema_files import read_schema
 from minikafka.cli.commands.users.command import _password
 from minikafka.cli.connecting.client_security import security_arguments
 from minikafka.server.security.tls.stores import _read_file
+from minikafka_client import ConfigError
+from minikafka_client.security.settings import tls_context
 
 LINE = "ann:sécret\r\n"
 
@@ -44,3 +47,15 @@ def test_schema(file: Path) -> None:
 def test_pem_store(file: Path, encoding: str) -> None:
     file.write_text("-----BEGIN CERTIFICATE-----", encoding)
     assert _read_file(str(file)) == b"-----BEGIN CERTIFICATE-----"
+
+
+def test_pem_files_of_clients_and_the_registry(file: Path, encoding: str) -> None:
+    root = Identity("CN=root", is_authority=True)
+    file.write_text(LINE + root.key_pem() + root.chain_pem, encoding)
+    context = tls_context({"ssl_cafile": file, "ssl_certfile": file})
+    assert context.get_ca_certs(binary_form=True) == [root.der]
+    assert _tls(str(file), None) is not None
+    (key := file.with_name("key")).write_text(root.key_pem("secret"), encoding)
+    tls_context({"ssl_certfile": file, "ssl_keyfile": key, "ssl_password": "secret"})
+    with pytest.raises(ConfigError, match="ssl_password is wrong"):
+        tls_context({"ssl_certfile": file, "ssl_keyfile": key})
