@@ -5,12 +5,15 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from typing import Any
 
 import pytest
 from harness.broker import PROJECT, RunningBroker, new_id
 from harness.commands import Commands
 from harness.waiting import wait_until
 
+from minikafka.cli.commands.consume.printing import Printer
+from minikafka.cli.exits import ToolError
 from minikafka_client import Producer
 
 
@@ -62,6 +65,40 @@ def test_group_keeps_its_start_in_partitions_that_it_did_not_print(cli: Commands
         cli.run("produce", name, "-p", index, stdin=b"%d\n" % index)
     first = cli.run("consume", name, "-g", name, "-o", "beginning", "-c", 1).out
     assert sorted((first + cli.run("consume", name, "-g", name, "-e").out).split()) == ["0", "1"]
+
+
+def test_stored_offsets_cover_all_partitions_of_an_awaited_topic(cli: Commands) -> None:
+    name = f"look{new_id()}"
+    consume = ("consume", name, "-o", "stored", "-X", f"group.id={name}")
+    command = [sys.executable, "-m", "minikafka", *consume, "-c", "1", "-b", cli.bootstrap]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, cwd=PROJECT) as first:
+        try:
+            assert first.stderr is not None
+            assert "waiting for it" in first.stderr.readline()
+            cli.run("topics", "create", name, "-p", 2)
+            cli.run("produce", name, "-p", 0, stdin=b"first\n")
+            assert first.wait(60) == 0
+        finally:
+            first.kill()
+    cli.run("produce", name, "-p", 1, stdin=b"between\n")
+    assert cli.run(*consume, "-e").out == "between\n"
+
+
+def test_batch_that_cannot_be_formatted_is_not_committed(
+    cli: Commands, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    format_records = Printer.format
+
+    async def fail_after_first(printer: Printer, records: list[Any]) -> bytes:
+        if records[0].offset:
+            raise ToolError("the registry is down")
+        return await format_records(printer, records)
+
+    monkeypatch.setattr(Printer, "format", fail_after_first)
+    for line in (b"a\n", b"b\n"):
+        cli.run("produce", name, stdin=line)
+    done = cli.run("consume", name, "-g", name, "-o", "beginning", "-e", "-f", "%o", code=1)
+    assert (done.out, progress(cli, name)) == ("0", (1, 1, 0))
 
 
 def test_commits_pass_markers_but_no_unprinted_record(cli: Commands, name: str) -> None:

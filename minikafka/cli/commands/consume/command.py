@@ -151,7 +151,7 @@ class _Consumption:
                 async with stop_on_broken_pipe(sys.stdout.fileno()):
                     await self._pump(progress, interval_ms / 1000)
             except (asyncio.CancelledError, ToolError):
-                self._flush()
+                await self._flush()
                 if self._group is None:  # A member commits when it leaves its group.
                     await self._commits.commit()
                 raise
@@ -208,6 +208,7 @@ class _Consumption:
         self._consumer.assign([*self._consumer.assignment, *new])
         for topic_partition in new:
             self._consumer.seek(topic_partition, 0)
+        await self._commits.resume(new, dict.fromkeys(new, range(0)))
 
     async def _start_reading(self, topic_partitions: list[TopicPartition], survey: Survey) -> None:
         """Assign the given partitions to the consumer and start reading them. A partition is
@@ -284,8 +285,7 @@ class _Consumption:
         while self._left != 0:
             batch = await self._consumer.next_batch(0)
             if batch is None:
-                await self._commits.pass_markers()
-                self._flush()
+                await self._flush()
                 if await self._is_at_end():
                     break
                 batch = await self._consumer.next_batch(_POLL_MS)
@@ -298,18 +298,17 @@ class _Consumption:
                 await self._assign_new_topics()
                 look_at = loop.time() + _RETRY_S
             if loop.time() >= commit_at:
-                await self._commits.pass_markers()
-                self._flush()
+                await self._flush()
                 await self._commits.commit()
                 if self._missing and not self._ends:
                     await self._start_reading(
                         sorted(self._missing), Survey(self._survey.admin, _RETRY_S)
                     )
                 commit_at = loop.time() + commit_every_s
+        await self._flush()
         # An error beyond the last requested record must not prevent the commit of the others.
         with suppress(ClientError):
             await self._pass_last_markers()
-        self._flush()
 
     async def _pass_last_markers(self) -> None:
         """Make the next commit skip any transaction markers that follow the last printed record."""
@@ -317,11 +316,11 @@ class _Consumption:
         while self._commits.is_enabled and (batch := await consumer.next_batch(0)) is not None:
             if (first := next(batch.records(), None)) is not None:
                 self._hold(TopicPartition(batch.topic, batch.partition), first.offset)
-        await self._commits.pass_markers()
+        await self._commits.mark_flushed()
 
     def _hold(self, topic_partition: TopicPartition, offset: int) -> None:
         """Pause a partition, and commit nothing past the unprinted record at `offset`."""
-        self._commits.hold(topic_partition, offset)
+        self._consumer.seek(topic_partition, offset)
         self._consumer.pause(topic_partition)
 
     async def _is_at_end(self) -> bool:
@@ -360,7 +359,7 @@ class _Consumption:
         if whole and (delimiter := self._printer.plain_delimiter) is not None:
             values = batch.values()
             sys.stdout.buffer.write(b"".join([(each or b"") + delimiter for each in values]))
-            self._commits.advance(topic_partition, batch.next_offset)
+            self._commits.mark_printed(topic_partition)
             return len(values)
         return await self._write_some(batch, topic_partition, stop)
 
@@ -369,19 +368,24 @@ class _Consumption:
     ) -> int:
         records = list(batch)
         wanted = [each for each in records if stop is None or each.offset < stop][: self._left]
-        printed = await self._printer.format(wanted)
+        try:
+            printed = await self._printer.format(wanted)
+        except BaseException:
+            if records and topic_partition in self._consumer.assignment:
+                self._hold(topic_partition, records[0].offset)
+            raise
         if topic_partition not in self._consumer.assignment:
             return 0  # The partition went to another member while a schema was being fetched.
         sys.stdout.buffer.write(printed)
         if wanted:
-            self._commits.advance(topic_partition, wanted[-1].offset + 1)
+            self._commits.mark_printed(topic_partition)
         if len(wanted) < len(records):
             self._hold(topic_partition, records[len(wanted)].offset)
         return len(wanted)
 
-    def _flush(self) -> None:
+    async def _flush(self) -> None:
         sys.stdout.buffer.flush()
-        self._commits.mark_flushed()
+        await self._commits.mark_flushed()
 
 
 def _print_gaps(survey: Survey) -> None:

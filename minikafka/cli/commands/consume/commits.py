@@ -13,25 +13,17 @@ _START_TIMEOUT_MS: Final = 5_000
 
 
 class Commits:
-    """Tracks how far `minikafka consume` has printed each partition, so that the command commits
-    no offset beyond a record that it has not printed.
+    """Commits the positions that the consumer had when stdout was last flushed.
 
-    As in the SDK's `Consumer.commit`, every assigned partition counts, even if nothing was read
-    from it. Otherwise the next run would start at a later end of the log, and skip records.
-
-    `_written` holds the offsets up to which records were written to stdout's buffer. `_flushed`
-    holds the offsets up to which that buffer was flushed. `_held` holds the partitions in which the
-    consumer has returned a record that was not printed. The offsets of those partitions stop
-    advancing, because a later commit would skip the unprinted record.
+    The SDK decides each position, including the start of a partition from which nothing was read.
+    Its latest positions cannot be committed, because a closed pipe loses the buffered output.
     """
 
     def __init__(self, consumer: Consumer, *, is_enabled: bool) -> None:
         self.is_enabled = is_enabled
         self._consumer = consumer
-        self._written: dict[TopicPartition, int] = {}
         self._flushed: dict[TopicPartition, int] = {}
         self._committed: dict[TopicPartition, int] = {}
-        self._held: set[TopicPartition] = set()
         self._tracked: set[TopicPartition] = set()
         """The partitions whose position may be committed."""
 
@@ -66,34 +58,19 @@ class Commits:
         else:
             self._flushed.setdefault(topic_partition, start)
 
-    def advance(self, topic_partition: TopicPartition, offset: int) -> None:
-        """Record that all of a partition's records before `offset` have been written to stdout."""
-        if topic_partition not in self._held:
-            self._tracked.add(topic_partition)
-            self._written[topic_partition] = offset
+    def mark_printed(self, topic_partition: TopicPartition) -> None:
+        self._tracked.add(topic_partition)
 
-    def hold(self, topic_partition: TopicPartition, offset: int) -> None:
-        """Record that the record at `offset` was fetched but not printed, so that no later offset
-        is committed for its partition.
-        """
-        if topic_partition in self._tracked:
-            self.advance(topic_partition, offset)
-        self._held.add(topic_partition)
+    async def mark_flushed(self) -> None:
+        """Save the consumer's positions for the next commit.
 
-    async def pass_markers(self) -> None:
-        """Make the next commit skip the transaction markers and aborted records that the consumer
-        has already read past.
-
-        Call this method only after processing every batch that the consumer has returned.
+        The caller must have flushed every record that the consumer returned, or sought back to it.
         """
         consumer = self._consumer
         for topic_partition in consumer.assignment if self.is_enabled else ():
             # The position is known without a request once the partition has been fetched.
             if topic_partition in self._tracked and consumer.lag(topic_partition) is not None:
-                self.advance(topic_partition, await consumer.position(topic_partition))
-
-    def mark_flushed(self) -> None:
-        self._flushed |= self._written
+                self._flushed[topic_partition] = await consumer.position(topic_partition)
 
     async def commit(self) -> None:
         """Commit the offsets of the records that have been flushed to stdout. If the commit fails,
@@ -115,7 +92,6 @@ class Commits:
 
     def forget(self, topic_partitions: Iterable[TopicPartition]) -> None:
         for topic_partition in topic_partitions:
-            self._held.discard(topic_partition)
             self._tracked.discard(topic_partition)
-            for table in (self._written, self._flushed, self._committed):
+            for table in (self._flushed, self._committed):
                 table.pop(topic_partition, None)
