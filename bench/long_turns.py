@@ -10,14 +10,13 @@ import argparse
 import asyncio
 import os
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from harness.broker import free_port
+from harness.broker import PROJECT, free_port
 from harness.peer import NOW_MS, Peer, Topic, batch_of, fetch_request, framed
 
 from bench.command_line import run_main, suite_parser
@@ -43,6 +42,7 @@ from minikafka.protocol.messages import (
     share_group_describe,
 )
 from minikafka.protocol.types import Message
+from minikafka.runtime.interpreter import python_command, python_environment
 from minikafka.runtime.parent import parent_to_follow
 from minikafka.server.node.banner import Addresses
 from minikafka.server.node.process import run_broker
@@ -141,9 +141,13 @@ def running(directory: str, *settings: str) -> Iterator[MonitoredBroker]:
 
     Each of `settings` has the form KEY=VALUE.
     """
-    command = [sys.executable, "-m", "bench.long_turns", "--serve", directory, *settings]
+    command = python_command("-m", "bench.long_turns", "--serve", directory, *settings)
     with subprocess.Popen(
-        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        command,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+        env=python_environment(PROJECT),
     ) as process:
         try:
             assert process.stdout is not None

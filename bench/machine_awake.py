@@ -9,9 +9,10 @@ immediately to any other process. On physical hardware it has almost no effect.
 
 import os
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+
+from minikafka.runtime.interpreter import python_command
 
 _SPIN = """
 import os, sys
@@ -29,7 +30,7 @@ def machine_awake() -> Iterator[None]:
     """Keep all processors awake during the block. This has an effect on Linux only."""
     spinning = []
     if hasattr(os, "SCHED_IDLE"):
-        command = [sys.executable, "-S", "-c", _SPIN]
+        command = python_command("-S", "-c", _SPIN)
         spinning = [
             subprocess.Popen([*command, str(processor)]) for processor in os.sched_getaffinity(0)
         ]

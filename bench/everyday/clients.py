@@ -3,7 +3,6 @@
 import json
 import shutil
 import subprocess
-import sys
 import time
 from dataclasses import asdict, dataclass
 from importlib.util import find_spec
@@ -26,6 +25,7 @@ from bench.everyday.rounds import (
 )
 from bench.everyday.secured import SecuredCluster
 from minikafka.experiments.lab.meters import Stopwatch
+from minikafka.runtime.interpreter import python_command
 
 GO_SOURCES = Path(__file__).with_name("franz")
 _GO_PROGRAM = PROJECT / "build/bench/franz"
@@ -139,7 +139,7 @@ class PythonClients:
     def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
         name = f"round-{time.time_ns()}"
         plan = asdict(self) | {"name": name, "bootstrap": cluster.bootstrap, "end_offsets": topics}
-        program = [sys.executable, "-m", "bench.everyday.python_clients"]
+        program = python_command("-m", "bench.everyday.python_clients")
         return run_program(cluster, [*program, json.dumps(plan)])
 
 
@@ -164,7 +164,7 @@ class Librdkafka:
     def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
         (topic,) = topics
         arguments = [cluster.bootstrap, topic, str(self.records)]
-        return run_program(cluster, [sys.executable, str(_LIBRDKAFKA_PROGRAM), *arguments])
+        return run_program(cluster, python_command(str(_LIBRDKAFKA_PROGRAM), *arguments))
 
 
 @dataclass(frozen=True)

@@ -15,6 +15,7 @@ from harness.wire import AnswerError
 
 from bench.cluster.scenario import pids_of
 from minikafka.experiments.lab.meters import Stopwatch, Usage
+from minikafka.runtime.interpreter import python_environment
 
 # Maps a topic to the end offset of each of its partitions.
 EndOffsets = dict[str, list[int]]
@@ -121,7 +122,13 @@ def running(command: Sequence[str], stdin: IO[str] | None = None) -> Iterator[Pr
     with (
         tempfile.TemporaryFile("w+") as stderr_file,
         subprocess.Popen(
-            command, stdin=stdin, stdout=subprocess.PIPE, stderr=stderr_file, text=True, cwd=PROJECT
+            command,
+            stdin=stdin,
+            stdout=subprocess.PIPE,
+            stderr=stderr_file,
+            text=True,
+            cwd=PROJECT,
+            env=python_environment(PROJECT),
         ) as process,
     ):
         try:

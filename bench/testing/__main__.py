@@ -18,6 +18,7 @@ from bench.command_line import not_installed, run_main, suite_parser
 from bench.running import measuring
 from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.table import text_table
+from minikafka.runtime.interpreter import python_command, python_environment
 
 _ROOT = Path(__file__).parents[2]
 _KIT, _APACHE = "minikafka.testing.plugin", "bench.testing.apache_fixtures"
@@ -29,7 +30,11 @@ _GOALS_MS = {
     "reset after a test (median)": 10,
     "twenty tests, including broker startup": 2000,
 }
-_ENVIRONMENT = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONDONTWRITEBYTECODE": ""}
+_ENVIRONMENT = {
+    **python_environment(_ROOT),
+    "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+    "PYTHONDONTWRITEBYTECODE": "",
+}
 _OVERHEAD_ROUNDS = 100
 # Each run is forked after `import pytest`. That keeps the runs so short that the speed of the
 # machine hardly changes between them.
@@ -56,7 +61,7 @@ def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
     setup, call and teardown, a list of (start, stop) times in seconds, in test order.
     """
     with tempfile.TemporaryDirectory() as scratch:
-        command = [sys.executable, "-m", "pytest", "-qs", "-c", os.devnull, f"--rootdir={_ROOT}"]
+        command = python_command("-m", "pytest", "-qs", "-c", os.devnull, f"--rootdir={_ROOT}")
         command += [f"--basetemp={scratch}", "-p", "bench.testing.stopwatch", "-p", plugin]
         command += [f"bench/testing/{tests}"]
         done = subprocess.run(
@@ -93,7 +98,7 @@ def _floor_s() -> float:
     program = f"""import gc, os, sys; gc.disable(); sys.path += {sys.path!r}
 import asyncio, msgpack, uuid, uvloop; os._exit(0)"""
     began_s = time.perf_counter()
-    subprocess.run([sys.executable, "-S", "-c", program], env=_ENVIRONMENT, check=True)
+    subprocess.run(python_command("-S", "-c", program), env=_ENVIRONMENT, check=True)
     return time.perf_counter() - began_s
 
 
@@ -105,10 +110,10 @@ def _unused_plugin_overhead_ms() -> tuple[float, float]:
     """
     with tempfile.TemporaryDirectory() as project:
         Path(project, "test_nothing.py").write_text("def test_nothing(): pass")
-        install = [sys.executable, "-m", "pip", "install", "-qq", "--target"]
+        install = python_command("-m", "pip", "install", "-qq", "--target")
         subprocess.run([*install, "theirs", "pytest"], cwd=project, check=True)
         subprocess.run([*install, "ours", "--no-deps", str(_ROOT)], cwd=project, check=True)
-        command = [sys.executable, "-S", "-c", _TIMED_RUNS, str(_OVERHEAD_ROUNDS)]
+        command = python_command("-S", "-c", _TIMED_RUNS, str(_OVERHEAD_ROUNDS))
         environment = {"PYTHONPATH": f"{project}/theirs"}
         rounds = json.loads(subprocess.check_output(command, cwd=project, env=environment))
     return (

@@ -15,15 +15,16 @@ def python_command(*arguments: str, interpreter: str = sys.executable) -> list[s
     return [interpreter, "-P", *arguments]
 
 
-def python_environment() -> dict[str, str]:
+def python_environment(*directories: os.PathLike[str]) -> dict[str, str]:
     """Return the environment in which a child imports the same minikafka as this process.
 
-    It differs from this process's only if minikafka runs from a checkout, which need not be
-    installed, by way of `python -m`.
+    The child also searches `directories` for modules. If minikafka runs by way of `python -m` from
+    a checkout, which need not be installed, the child searches that checkout too.
     """
     environment = dict(os.environ)
     root = os.path.dirname(minikafka.__path__[0])  # noqa: PTH120  # pathlib loads slowly.
-    if root == sys.path[0]:
-        paths = (root, environment.get("PYTHONPATH"))
+    checkout = [root] if root == sys.path[0] else []
+    if checkout or directories:
+        paths = (*checkout, *map(os.fspath, directories), environment.get("PYTHONPATH"))
         environment["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
     return environment
