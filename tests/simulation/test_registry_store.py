@@ -55,7 +55,7 @@ class Instance:
     def ask(self, method: str, path: str, body: object = None) -> asyncio.Future:
         answer = self._world.loop.create_future()
         self._requests.put_nowait((answer, method, path, body))
-        return answer
+        return asyncio.shield(answer)  # The instance still answers a caller that was cancelled.
 
     async def register(self, subject: str, body: object) -> int:
         answer = await self.ask("POST", f"/subjects/{subject}/versions", body)
