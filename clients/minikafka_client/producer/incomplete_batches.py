@@ -165,6 +165,10 @@ class IncompleteBatches:
             self._expiry.cancel()
             self._expiry = None
 
+    @property
+    def is_empty(self) -> bool:
+        return not self._results
+
     async def wait_for_all(self) -> None:
         """Wait until all records accepted so far are acknowledged or reported as failed."""
         await all_completed(self._results)

@@ -251,7 +251,10 @@ class Pipeline:
             async with asyncio.timeout_at(deadline):
                 await self.sender.without_linger(self.incomplete.wait_for_all)
         except TimeoutError:
-            raise Timeout(self.incomplete.describe()) from None
+            if not self.incomplete.is_empty:
+                raise Timeout(self.incomplete.describe()) from None
+            # The last records completed together with the deadline. Only their hooks are left.
+            await self.incomplete.wait_for_all()
 
     # --- transactions
 
