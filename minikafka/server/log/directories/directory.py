@@ -196,6 +196,10 @@ class LogDirectory:
         usable_bytes = self.space_state.usable_bytes(self.disk.free_space(self.path))
         return self.disk.space(self.path).total_bytes, usable_bytes
 
+    def holds(self, log: PartitionLog) -> bool:
+        """Return whether `log` is still the open log of its partition in this directory."""
+        return self.logs.get((log.topic, log.partition)) is log
+
     def log_path(self, topic: str, partition: int) -> str:
         return f"{self.path}/{topic}-{partition}"
 

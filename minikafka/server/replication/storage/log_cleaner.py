@@ -169,7 +169,7 @@ class LogCleaner:
             if dirty and (found is None or dirty.dirty_ratio > found.dirty.dirty_ratio):
                 find_copy = partial(self._replicas.alter_log_dirs.copy_of, log)
                 claim = partial(partition.space.claim, writer=_writer_of(partition))
-                job = CompactionJob(log, partial(is_open, directory, log), find_copy, claim)
+                job = CompactionJob(log, partial(directory.holds, log), find_copy, claim)
                 found = LogToClean(job, directory, dirty)
         return found
 
@@ -227,7 +227,7 @@ class LogCleaner:
             logger.info("%s: compaction stopped because %s", name, error)
         elif isinstance(error, OSError):
             self._retry_ms[log] = self._age_clock.now_ms() + self.settings.log_cleaner_backoff_ms
-            if is_open(directory, log):
+            if directory.holds(log):
                 self._replicas.directory_failed(directory, error)
         else:
             self._retry_ms[log] = math.inf
@@ -261,10 +261,5 @@ def _load_for_check(directory: LogDirectory, log: PartitionLog) -> Steps[None]:
 
 
 def _require_open(directory: LogDirectory, log: PartitionLog) -> None:
-    if not is_open(directory, log):
+    if not directory.holds(log):
         raise LogChangedError("the log was closed")
-
-
-def is_open(directory: LogDirectory, log: PartitionLog) -> bool:
-    """Return whether `log` is still the open log of its partition in `directory`."""
-    return directory.logs.get((log.topic, log.partition)) is log

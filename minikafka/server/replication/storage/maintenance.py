@@ -210,7 +210,7 @@ class Maintenance:
         return not self._is_stopped and directory in self._replicas.log_manager.online_directories
 
     def _is_open(self, directory: LogDirectory, log: PartitionLog) -> bool:
-        return self._is_online(directory) and directory.logs.get((log.topic, log.partition)) is log
+        return self._is_online(directory) and directory.holds(log)
 
     async def _checkpoint_high_watermarks(self, directory: LogDirectory) -> None:
         keys, step = list(directory.logs), PARTITIONS_PER_STEP
