@@ -127,15 +127,30 @@ def is_full(directory: LogDirDescription) -> bool:
 def lagging_voters(quorum: QuorumDescription) -> list[int]:
     """Return the ids of the voters that have never fetched from the current quorum leader, have
     not caught up with it for more than ten seconds, or whose disk was replaced.
+
+    The only voter counts as lagging while it cannot write its log.
     """
+    if is_read_only(quorum):
+        return [quorum.leader_id]
     now_ms = max(voter.last_caught_up_ms for voter in quorum.voters)  # This is the leader's clock.
     behind = {
         voter.replica_id
         for voter in quorum.voters
         if voter.replica_id != quorum.leader_id
-        and (voter.log_end_offset < 0 or now_ms - _last_seen_ms(voter) > _VOTER_BEHIND_MS)
+        and (
+            voter.log_end_offset < 0
+            or now_ms - _last_seen_ms(voter) > _VOTER_BEHIND_MS
+            # A voter with a full disk keeps fetching, but never catches up with a new leader.
+            or (_never_caught_up(voter) and voter.log_end_offset < quorum.high_watermark)
+        )
     }
     return sorted(behind.union(voters_with_new_disk(quorum)))
+
+
+def is_read_only(quorum: QuorumDescription) -> bool:
+    """Return whether the only voter reports that it cannot write the metadata log (ADR 78)."""
+    voters = quorum.voters
+    return len(voters) == 1 and _never_caught_up(voters[0])
 
 
 def is_static(quorum: QuorumDescription) -> bool:
@@ -161,6 +176,10 @@ def voters_with_new_disk(quorum: QuorumDescription) -> list[int]:
             and observer.last_fetch_ms > voter.last_fetch_ms
         }
     )
+
+
+def _never_caught_up(voter: QuorumReplica) -> bool:
+    return voter.last_caught_up_ms < 0 <= voter.last_fetch_ms  # Old versions report neither.
 
 
 def _last_seen_ms(voter: QuorumReplica) -> int:

@@ -5,6 +5,7 @@ import errno
 
 import pytest
 
+from minikafka.operations import Survey, cluster_health
 from minikafka.server.metadata.directory_ids import NO_SPACE
 from minikafka.server.node import assignments_manager
 from minikafka.sim.cluster.cluster import SimCluster
@@ -13,7 +14,7 @@ from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
 from minikafka.sim.device import Fault
 from minikafka.sim.loop import simulation
-from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
+from minikafka_client import Admin, Consumer, DeliveryTimeout, NewTopic, Producer, TopicPartition
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -22,12 +23,13 @@ WRITES = ("append", "create")
 SETTINGS = {"min.insync.replicas": "2", "offsets.topic.num.partitions": "1"}
 
 
-def run(scenario, settings=()):
+def run(scenario, settings=(), topology="3"):
     """Run `scenario(cluster, producer, admin)`, and check that all nodes recover with space."""
 
     async def client():
         async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
-            await admin.create_topic(NewTopic("t", assignments=ASSIGNMENTS))
+            replicas = {each: [1] for each in ASSIGNMENTS} if topology == "1" else ASSIGNMENTS
+            await admin.create_topic(NewTopic("t", assignments=replicas))
             await longest_wait_s(producer, rounds=1)
             await scenario(cluster, producer, admin)
             for node in cluster.nodes.values():
@@ -37,7 +39,7 @@ def run(scenario, settings=()):
             await longest_wait_s(producer, rounds=1)
 
     with simulation(limit_s=100) as loop:
-        cluster = SimCluster(loop, ClusterParameters("3", SETTINGS | dict(settings)))
+        cluster = SimCluster(loop, ClusterParameters(topology, SETTINGS | dict(settings)))
         for node in cluster.nodes.values():
             node.start()
         loop.run_until_complete(asyncio.sleep(3))
@@ -114,17 +116,74 @@ def test_full_replica_returns_to_an_isr_that_needs_it():
     run(scenario)
 
 
-def test_records_stay_readable_when_no_node_has_a_byte():
+async def assert_readable(cluster):
+    async with Consumer(cluster.bootstrap, auto_offset_reset="earliest") as reader:
+        reader.assign([TopicPartition("t", each) for each in ASSIGNMENTS])
+        records = aiter(reader)
+        assert {(await anext(records)).partition for _ in ASSIGNMENTS} == {*ASSIGNMENTS}
+
+
+@pytest.mark.parametrize(("topology", "apart_s"), [("1", 0), ("3", 0), ("3", 3), ("1+3", 3)])
+def test_records_stay_readable_when_no_broker_has_a_byte(topology, apart_s):
+    async def scenario(cluster, producer, admin):
+        for broker_id in cluster.metadata.image.brokers:
+            leave_free(cluster.nodes[broker_id], 0)
+            await asyncio.sleep(apart_s)
+        await asyncio.sleep(12)  # This is longer than a broker's session.
+        await assert_readable(cluster)
+
+    run(scenario, topology=topology)
+
+
+def test_isr_of_one_is_stable_and_readable_when_all_disks_fill():
     async def scenario(cluster, producer, admin):
         for node in cluster.nodes.values():
-            leave_free(node, 0)
-        await asyncio.sleep(4)
-        async with Consumer(cluster.bootstrap, auto_offset_reset="earliest") as reader:
-            reader.assign([TopicPartition("t", each) for each in ASSIGNMENTS])
-            records = aiter(reader)
-            assert {(await anext(records)).partition for _ in ASSIGNMENTS} == {*ASSIGNMENTS}
+            leave_free(node, WITHIN_RESERVE_BYTES)
+        await asyncio.sleep(3)
+        settled = partitions(cluster)
+        assert [len(each.isr) for each in settled] == [1, 1, 1]
+        await asyncio.sleep(8)
+        await assert_readable(cluster)
+        assert partitions(cluster) == settled
 
-    run(scenario)
+    run(scenario, {"min.insync.replicas": "1", "leader.imbalance.check.interval.seconds": "1"})
+
+
+@pytest.mark.parametrize("topology", ["1+3", "3+3"])
+def test_full_dedicated_controller_is_not_healthy(topology):
+    async def scenario(cluster, producer, admin):
+        node = cluster.nodes[full := active_controller(cluster)]
+        for free_bytes, wait_s, lagging in (0, 4, [full]), (PLENTY_BYTES, 3, []):
+            leave_free(node, free_bytes)
+            await asyncio.sleep(wait_s)
+            health = await cluster_health(Survey(admin))
+            assert (health.is_healthy, health.lagging_voters) == (not lagging, lagging)
+
+    run(scenario, topology=topology)
+
+
+def test_disk_that_reports_space_but_refuses_writes_is_not_healthy():
+    async def scenario(cluster, producer, admin):
+        cluster.nodes[1].disk.faults += [Fault(op, "/", errno.ENOSPC, 0, None) for op in WRITES]
+        await asyncio.sleep(3)
+        assert (await cluster_health(Survey(admin))).full_log_dirs
+
+    run(scenario, topology="1")
+
+
+def test_flush_ends_without_a_timeout_when_its_records_expire_at_its_deadline():
+    async def scenario(cluster, producer, admin):
+        leave_free(cluster.nodes[1], WITHIN_RESERVE_BYTES)
+        await asyncio.sleep(2)
+        async with Producer(
+            cluster.bootstrap, delivery_timeout_ms=2000, request_timeout_ms=1000
+        ) as late:
+            sent = late.send("t", b"v")
+            await late.flush()
+            with pytest.raises(DeliveryTimeout):
+                await sent
+
+    run(scenario, topology="1")
 
 
 def test_restarted_node_takes_its_replicas_back():

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import command, named, partition_names, set_config, some
 from minikafka.doctor.observations import ClusterState
-from minikafka.operations.health import is_static, voters_with_new_disk
+from minikafka.operations.health import is_read_only, is_static, voters_with_new_disk
 from minikafka.operations.throttles import throttled_partitions
 from minikafka.protocol.topic_names import (
     CONSUMER_OFFSETS_TOPIC,
@@ -130,7 +130,15 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
             "Start the voters that are down. To identify them, run `minikafka doctor "
             "server.properties` on any node.",
         )
-    if lagging := [each for each in health.lagging_voters if each not in (*down, *replaced)]:
+    if quorum is not None and is_read_only(quorum):
+        yield Finding(
+            "voter-behind",
+            f"Voter {quorum.leader_id} cannot write the metadata log, so topics cannot be changed "
+            "and leaders cannot be elected.",
+            f"Free space on the disk of its metadata log. {_ON_ITS_MACHINE}",
+            _texts([quorum.leader_id]),
+        )
+    elif lagging := [each for each in health.lagging_voters if each not in (*down, *replaced)]:
         removal = command("cluster", "remove-voter", lagging[0])
         if quorum is not None and is_static(quorum):
             removal += " after converting the static quorum to a dynamic one, as described under "

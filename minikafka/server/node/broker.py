@@ -265,7 +265,7 @@ class Broker:
             random=self._random,
             age_clock=self._age_clock,
             channel_builder=self._security.to_controllers,
-            make_room=self._space.metadata.refresh,
+            space=self._space.metadata,
         )
         self._dynamic_config = DynamicBrokerConfig(settings, quorum.image)
         if self._stored_settings is not None:

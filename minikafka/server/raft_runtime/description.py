@@ -38,12 +38,16 @@ def describe_quorum(
     log_end_offset: int,
     wall_ms: int,
     now_ms: int,
+    can_append: bool = True,
 ) -> DescribeQuorumResponse:
     """Build the response to a DescribeQuorum request. If the request names any partition other than
     `__cluster_metadata-0`, all of its partitions get `UNKNOWN_TOPIC_OR_PARTITION`.
 
     `image` provides the controllers' endpoints. `wall_ms` and `now_ms` are the current wall-clock
     and event loop times, which are needed to convert fetch times to timestamps.
+
+    The only voter remains the leader when it cannot append. It then reports no time at which it
+    was caught up, so that it does not look healthy (ADR 78).
     """
     requested = [(t.topic_name, p.partition_index) for t in request.topics for p in t.partitions]
     if requested != [(METADATA_TOPIC, _METADATA_PARTITION)]:
@@ -62,6 +66,9 @@ def describe_quorum(
         current_voters=[replicas.voter(v, with_directory=with_directory) for v in node.voters],
         observers=replicas.observers(now_ms, with_directory=with_directory),
     )
+    if not can_append:
+        for voter in partition.current_voters:
+            voter.last_caught_up_timestamp = _UNKNOWN
     return DescribeQuorumResponse(
         topics=[DescribeQuorumResponseTopicData(topic_name=METADATA_TOPIC, partitions=[partition])],
         nodes=[_node(voter, image) for voter in node.voters] if version >= _WITH_NODES else [],

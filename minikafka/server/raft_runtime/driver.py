@@ -341,7 +341,7 @@ class RaftDriver:
         log, node = self._log, self._node
         if not node.can_write:
             return  # Only the election state can have changed, and `shortage` writes it later.
-        log.make_room(persist.fetched_bytes + MIN_FREE_BYTES)
+        log.space.refresh(persist.fetched_bytes + MIN_FREE_BYTES)
         if persist.election_state is not None:
             log.write_election_state(persist.election_state, node.kraft_version, node.voters)
         if persist.truncate_to is not None:

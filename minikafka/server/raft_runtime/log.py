@@ -12,7 +12,7 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.records.batch import HEADER_BYTES, read_header
-from minikafka.server.disk_reserve import MIN_FREE_BYTES
+from minikafka.server.disk_reserve import MIN_FREE_BYTES, DirectorySpace
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.raft_core.effects import ControlBatch, DataBatch
 from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState
@@ -57,8 +57,8 @@ class RaftLog:
     """A node's metadata log on disk, together with its snapshots and its `quorum-state` file.
 
     `initial_snapshot` is the newest snapshot at the time the log was opened, until it is loaded.
-    `committed` tracks the offset below which records must never be discarded. `make_room`
-    releases the disk's ballast if fewer than the given number of bytes are free.
+    `committed` tracks the offset below which records must never be discarded. `space`
+    releases the disk's ballast when a write needs it.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class RaftLog:
         """
         self.directory = directory
         self.disk = disk
-        self.make_room: Callable[[int], object] = lambda size: None
+        self.space = DirectorySpace()
         self._wall_clock = wall_clock
         disk.mkdir(directory, parents=True)
         self._partial_snapshot: DataFile | None = None
@@ -123,7 +123,7 @@ class RaftLog:
 
     def has_space_for(self, size: int) -> bool:
         """Return whether `MIN_FREE_BYTES` would remain after a write of `size` bytes."""
-        self.make_room(size + MIN_FREE_BYTES)
+        self.space.refresh(size + MIN_FREE_BYTES)
         return self.disk.free_space(self.directory) >= size + MIN_FREE_BYTES
 
     def _continue_from_snapshot(self, end_offset: int, epoch: int) -> None:

@@ -20,6 +20,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_quorum import DescribeQuorumRequest
 from minikafka.protocol.metadata_records import encode_record
 from minikafka.records.builder import build_batch
+from minikafka.server.disk_reserve import DirectorySpace
 from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.metadata.record_versions import record_version
 from minikafka.server.raft_core.effects import Committed, Deposed, Elected
@@ -97,9 +98,9 @@ class RaftManager:
         random: Random,
         age_clock: AgeClock,
         channel_builder: ChannelBuilder,
-        make_room: Callable[[int], None] = lambda size: None,
+        space: DirectorySpace | None = None,
     ) -> None:
-        self._make_room = make_room
+        self._space = space or DirectorySpace()
         self._settings = settings
         self._storage = storage
         self._disk = disk
@@ -192,6 +193,7 @@ class RaftManager:
             log_end_offset=self._log.log_end_offset,
             wall_ms=self.wall_clock.now_ms(),
             now_ms=int(asyncio.get_running_loop().time() * 1000),
+            can_append=not self._driver.shortage.is_active,
         )
 
     # -- lifecycle --------------------------------------------------------------------------------
@@ -205,7 +207,7 @@ class RaftManager:
         log cannot be loaded.
         """
         self._log = RaftLog(self._settings, self._disk, self._storage.metadata_log, self.wall_clock)
-        self._log.make_room = self._make_room
+        self._log.space = self._space
         try:
             self._node = load_node(
                 self._settings, self._storage, self._log, self._replay, self._random, endpoints

@@ -43,7 +43,7 @@ class Shortage:
         self._log = log
         self._step = step
         self._spawn = spawn
-        self._is_waiting = self._is_closed = False
+        self.is_active = self._is_closed = False
         self._needed_bytes = 0
 
     def close(self) -> None:
@@ -59,8 +59,9 @@ class Shortage:
     def report(self, error: OSError, size: int = 0) -> None:
         """Handle a write of `size` bytes that has failed or would fail."""
         self._step(WriteFailed())
-        if not self._is_waiting:
-            self._is_waiting = True
+        self._log.space.write_failed(error)
+        if not self.is_active:
+            self.is_active = True
             # With less space, the node would take its roles back only to fail again.
             self._needed_bytes = size + MIN_FREE_BYTES
             _LOG.error(
@@ -72,7 +73,7 @@ class Shortage:
 
     async def _wait_for_end(self) -> None:
         node, log = self._node, self._log
-        while self._is_waiting:
+        while self.is_active:
             await asyncio.sleep(RETRY_S)
             if self._is_closed:
                 return
@@ -82,6 +83,6 @@ class Shortage:
                 log.write_election_state(
                     node.state.election_state(), node.kraft_version, node.voters
                 )
-                self._is_waiting = False
+                self.is_active = False
         _LOG.info("the metadata log in %s is writable again", log.directory)
         self._step(WritesResumed())

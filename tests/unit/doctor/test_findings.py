@@ -253,3 +253,10 @@ def test_deletion_is_advised_only_if_it_frees_space(size_bytes: int) -> None:
     disk = FULL[1][0]._replace(replicas={PARTITION: ReplicaSize(size_bytes, 0, False)})
     (finding,) = judge_brokers_disks(cluster(log_dirs={1: [disk]}))
     assert ("topics delete" in finding.remedy) == (size_bytes == GIB)
+
+
+def test_the_only_voter_is_reported_while_it_cannot_write() -> None:
+    for fetch_ms, codes in (1000, ["voter-behind"]), (-1, []):  # Old versions report no times.
+        quorum = QuorumDescription(1, 1, 9, [QuorumReplica(1, 9, fetch_ms, -1)], [])
+        overview = cluster().health.overview._replace(quorum=quorum)
+        assert judged(cluster(health={"overview": overview})) == codes

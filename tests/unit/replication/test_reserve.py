@@ -190,21 +190,34 @@ async def test_disk_that_reports_no_size_is_not_full(
     assert space.level is SpaceLevel.OK
 
 
-async def test_exceeded_quota_releases_ballast_and_keeps_it_from_producers(
+async def test_start_releases_ballast_until_an_exceeded_quota_has_room(
     simulated: Any, space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    while space.grow_ballast(uptime_s=0):
+        pass
+    names = set(simulated.disk.listdir(PATH))
+    sim_disk.faults.append(Fault("append", "/", errno.EDQUOT, 0, 13))
+    restarted = WatchedSpace(simulated.disk, PATH, MB, lambda: None)
+    assert restarted.level is SpaceLevel.RESERVE
+    assert names ^ set(simulated.disk.listdir(PATH)) == {f".ballast-{n:02}" for n in range(3, 16)}
+
+
+@pytest.mark.parametrize("code", [errno.EDQUOT, errno.ENOSPC])
+async def test_hidden_shortage_releases_ballast_and_keeps_it_from_producers(
+    simulated: Any, space: WatchedSpace, sim_disk: SimDisk, code: int
 ) -> None:
     simulated.create("orders")
     partition = simulated.replicas.partition("orders", 0)
     while space.grow_ballast(uptime_s=0):
         pass
     names = set(simulated.disk.listdir(PATH))
-    sim_disk.faults.append(Fault("append", "/", errno.EDQUOT, 0, None))
-    with pytest.raises(OSError, match="quota") as failure:
+    sim_disk.faults.append(Fault("append", "/", code, 0, None))
+    with pytest.raises(OSError, match=r"quota|space") as failure:
         append(partition, batch())
     simulated.replicas.storage_failed(partition, failure.value)
     levels = []
     for _ in range(2):
-        space.check_quota()
+        space.check_hidden_shortage()
         space.refresh()
         levels.append(space.level)
         assert names ^ set(simulated.disk.listdir(PATH)) == {".ballast-15"}

@@ -49,9 +49,12 @@ class Ballast:
                 return True
         return False
 
-    def require_room(self) -> None:
-        """Raise `OSError` unless more can be written than the release of one file explains."""
-        self._write(self._trial_path, 2 * _MAX_FILE_BYTES)
+    def exists(self) -> bool:
+        return self._disk.exists(self._paths[0])
+
+    def require_room(self, size: int = 2 * _MAX_FILE_BYTES) -> None:
+        """Raise `OSError` unless `size` bytes fit, by default more than one released file frees."""
+        self._write(self._trial_path, size)
         self._disk.unlink(self._trial_path)
 
     def _write(self, path: str, size: int) -> None:

@@ -8,7 +8,13 @@ from errno import EDQUOT, ENOSPC
 
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.disk_space import WORKING_BYTES, DiskSpace
-from minikafka.server.disk_reserve import DirectorySpace, Reserve, SpaceLevel, Writer
+from minikafka.server.disk_reserve import (
+    MIN_FREE_BYTES,
+    DirectorySpace,
+    Reserve,
+    SpaceLevel,
+    Writer,
+)
 from minikafka.server.log.directories.ballast import Ballast
 
 _LOG = logging.getLogger("minikafka.storage")
@@ -19,6 +25,7 @@ _ROOMY_BYTES = 4 << 30
 _ROOMY_DELAY_S = 600
 """A disk with `_ROOMY_BYTES` free gets its ballast this late, so short-lived nodes write none."""
 
+_RESERVED = "The remaining disk space is reserved"
 _ADVICE = "; `minikafka doctor` shows how to free space"
 _MESSAGES = {
     SpaceLevel.OK: (logging.INFO, "has enough disk space again"),
@@ -40,11 +47,15 @@ class WatchedSpace(DirectorySpace):
         self._on_change = on_change
         self._ballast = Ballast(disk, path)
         self._unchecked_bytes = self._refused_bytes = 0
-        # A user's quota does not show in the free space, so this replaces it after EDQUOT.
-        self._quota_bytes: int | None = None
+        # This replaces the free space while that hides a shortage, as with a quota or on btrfs.
+        self._assumed_bytes: int | None = None
         self.reserve = Reserve(0, 0)
         self.measured: DiskSpace | None = None
         self.refresh(is_starting=True)
+        with suppress(OSError):  # Opening the directory reports a failed disk.
+            while self._ballast.exists() and self._hides_shortage(WORKING_BYTES):
+                if not self._assume_shortage(is_starting=True):
+                    break
 
     def claim(self, size: int, writer: Writer) -> None:
         if size > self._unchecked_bytes:
@@ -53,23 +64,42 @@ class WatchedSpace(DirectorySpace):
                 if self.level is SpaceLevel.LOW and writer in (Writer.PRODUCER, Writer.REPLICA):
                     self._refused_bytes = size
                     self.refresh()
-                raise OSError(ENOSPC, "The remaining disk space is reserved", self.path)
+                raise OSError(ENOSPC, _RESERVED, self.path)
         self._unchecked_bytes -= size
 
     def write_failed(self, error: OSError) -> None:
-        if error.errno == EDQUOT and self.reserve.size_bytes:
-            self._quota_bytes = 0
-            with suppress(OSError):  # The directory then counts as full.
-                if self._ballast.release(is_starting=False):
-                    self._quota_bytes = self.reserve.size_bytes // 4
         self.refresh()
+        is_from_disk = error.errno == ENOSPC and error.strerror != _RESERVED
+        if error.errno == EDQUOT or (is_from_disk and self._hides_shortage(MIN_FREE_BYTES)):
+            self._assume_shortage(is_starting=False)
 
-    def check_quota(self) -> None:
-        """Find out with a trial write whether an exceeded quota has room again."""
-        if self._quota_bytes is not None:
+    def _hides_shortage(self, size: int) -> bool:
+        """Return whether a trial write of `size` bytes fails although the disk reports room."""
+        try:
+            self._ballast.require_room(size)
+        except OSError as error:
+            with suppress(OSError):
+                return (
+                    error.errno in (ENOSPC, EDQUOT) and self._disk.free_space(self.path) > 4 * size
+                )
+        return False
+
+    def _assume_shortage(self, is_starting: bool) -> bool:
+        """Stop trusting the reported free space. Return whether a ballast file was released."""
+        if self.reserve.size_bytes:
+            self._assumed_bytes = 0
+            with suppress(OSError):  # The directory then counts as full.
+                if self._ballast.release(is_starting):
+                    self._assumed_bytes = self.reserve.size_bytes // 4
+            self.refresh()
+        return bool(self._assumed_bytes)
+
+    def check_hidden_shortage(self) -> None:
+        """Find out with a trial write whether the reported free space can be trusted again."""
+        if self._assumed_bytes is not None:
             with suppress(OSError):
                 self._ballast.require_room()
-                self._quota_bytes = None
+                self._assumed_bytes = None
 
     def usable_bytes(self, free_bytes: int) -> int:
         if self.level >= SpaceLevel.RESERVE:
@@ -93,8 +123,8 @@ class WatchedSpace(DirectorySpace):
             _LOG.debug("cannot measure the free space of %s: %s", self.path, error)
             self.measured = None
             return
-        if self._quota_bytes is not None:
-            space = space._replace(free_bytes=min(space.free_bytes, self._quota_bytes))
+        if self._assumed_bytes is not None:
+            space = space._replace(free_bytes=min(space.free_bytes, self._assumed_bytes))
         self.measured = space
         level = self.reserve.level(space, self.level, self._refused_bytes)
         if level < SpaceLevel.RESERVE:
@@ -168,7 +198,7 @@ class SpaceMonitor:
     def _check(self) -> None:
         has_grown = False
         for each in self.directories:
-            each.check_quota()
+            each.check_hidden_shortage()
             each.refresh()
             if self._ballast_since_s is not None and not has_grown:
                 has_grown = each.grow_ballast(self._loop.time() - self._ballast_since_s)
