@@ -117,6 +117,7 @@ def _in_either_mode(name: str, inherited: Any, awaited: Any) -> Callable[..., An
             return self._call_method(name, *arguments, **options)
         return inherited(self, *arguments, **options)
 
+    call.__doc__ = awaited.__doc__  # The blocking method's docstring has only the differences.
     return call
 
 

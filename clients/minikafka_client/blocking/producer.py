@@ -157,6 +157,7 @@ class Producer(BlockingClient[Outbox], Generic[K, V]):
     ) -> Future[RecordMetadata]:
         """Queue a record like `post`, and return a `concurrent.futures.Future` for its result.
 
+        `topic`, `value`, `key`, `headers`, `partition` and `timestamp_ms` are as in `post`.
         The future's callbacks run in the clients' background thread and must not block.
         """
         return self._driver.submit(topic, key, value, headers, partition, timestamp_ms)
