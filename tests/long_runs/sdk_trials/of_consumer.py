@@ -156,6 +156,12 @@ async def next_batch_while_joining(world: World, timeout_ms: float) -> AsyncIter
         yield lambda: consumer.next_batch(timeout_ms)
 
 
+@trial("Consumer.poll")
+async def poll(world: World, timeout_ms: float) -> AsyncIterator[Call]:
+    async with Consumer(world.bootstrap, TOPIC, **SHORT_TIMEOUTS) as consumer:
+        yield lambda: consumer.poll(timeout_ms=timeout_ms)
+
+
 @trial("Consumer.records")
 async def records(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     async with Consumer(world.bootstrap, TOPIC, **SHORT_TIMEOUTS) as consumer:
