@@ -7,18 +7,31 @@ import pytest
 from conformance.recordings import golden_logs
 
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequestGroup
+from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
+from minikafka.server.log.formats.checkpoints import decode_partition_metadata
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.replay import replay_record
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.topic import TopicSettings
 
 GOLDEN = golden_logs() / "data"
 
 pytestmark = pytest.mark.usefixtures("abandoned_files")
+
+
+def golden_topics() -> MetadataImage:
+    """Return an image with Kafka's topic ids, because offsets in deleted topics are ignored."""
+    image = MetadataImage()
+    for file in GOLDEN.glob("g-*-0/partition.metadata"):
+        name = file.parent.name.removesuffix("-0")
+        topic_id = decode_partition_metadata(file.read_bytes())
+        replay_record(image, TopicRecord(name=name, topic_id=topic_id))
+    return image
 
 
 @pytest.fixture
@@ -50,7 +63,7 @@ def loaded(tmp_path: Path) -> GroupCoordinatorShard:
         clean=True,
         producer_expiration_ms=86_400_000,
     )
-    machine = GroupCoordinatorShard(settings, Random(1), MetadataImage())
+    machine = GroupCoordinatorShard(settings, Random(1), golden_topics())
     loader = CoordinatorLoader(log, machine)
     while not run_to_completion(loader.load_piece()):
         pass

@@ -171,7 +171,8 @@ class ScriptedCluster:
 
 
 def records_of(request: ProduceRequest) -> memoryview:
-    ((data,),) = [topic.partition_data for topic in request.topic_data]
+    (topic,) = request.topic_data
+    (data,) = topic.partition_data
     assert isinstance(data.records, memoryview)
     return data.records
 
@@ -179,7 +180,11 @@ def records_of(request: ProduceRequest) -> memoryview:
 def produced(code: ErrorCode, offset: int = -1) -> ProduceResponse:
     partition = PartitionProduceResponse(index=0, error_code=code, base_offset=offset)
     return ProduceResponse(
-        responses=[TopicProduceResponse(name=TOPIC, partition_responses=[partition])]
+        responses=[
+            TopicProduceResponse(
+                name=TOPIC, topic_id=topic.topic_id, partition_responses=[partition]
+            )
+        ]
     )
 
 
