@@ -94,6 +94,9 @@ class ScriptedNode:
         answer = self.answers.get(key, lambda each: self.cluster.answer(self, each))(request)
         if answer is None:
             return None
+        if isinstance(request, ProduceRequest) and isinstance(answer, ProduceResponse):
+            for topic in answer.responses:
+                topic.topic_id = request.topic_data[0].topic_id
         form = response_header_version(key, version)
         return frame_response(header.correlation_id, form, encode(answer, version))
 
@@ -171,8 +174,7 @@ class ScriptedCluster:
 
 
 def records_of(request: ProduceRequest) -> memoryview:
-    (topic,) = request.topic_data
-    (data,) = topic.partition_data
+    ((data,),) = [topic.partition_data for topic in request.topic_data]
     assert isinstance(data.records, memoryview)
     return data.records
 
@@ -180,11 +182,7 @@ def records_of(request: ProduceRequest) -> memoryview:
 def produced(code: ErrorCode, offset: int = -1) -> ProduceResponse:
     partition = PartitionProduceResponse(index=0, error_code=code, base_offset=offset)
     return ProduceResponse(
-        responses=[
-            TopicProduceResponse(
-                name=TOPIC, topic_id=topic.topic_id, partition_responses=[partition]
-            )
-        ]
+        responses=[TopicProduceResponse(name=TOPIC, partition_responses=[partition])]
     )
 
 
