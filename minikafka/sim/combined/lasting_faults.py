@@ -83,7 +83,9 @@ async def fill_all_nodes(world: World, random: Random) -> None:
         return  # The writers would use up the freed space at once.
     cluster = world.cluster
     async with world.admin() as admin, Producer(cluster.bootstrap) as producer:
-        await admin.create_topic(NewTopic(_BULK, 1, len(world.brokers)))
+        # A broker can take two seconds to notice that an earlier shortage has ended.
+        bulk = NewTopic(_BULK, 1, len(world.brokers))
+        await admin.create_topic(bulk, timeout_ms=1000 * _FAILOVER_S)
         await producer.send(_BULK, bytes(_BULK_BYTES), headers=[(ID_HEADER, _BULK.encode())])
         await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_unavailable)
         world.log_event("all brokers are full")
