@@ -28,6 +28,7 @@ RARE = {
     "follower began behind the log's start",
     "metadata snapshot installed",
     "offset not available",
+    "out of range",
     "reassignment cancelled",
     "records deleted",
     "torn log cut at the start",

@@ -41,6 +41,13 @@ def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
 
 
 @pytest.mark.slow
+def test_readers_meet_deleted_offsets() -> None:
+    """The `records` workload reaches this branch too rarely for its own test to require it."""
+    run = partial(run_combined, topology="1", forced=("seeker", "delete records"))
+    assert any("out of range" in run(seed).reached for seed in range(30))
+
+
+@pytest.mark.slow
 def test_seed_with_all_parts_is_reproducible_in_another_process() -> None:
     forced = [name for name in PARTS if name != "large values"]
     arguments = ["--workload", "combined", "--seed", "1", "--jobs", "2", "--with", ",".join(forced)]
