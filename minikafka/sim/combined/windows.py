@@ -70,9 +70,12 @@ class WindowsRules(Part):
 
 async def use_reserved_name(world: World, random: Random) -> None:
     """Create a topic that the disks cannot store, and delete it again."""
-    with suppress(ClientError):
-        async with world.admin() as admin:
-            await admin.create_topic(NewTopic(_RESERVED, 1))
+    # A creation that has timed out can still take effect, so it is repeated until it has.
+    while _RESERVED not in world.image.topics:
+        with suppress(ClientError):
+            async with world.admin() as admin:
+                await admin.create_topic(NewTopic(_RESERVED, 1))
+        await world.pause(random)
     while _RESERVED in world.image.topics:
         with suppress(ClientError):
             async with world.admin() as admin:
