@@ -299,6 +299,8 @@ def pausing(module: Module) -> Iterator[Offence]:
         match node:
             case ast.arg(name, ast.Subscript(ast.Name("Steps"))):
                 variables.add(name)
+            case _:
+                pass
     for node in module.nodes:
         if isinstance(node, ast.Assign) and is_steps(node.value):
             variables.update(map(ast.unparse, node.targets))
