@@ -207,6 +207,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/server/security/tls/pkcs12.py", rules.imports, "cryptography", _OPTIONAL),
     ("minikafka/server/settings/broker.py", rules.imports, "difflib", _OPTIONAL),
     ("*/broker_services/node_services.py", rules.imports, "standard_authorizer", _NOT_AT_START),
+    ("minikafka/runtime/pem_files.py", rules.imports, "memory_files", _OPTIONAL),
     ("*/directories/ballast.py", rules.imports, "hashlib", _NOT_AT_START),
     ("*/controller_core/commands.py", rules.imports, "DECIDERS", _NOT_AT_START),
     ("*/coordinators/transaction_service.py", rules.imports, "coordinator_shard", _NOT_AT_START),

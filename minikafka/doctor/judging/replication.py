@@ -122,6 +122,18 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
             "address that cannot be reached from this machine (advertised.listeners).",
             _texts(state.silent_brokers),
         )
+    yield from _voters(state, reported={*down, *replaced})
+    for broker_id, path in health.failed_log_dirs:
+        yield Finding(
+            "directory-offline",
+            f"The log directory {path} of broker {broker_id} is offline.",
+            "Check that the disk is mounted, writable and not full, and then restart the broker.",
+            (path,),
+        )
+
+
+def _voters(state: ClusterState, reported: set[int]) -> Iterator[Finding]:
+    health, quorum = state.health, state.health.overview.quorum
     if state.is_quorum_silent:
         yield Finding(
             "no-controller",
@@ -138,7 +150,7 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
             f"Free space on the disk of its metadata log. {_ON_ITS_MACHINE}",
             _texts([quorum.leader_id]),
         )
-    elif lagging := [each for each in health.lagging_voters if each not in (*down, *replaced)]:
+    elif lagging := [each for each in health.lagging_voters if each not in reported]:
         removal = command("cluster", "remove-voter", lagging[0])
         if quorum is not None and is_static(quorum):
             removal += " after converting the static quorum to a dynamic one, as described under "
@@ -150,13 +162,6 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
             f"If the voter is down, start the node. {_ON_ITS_MACHINE} If the voter is permanently "
             f"gone, remove it with {removal}.",
             _texts(lagging),
-        )
-    for broker_id, path in health.failed_log_dirs:
-        yield Finding(
-            "directory-offline",
-            f"The log directory {path} of broker {broker_id} is offline.",
-            "Check that the disk is mounted, writable and not full, and then restart the broker.",
-            (path,),
         )
 
 
