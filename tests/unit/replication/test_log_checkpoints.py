@@ -281,3 +281,18 @@ async def test_recreating_many_partitions_rewrites_a_checkpoint_once(simulated, 
     with slices_of(0):
         await commit_with_new_topic(simulated.delete_records("t"))
     assert calls.count(("fsync", True)) == 1
+
+
+async def test_topic_that_is_recreated_on_a_full_disk_does_not_look_lost():
+    node = await Node().fill()
+    directory, used = node.directory, node.device.used
+    for operation in ("create", "mkdir"):
+        node.device.fail(operation, error=errno.ENOSPC, times=None)
+    node.commit(node.delete_records("t"), *node.new_topic())
+    await directory.purge(2**62)
+    assert node.saved() == SAVED
+    assert node.device.used < used
+    node.device.heal()
+    node.crash()
+    assert KEY not in node.replicas.log_manager.absent
+    assert node.saved() == NOTHING

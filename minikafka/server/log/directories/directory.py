@@ -407,8 +407,14 @@ class LogDirectory:
         """
         at_once = self.space_state.level >= SpaceLevel.LOW
         due = [path for path, period in self._deleted.items() if at_once or wall_ms not in period]
-        # Without its `-delete` directory, a log that still has a recovery point would look lost.
         await self.checkpoints.write_removals()
+        if self.checkpoints.recovery_points.has_removals:
+            # A full disk has refused the write. Without its `-delete` directory, a log that still
+            # has a recovery point would look lost, so only the files are removed for now.
+            for path in due:
+                with suppress(FileNotFoundError):
+                    await self.disk.remove([f"{path}/{name}" for name in self.disk.listdir(path)])
+            due = []
         if due:
             await self.disk.remove(due)
         for path in due:
