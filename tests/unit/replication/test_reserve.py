@@ -251,3 +251,14 @@ async def test_active_segment_is_compacted_once_space_is_low(
         await cleaning.wake()
         assert log.segments.size_bytes // 100_000 == record_count
     await cleaning.close()
+
+
+async def test_hidden_shortage_ends_on_a_disk_with_little_space(
+    space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    space.write_failed(OSError(errno.EDQUOT, "Disk quota exceeded"))
+    leave(sim_disk, space, 1.9)
+    assert space.level is SpaceLevel.FULL
+    space.check_hidden_shortage()
+    space.refresh()
+    assert space.level is SpaceLevel.LOW

@@ -12,7 +12,7 @@ from minikafka.runtime.disk import Disk
 FILE_COUNT = 16
 _FILES_FOR_STARTUP = 4
 """A running node leaves this many ballast files, so that it can start again."""
-_MAX_FILE_BYTES = 1 << 20
+MAX_FILE_BYTES = 1 << 20
 
 
 class Ballast:
@@ -30,7 +30,7 @@ class Ballast:
         """Provide the next file of a ballast of about `total_bytes`. Return False if all exist."""
         if self._count == FILE_COUNT:
             return False
-        path, size = self._paths[self._count], min(total_bytes // FILE_COUNT, _MAX_FILE_BYTES)
+        path, size = self._paths[self._count], min(total_bytes // FILE_COUNT, MAX_FILE_BYTES)
         if not self._disk.exists(path) or self._disk.stat(path).size < size:
             self._write(path, size)
         self._count += 1
@@ -52,8 +52,8 @@ class Ballast:
     def exists(self) -> bool:
         return self._disk.exists(self._paths[0])
 
-    def require_room(self, size: int = 2 * _MAX_FILE_BYTES) -> None:
-        """Raise `OSError` unless `size` bytes fit, by default more than one released file frees."""
+    def require_room(self, size: int) -> None:
+        """Raise `OSError` unless `size` bytes fit."""
         self._write(self._trial_path, size)
         self._disk.unlink(self._trial_path)
 

@@ -15,7 +15,7 @@ from minikafka.server.disk_reserve import (
     SpaceLevel,
     Writer,
 )
-from minikafka.server.log.directories.ballast import Ballast
+from minikafka.server.log.directories.ballast import MAX_FILE_BYTES, Ballast
 
 _LOG = logging.getLogger("minikafka.storage")
 
@@ -98,7 +98,9 @@ class WatchedSpace(DirectorySpace):
         """Find out with a trial write whether the reported free space can be trusted again."""
         if self._assumed_bytes is not None:
             with suppress(OSError):
-                self._ballast.require_room()
+                # Write more than a released ballast file frees, unless the disk is too full.
+                reported_bytes = self._disk.free_space(self.path)
+                self._ballast.require_room(min(2 * MAX_FILE_BYTES, reported_bytes // 2))
                 self._assumed_bytes = None
 
     def usable_bytes(self, free_bytes: int) -> int:
