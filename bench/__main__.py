@@ -50,7 +50,7 @@ def parser() -> argparse.ArgumentParser:
         "--warm-up",
         type=float,
         metavar="FACTOR",
-        help="multiply the time limit for Apache Kafka's warm-up by FACTOR",
+        help="multiply the time limit for the warm-up of a JVM or a JIT interpreter by FACTOR",
     )
     main_only.add_argument(
         "--report",
@@ -93,7 +93,8 @@ def _run_suite(suite: Suite, names: Sequence[str | None], options: argparse.Name
     for name in (*SHARED_OPTIONS, "check", "warm-up", "report"):
         value = getattr(options, name.replace("-", "_"))
         if value and name in suite.options:
-            words.append(f"--{name}" if value is True else f"--{name}={value}")
+            values = value if isinstance(value, list) else [value]
+            words += [f"--{name}" if each is True else f"--{name}={each}" for each in values]
         elif value:
             print(f"--{name} does not apply to the suite {suite.name}.", file=sys.stderr)
     statuses = [suite.program().main(words)] if None in names else []

@@ -39,7 +39,8 @@ class Suite:
         return list(self.program().scenario_names()) if "only" in self.options else []
 
 
-_ALL_OPTIONS = ("only", "rounds", "subject", "reference", "baseline", "directory", "strict")
+_CONTESTANTS = ("subject", "reference", "baseline", "interpreter")
+_ALL_OPTIONS = ("only", "rounds", *_CONTESTANTS, "directory", "strict")
 _WITHOUT_KAFKA = ("only", "rounds", "directory", "strict")
 
 EVERYDAY = Suite("everyday", MAIN, "typical loads from real clients", "17 min", _ALL_OPTIONS)
@@ -55,7 +56,7 @@ SUITES = (
         "bench.limits",
         "the largest loads with which one node keeps up",
         "5 min",
-        ("only", "rounds", "baseline", "directory"),
+        ("only", "rounds", "baseline", "interpreter", "directory"),
     ),
     Suite("cluster", "bench.cluster", "replication and failover", "30 min", _ALL_OPTIONS),
     Suite("storage", "bench.storage", "many partitions, and the restart after a kill", "5 min"),

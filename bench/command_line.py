@@ -5,6 +5,7 @@ This module needs only the standard library, so that `python -m bench --help` al
 
 import os
 import shlex
+import shutil
 import sys
 import traceback
 from argparse import ArgumentParser, ArgumentTypeError
@@ -29,6 +30,13 @@ def _directory(text: str) -> Path:
     return Path(text).resolve()
 
 
+def _program(text: str) -> Path:
+    if (found := shutil.which(text)) is None:
+        raise ArgumentTypeError(f"{text} is not an executable file")
+    # Following the symbolic link of a virtual environment's Python would leave that environment.
+    return Path(found).absolute()
+
+
 SHARED_OPTIONS: dict[str, dict[str, Any]] = {
     "rounds": {"type": _positive, "help": "the number of rounds per scenario"},
     "subject": {
@@ -44,6 +52,13 @@ SHARED_OPTIONS: dict[str, dict[str, Any]] = {
         "type": _directory,
         "help": "compare with another checkout of minikafka instead of Apache Kafka; add "
         "--reference kafka to compare with both",
+    },
+    "interpreter": {
+        "type": _program,
+        "action": "append",
+        "metavar": "PYTHON",
+        "help": "also run the broker on this Python, such as PyPy, in which minikafka must be "
+        "installed; may be repeated",
     },
     "directory": {
         "type": _directory,

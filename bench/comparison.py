@@ -13,8 +13,10 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
 from typing import Generic
 
-from harness.broker import PROJECT, RunningBroker, Software
+from harness.broker import RunningBroker, Software
+from harness.cluster_node import Node
 
+from bench.contestants import Contestants
 from bench.scenario import BaseScenario, Brokers, Figures, ReportedScenario
 from minikafka.experiments.lab import machine_memory
 from minikafka.experiments.lab.meters import Stopwatch
@@ -22,8 +24,6 @@ from minikafka.experiments.lab.meters import Stopwatch
 # Maps a scenario name and then a contestant name to the figures of each round.
 Results = dict[str, dict[str, list[Figures]]]
 
-BASELINE = "baseline"
-"""The name under which another checkout of minikafka appears in the results."""
 FLOOR = "floor"
 """The key under which the benchmark results store the measurements of `bench.floor`, a minimal
 server that shows the lowest possible cost on this machine.
@@ -34,9 +34,9 @@ WARM_COMPILING_SHARE = 0.05
 A JVM counts as warm once it stays within this share in two successive rounds.
 """
 FIRST_WARM_UP_FACTOR = 3
-"""The factor by which the warm-up time limit is multiplied for the first scenario on a JVM.
+"""The factor by which the warm-up time limit is multiplied for a broker's first scenario.
 
-The first scenario needs longer because the JVM has not compiled any code yet.
+The first scenario needs longer because a JIT compiler has not compiled any code yet.
 """
 SETTINGS = {
     "num.partitions": "1",
@@ -73,14 +73,7 @@ class Comparison(ABC, Generic[Brokers]):
     define how the brokers are started.
     """
 
-    def __init__(
-        self,
-        contestants: dict[str, Software],
-        rounds: int,
-        directory: Path,
-        baseline: Path | None = None,
-    ) -> None:
-        self._baseline = baseline
+    def __init__(self, contestants: Contestants, rounds: int, directory: Path) -> None:
         self.contestants = contestants
         self.rounds = rounds
         self.directory = directory
@@ -106,13 +99,6 @@ class Comparison(ABC, Generic[Brokers]):
     @abstractmethod
     def _pids(self, brokers: Brokers) -> list[int]:
         """Return the process ids of the running brokers."""
-
-    def _packages(self, name: str) -> Path:
-        """Return the source directory from which the brokers of the compared implementation `name`
-        import minikafka. This is the `--baseline` checkout for the baseline, and this project
-        otherwise.
-        """
-        return self._baseline if self._baseline and name == BASELINE else PROJECT
 
     def _on_fresh_brokers(self, scenarios: Sequence[BaseScenario[Brokers]]) -> None:
         """Run the scenarios on new brokers with empty storage in every round."""
@@ -160,20 +146,24 @@ class Comparison(ABC, Generic[Brokers]):
     ) -> None:
         """Run the scenario's warm-up rounds, whose results are not reported.
 
-        Apache Kafka runs additional rounds until its JVM is warm or a time limit passes.
+        A broker with a JIT compiler runs additional rounds until it is warm or a time limit passes.
+        Only a JVM shows that it is warm, because it compiles in separate threads.
         """
         if not scenario.warm_up_rounds:
             return
         factor = FIRST_WARM_UP_FACTOR if is_first else 1
         until = time.perf_counter() + factor * scenario.warm_up_at_most_s
         shares = [self._unreported_round(scenario, brokers) for _ in range(scenario.warm_up_rounds)]
-        if self.contestants[name] is Software.APACHE:
-            while not is_warm(shares) and time.perf_counter() < until:
-                shares.append(self._unreported_round(scenario, brokers))
-            compiling = " ".join(f"{share:.0%}" for share in shares)
-            self._print_progress(
-                scenario, name, f"warm-up done; JIT share of CPU per round: {compiling}"
-            )
+        contestant = self.contestants[name]
+        if not contestant.has_jit:
+            return
+        is_jvm = contestant.software is Software.APACHE
+        while not (is_jvm and is_warm(shares)) and time.perf_counter() < until:
+            shares.append(self._unreported_round(scenario, brokers))
+        done = f"warm-up done after {len(shares)} round(s)"
+        if is_jvm:
+            done += "; JIT share of CPU per round: " + " ".join(f"{each:.0%}" for each in shares)
+        self._print_progress(scenario, name, done)
 
     def _unreported_round(self, scenario: BaseScenario[Brokers], brokers: Brokers) -> float:
         """Run one warm-up round of a benchmark scenario, and return the fraction of the brokers'
@@ -231,8 +221,9 @@ class BrokerComparison(Comparison[RunningBroker]):
     def _running(
         self, name: str, directory: Path, scenarios: Sequence[BaseScenario[RunningBroker]]
     ) -> Iterator[RunningBroker]:
-        settings, software = settings_for(scenarios, SETTINGS), self.contestants[name]
-        broker = RunningBroker(directory, settings, software, packages=self._packages(name))
+        broker = Node(directory, self.contestants[name].software, node_id=0)
+        broker.configure(settings_for(scenarios, SETTINGS))
+        self.contestants[name].apply_to(broker)
         try:
             if scenarios[0].name != "start":
                 broker.format()

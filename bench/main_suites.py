@@ -13,11 +13,12 @@ from bench.catalogue import MICRO, TLS, Selection
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import not_installed
 from bench.comparison import FIRST_WARM_UP_FACTOR, BrokerComparison
+from bench.contestants import Contestants, contestants
 from bench.everyday.load import Load, cold_notices, runnable
 from bench.everyday.secured import TlsComparison
 from bench.machine_awake import machine_awake
 from bench.page import Section, comparison_page
-from bench.running import Run, contestants, measuring
+from bench.running import Run, measuring
 from bench.scenario import Scenario
 from bench.scenarios import all_scenarios
 from minikafka.experiments.catalogue import EXPERIMENTS
@@ -70,17 +71,17 @@ def selected(selection: Selection) -> tuple[list[Load], list[Scenario]]:
 
 def announce(
     options: argparse.Namespace,
-    competing: dict[str, Software],
+    competing: Contestants,
     loads: Sequence[Load],
     scenario_count: int,
     experiments: Sequence[Experiment],
 ) -> None:
     """Print which benchmarks will run and how long they are expected to take."""
     seconds = 0.0
-    for software in competing.values():
-        seconds += scenario_count * options.rounds * ROUND_S[software]
+    for contestant in competing.values():
+        seconds += scenario_count * options.rounds * ROUND_S[contestant.software]
         seconds += len(loads) * (options.rounds + Load.warm_up_rounds) * LOAD_ROUND_S
-        if software is Software.APACHE:
+        if contestant.has_jit:
             seconds += sum(load.warm_up_at_most_s for load in loads)
             firsts = {load.node_count: load.warm_up_at_most_s for load in reversed(loads)}
             seconds += (FIRST_WARM_UP_FACTOR - 1) * sum(firsts.values())
@@ -129,7 +130,9 @@ def run_selection(selection: Selection, options: argparse.Namespace) -> int:
     chosen: list[Load | Scenario] = [*loads, *scenarios]
     for each in chosen:
         each.warm_up_at_most_s *= options.warm_up
-    competing = contestants(options.subject, options.reference, options.baseline)
+    competing = contestants(
+        options.subject, options.reference, options.baseline, options.interpreter
+    )
     loads, skipped = runnable(loads)
     if not loads and not scenarios:
         sys.exit("\n".join(skipped))

@@ -12,16 +12,14 @@ from os import cpu_count
 from pathlib import Path
 
 from harness import apache
-from harness.broker import Software
 
 from bench import RESULTS
 from bench.bounds import RATIO_BOUNDS
-from bench.comparison import BASELINE, FLOOR, Results
+from bench.comparison import FLOOR, Results
+from bench.contestants import BASELINE, NAMES
 from bench.scenario import Figure, Figures, ReportedScenario
 from minikafka.experiments.lab.meters import cpu_model
 from minikafka.experiments.table import Table, text_table
-
-NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
 
 
 def median(rounds: list[dict[str, float]], key: str) -> float:

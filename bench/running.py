@@ -10,15 +10,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from harness import apache
-from harness.broker import Software
-
 from bench import report
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import not_installed
-from bench.comparison import BASELINE, BrokerComparison, Results
+from bench.comparison import BrokerComparison, Results
+from bench.contestants import Contestants
 from bench.everyday.rounds import LoadFailed
-from bench.report import NAMES
 from bench.scenario import ReportedScenario
 from minikafka.experiments.lab.meters import OtherLoad
 from minikafka.experiments.report.markdown import table_markdown
@@ -27,32 +24,6 @@ from minikafka.experiments.runner import interrupt_on_termination
 from minikafka.runtime.system import raise_descriptor_limit
 
 _LOAD_SAMPLE_S = 0.5
-
-
-def contestants(
-    subject: str | None, reference: str | None, baseline: Path | None = None
-) -> dict[str, Software]:
-    """Return the Kafka implementations to compare, keyed by their names in the report.
-
-    `subject` is the implementation to measure, `reference` is the implementation to compare it
-    with, and `baseline` is another checkout of minikafka. The default reference is Apache Kafka, or
-    none if a baseline is given. Comparing Apache Kafka with itself shows the measurement noise.
-    """
-    if baseline is not None and not (baseline / "minikafka").is_dir():
-        sys.exit(f"--baseline {baseline} is not a checkout of minikafka")
-    if subject == "kafka" and not apache.available():
-        sys.exit(
-            "--subject kafka needs Apache Kafka, which is not available; install Java and Maven"
-        )
-    subject = subject or "minikafka"
-    chosen = {NAMES[Software(subject)]: Software(subject)}
-    reference = reference or ("none" if baseline else "kafka")
-    if reference == "minikafka" or (reference == "kafka" and apache.available()):
-        name = NAMES[Software(reference)]
-        chosen[name if name not in chosen else f"{name} again"] = Software(reference)
-    if baseline is not None:
-        chosen[BASELINE] = Software.MINIKAFKA
-    return chosen
 
 
 @contextmanager
@@ -81,13 +52,13 @@ def measuring(directory: Path | None = None) -> Iterator[Path]:
 class Run:
     """Collects the results of the scenarios that finish all their rounds, and the failures."""
 
-    def __init__(self, competing: dict[str, Software], options: Namespace, scratch: Path) -> None:
+    def __init__(self, competing: Contestants, options: Namespace, scratch: Path) -> None:
         self.names = list(competing)
         self.scratch = scratch
         self.finished: list[ReportedScenario] = []
         self.results: Results = {}
         self.failures: list[str] = []
-        self._terms = (competing, options.rounds, scratch, options.baseline)
+        self._terms = (competing, options.rounds, scratch)
         self._options = options
 
     def measure(
@@ -123,7 +94,7 @@ class Run:
 
 
 @contextmanager
-def reported_run(competing: dict[str, Software], options: Namespace, prefix: str) -> Iterator[Run]:
+def reported_run(competing: Contestants, options: Namespace, prefix: str) -> Iterator[Run]:
     """Yield a `Run`. However the block ends, save the finished scenarios and print their table."""
     with measuring(options.directory) as scratch:
         run = Run(competing, options, scratch)

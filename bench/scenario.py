@@ -58,8 +58,8 @@ class BaseScenario(ABC, Generic[Brokers]):
     extra: bool = False
     # A fresh scenario gets new processes on empty storage in every round, and no warm-up.
     fresh: ClassVar[bool] = False
-    # The number of unreported rounds. A JVM gets more while it is still compiling, until
-    # `warm_up_at_most_s` have passed.
+    # The number of unreported rounds. A broker with a JIT compiler gets more, for at most
+    # `warm_up_at_most_s`.
     warm_up_rounds: ClassVar[int] = 0
     warm_up_at_most_s: float = 15
 

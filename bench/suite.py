@@ -4,7 +4,8 @@ from collections.abc import Sequence
 
 from bench.command_line import suite_parser
 from bench.comparison import BrokerComparison
-from bench.running import contestants, reported_run
+from bench.contestants import contestants
+from bench.running import reported_run
 from bench.scenario import Scenario
 
 
@@ -14,7 +15,9 @@ def run_suite(
     """Run the scenarios that the arguments `words` select, and return the exit status."""
     options = suite_parser(module, description, [each.name for each in scenarios]).parse_args(words)
     chosen = [each for each in scenarios if not options.only or each.name in options.only]
-    competing = contestants(options.subject, options.reference, options.baseline)
+    competing = contestants(
+        options.subject, options.reference, options.baseline, options.interpreter
+    )
     with reported_run(competing, options, f"{module.removeprefix('bench.')}-") as run:
         run.measure(BrokerComparison, [each for each in chosen if not each.fresh])
         for scenario in (each for each in chosen if each.fresh):

@@ -5,11 +5,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from harness.broker import Software
 from harness.cluster import RunningCluster
 
 from bench.acls.bindings import LOAD_TEAM, all_acls, services
 from bench.cluster.comparison import ClusterComparison
+from bench.contestants import Contestant
 from bench.everyday.secured import SecuredCluster
 from bench.scenario import BaseScenario
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
@@ -19,7 +19,7 @@ from minikafka.server.settings.jaas_text import jaas_entry
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 
 WITH_ACLS = "with ACLs"
-CONTESTANTS = {WITH_ACLS: Software.MINIKAFKA, "no authorizer": Software.MINIKAFKA}
+CONTESTANTS = {WITH_ACLS: Contestant(), "no authorizer": Contestant()}
 # The benchmark administers the node through the plaintext listener, where every client is
 # ANONYMOUS. The loads do not use that listener.
 _AUTHORIZER = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "User:ANONYMOUS"}
@@ -43,7 +43,8 @@ class AclComparison(ClusterComparison):
             "listener.name.client.plain.sasl.jaas.config": entry,
             **(_AUTHORIZER if name == WITH_ACLS else {}),
         }
-        software, credentials = self.contestants[name], {"users": users, "password": password}
+        software = self.contestants[name].software
+        credentials = {"users": users, "password": password}
         return SecuredCluster(directory, settings, software, "SASL_PLAINTEXT", credentials)
 
     @contextmanager

@@ -10,7 +10,8 @@ from bench.aged.scenario import AgedScenario
 from bench.aged.starts import IdleWeek, Restart
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import run_main, suite_parser
-from bench.running import contestants, reported_run
+from bench.contestants import contestants
+from bench.running import reported_run
 
 SCENARIOS: tuple[type[AgedScenario], ...] = (
     OldAbort,
@@ -44,7 +45,9 @@ def main(words: Sequence[str]) -> int:
     if sys.platform != "linux":
         sys.exit("This suite reads the CPU time of other processes, which needs Linux.")
     chosen = [each for each in SCENARIOS if not options.only or each.name in options.only]
-    competing = contestants(options.subject, options.reference, options.baseline)
+    competing = contestants(
+        options.subject, options.reference, options.baseline, options.interpreter
+    )
     with reported_run(competing, options, f"aged-{options.megabytes}mb-") as run:
         logs = OldLogs(run.scratch)
         run.measure(ClusterComparison, [kind(logs, options.megabytes * 10**6) for kind in chosen])

@@ -12,8 +12,9 @@ from bench.cluster.scenario import ClusterScenario
 from bench.cluster.start import StartUp
 from bench.cluster.traffic import EndToEnd, OneAtATime, ProduceReplicated
 from bench.command_line import run_main, suite_parser
+from bench.contestants import contestants
 from bench.machine_awake import machine_awake
-from bench.running import contestants, reported_run
+from bench.running import reported_run
 
 
 def usual_scenarios() -> list[ClusterScenario]:
@@ -46,7 +47,9 @@ def main(words: Sequence[str]) -> int:
         print("\n".join(scenario_names()))
         return 0
     named = [each for each in all_scenarios() if each.name in (options.only or ())]
-    competing = contestants(options.subject, options.reference, options.baseline)
+    competing = contestants(
+        options.subject, options.reference, options.baseline, options.interpreter
+    )
     with reported_run(competing, options, "cluster-") as run, machine_awake():
         run.measure(ClusterComparison, named or usual_scenarios())
     return run.exit_status()

@@ -59,7 +59,7 @@ class ClusterComparison(Comparison[RunningCluster]):
         settings = settings_for(scenarios, SETTINGS | (ONE_NODE if first.node_count == 1 else {}))
         cluster = self._cluster(name, directory, first.node_count, settings)
         for node in cluster.nodes:
-            node.packages = self._packages(name)
+            self.contestants[name].apply_to(node)
         try:
             cluster.format()
             if not first.fresh:
@@ -75,7 +75,8 @@ class ClusterComparison(Comparison[RunningCluster]):
         """Create the cluster for the compared implementation `name`, without formatting or starting
         its nodes.
         """
-        return RunningCluster(directory, node_count, settings, self.contestants[name], first_id=1)
+        software = self.contestants[name].software
+        return RunningCluster(directory, node_count, settings, software, first_id=1)
 
     def _pids(self, brokers: RunningCluster) -> list[int]:
         return [node.pid for node in brokers.nodes]

@@ -3,10 +3,9 @@
 import sys
 from collections.abc import Sequence
 
-from harness.broker import Software
-
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import suite_parser
+from bench.contestants import Contestants
 from bench.everyday.load import Load, runnable
 from bench.running import reported_run
 
@@ -16,7 +15,7 @@ def run_feature_cost(
     description: str | None,
     loads: list[Load],
     comparison: type[ClusterComparison],
-    contestants: dict[str, Software],
+    contestants: Contestants,
     words: Sequence[str],
     rounds: int,
 ) -> int:

@@ -54,5 +54,5 @@ class TlsComparison(ClusterComparison):
         directory.mkdir(parents=True)
         key_store = Identity("CN=broker", authority).write_pem(directory / "broker.pem")
         settings = settings | {"ssl.keystore.type": "PEM", "ssl.keystore.location": key_store}
-        software = self.contestants[name]
+        software = self.contestants[name].software
         return SecuredCluster(directory, settings, software, "SSL", {"authority": authority.pem})

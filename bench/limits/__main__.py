@@ -5,10 +5,11 @@ from collections.abc import Sequence
 
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import run_main, suite_parser
+from bench.contestants import contestants
 from bench.everyday.clients import FranzGo, PythonClients
 from bench.everyday.load import Load
 from bench.limits.search import DEFAULT_STEPS, Limit
-from bench.running import contestants, reported_run
+from bench.running import reported_run
 
 _STEP_S = 2.0
 
@@ -66,7 +67,7 @@ def main(words: Sequence[str]) -> int:
         each.first, each.steps = options.first or each.first, options.steps
         if (problem := each.load_of(each.first).client.install()) is not None:
             sys.exit(f"Cannot run {each.name} because {problem}.")
-    competing = contestants("minikafka", "none", options.baseline)
+    competing = contestants("minikafka", "none", options.baseline, options.interpreter)
     with reported_run(competing, options, "limits-") as run:
         for each in chosen:
             run.measure(ClusterComparison, [each])  # Each search starts with a new node.

@@ -3,17 +3,17 @@
 from collections.abc import Sequence
 from pathlib import Path
 
-from harness.broker import Software
 from harness.cluster import RunningCluster
 
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import run_main
+from bench.contestants import Contestant
 from bench.everyday import secured_loads
 from bench.everyday.feature_cost import run_feature_cost
 from bench.everyday.load import Load
 
 WITH_METRICS = "with metrics"
-CONTESTANTS = {WITH_METRICS: Software.MINIKAFKA, "without": Software.MINIKAFKA}
+CONTESTANTS = {WITH_METRICS: Contestant(), "without": Contestant()}
 
 
 class MetricsComparison(ClusterComparison):

@@ -5,10 +5,11 @@ from collections.abc import Sequence
 
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import run_main, suite_parser
+from bench.contestants import contestants
 from bench.neighbours import slow_disk
 from bench.neighbours.comparison import SlowDiskComparison
 from bench.neighbours.scenarios import Crowd, Flood, Import, LightLoad, Replay, Stall
-from bench.running import contestants, reported_run
+from bench.running import reported_run
 
 _SCENARIOS = (LightLoad, Replay, Import, Flood, Stall, Crowd)
 
@@ -42,7 +43,9 @@ def main(words: Sequence[str]) -> int:
         sys.exit(f"The light load cannot run because {reason}.")
     if without_disk := slow_disk.why_unavailable():
         print(f"The brokers use the ordinary disk because {without_disk}.", flush=True)
-    competing = contestants(options.subject, options.reference, options.baseline)
+    competing = contestants(
+        options.subject, options.reference, options.baseline, options.interpreter
+    )
     with reported_run(competing, options, "neighbours-") as run:
         run.measure(ClusterComparison if without_disk else SlowDiskComparison, chosen)
     return run.exit_status()

@@ -26,7 +26,7 @@ class SlowDiskComparison(ClusterComparison):
     def _running(
         self, name: str, directory: Path, scenarios: Sequence[BaseScenario[RunningCluster]]
     ) -> Iterator[RunningCluster]:
-        with slow_disk(directory.with_suffix(".disk")) as disk:
+        with slow_disk(directory.with_name(f"{directory.name}.disk")) as disk:
             self._newest_disk = disk
             with super()._running(name, directory, scenarios) as cluster:
                 yield cluster
@@ -34,7 +34,7 @@ class SlowDiskComparison(ClusterComparison):
     def _cluster(
         self, name: str, directory: Path, node_count: int, settings: dict[str, str]
     ) -> RunningCluster:
-        software = self.contestants[name]
+        software = self.contestants[name].software
         cluster = SlowDiskCluster(directory, node_count, settings, software, first_id=1)
         cluster.disk = self._newest_disk
         for node in cluster.nodes:

@@ -6,7 +6,8 @@ import pytest
 
 from bench import report
 from bench.bounds import RATIO_BOUNDS
-from bench.comparison import BASELINE, FLOOR, is_warm, round_order
+from bench.comparison import FLOOR, is_warm, round_order
+from bench.contestants import BASELINE
 from bench.main_suites import scenarios_of
 from bench.scenario import Figure
 from minikafka.experiments.report.markdown import table_markdown

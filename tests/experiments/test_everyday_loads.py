@@ -1,20 +1,19 @@
 """Tests how the benchmark selects and runs the everyday loads, and how it counts their records."""
 
 import pytest
-from harness.broker import PROJECT, Software
+from harness.broker import PROJECT
 
 from bench.__main__ import DEFAULT
 from bench.acls.bindings import all_acls
 from bench.catalogue import select
 from bench.cluster.comparison import ClusterComparison
-from bench.comparison import BASELINE
+from bench.contestants import contestants
 from bench.everyday import all_loads
 from bench.everyday.clients import FranzGo, Librdkafka
 from bench.everyday.load import Load, cold_notices, figures_of, runnable
 from bench.everyday.rounds import LoadFailed, Outcome, running
 from bench.main_suites import selected
 from bench.page import Section, comparison_page
-from bench.running import contestants
 from minikafka.experiments.lab.meters import Usage
 from minikafka.experiments.report.page import Notice
 from minikafka.experiments.table import Table
@@ -40,12 +39,6 @@ def test_tls_loads_run_only_when_selected():
 
 def test_acl_benchmark_defines_1000_distinct_acls():
     assert len(set(map(repr, all_acls()))) == len(all_acls()) == 1_000
-
-
-def test_baseline_replaces_the_default_reference():
-    assert list(contestants("minikafka", None, PROJECT)) == ["minikafka", BASELINE]
-    three = contestants("minikafka", "minikafka", PROJECT)
-    assert list(three) == ["minikafka", "minikafka again", BASELINE]
 
 
 def test_franz_go_loads_are_skipped_with_a_message_if_go_is_missing(monkeypatch, tmp_path):
@@ -101,8 +94,8 @@ def test_load_runs_on_both_checkouts_and_appears_in_the_report(tmp_path):
     (checkout / "minikafka").symlink_to(PROJECT / "minikafka")
     load = LoadRecordingCheckouts("bulk", Librdkafka(records=2_000), 1.0)
     load.checkouts = []
-    competing = {"minikafka": Software.MINIKAFKA, BASELINE: Software.MINIKAFKA}
-    comparison = ClusterComparison(competing, 1, tmp_path, checkout)
+    competing = contestants(None, None, checkout)
+    comparison = ClusterComparison(competing, 1, tmp_path)
     comparison.run([load])
     assert load.checkouts == [PROJECT.resolve(), checkout.resolve()]
 

@@ -7,12 +7,13 @@ from argparse import Namespace
 from contextlib import nullcontext
 
 import pytest
-from harness.broker import PROJECT, Software
+from harness.broker import PROJECT
 
 from bench import report
 from bench.__main__ import QUICK
 from bench.catalogue import SUITES, UnknownName, select
 from bench.comparison import BrokerComparison
+from bench.contestants import Contestant
 from bench.everyday.rounds import LoadFailed
 from bench.running import reported_run
 from bench.scenario import Figure, Scenario
@@ -89,10 +90,10 @@ def test_finished_scenarios_survive_a_failure_and_ctrl_c(tmp_path, monkeypatch, 
         Scripted("interrupted", 1, KeyboardInterrupt()),
         Scripted("never", 1, 1),
     ]
-    options = Namespace(rounds=2, baseline=None, directory=tmp_path, strict=False)
+    options = Namespace(rounds=2, directory=tmp_path, strict=False)
     with (
         pytest.raises(KeyboardInterrupt),
-        reported_run({"ours": Software.MINIKAFKA}, options, "") as run,
+        reported_run({"ours": Contestant()}, options, "") as run,
     ):
         run.measure(WithoutBrokers, scenarios)
     (path,) = tmp_path.iterdir()

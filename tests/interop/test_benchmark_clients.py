@@ -8,6 +8,7 @@ from harness.broker import target
 
 from bench.acls.comparison import WITH_ACLS, AclComparison
 from bench.cluster.comparison import ClusterComparison
+from bench.contestants import Contestant
 from bench.everyday.clients import GO_SOURCES, FranzGo, PerfTest, PythonClients
 from bench.everyday.load import Load
 from bench.everyday.rounds import LoadFailed
@@ -28,7 +29,7 @@ def test_a_small_load_gives_all_its_figures(load: Load, tmp_path: Path) -> None:
     """The measured round follows a warm-up on the same broker, and must not count its records."""
     assert load.client.install() is None
     load.warm_up_at_most_s = 0
-    comparison = ClusterComparison({"broker": target()}, 1, tmp_path)
+    comparison = ClusterComparison({"broker": Contestant(target())}, 1, tmp_path)
     comparison.run([load])
     (figures,) = comparison.results[load.name]["broker"]
     assert all(figures[figure.key] > 0 for figure in load.figures)
@@ -41,14 +42,14 @@ def small_load(name: str) -> Load:
 
 
 def test_a_load_runs_through_a_listener_with_tls(tmp_path: Path) -> None:
-    comparison = TlsComparison({"broker": target()}, 1, tmp_path)
+    comparison = TlsComparison({"broker": Contestant(target())}, 1, tmp_path)
     comparison.run([small_load("tls-groups")])
     (figures,) = comparison.results["tls-groups"]["broker"]
     assert figures["cpu_us"] > 0
 
 
 def test_the_clients_of_a_load_may_do_only_what_their_acls_allow(tmp_path: Path) -> None:
-    comparison = AclComparison({WITH_ACLS: target()}, 1, tmp_path)
+    comparison = AclComparison({WITH_ACLS: Contestant(target())}, 1, tmp_path)
     with pytest.raises(LoadFailed, match=r"(?s)^billing-bulk on .*TOPIC_AUTHORIZATION_FAILED"):
         comparison.run([small_load("acls-groups"), Load("billing-bulk", FranzGo(1, 0, records=1))])
     assert len(comparison.results["acls-groups"][WITH_ACLS]) == 1
