@@ -23,7 +23,7 @@ from minikafka_client.cluster.lifetime import Lifetime, check_loop
 from minikafka_client.cluster.metadata import Metadata, TopicChange, TopicInfo
 from minikafka_client.cluster.updater import MetadataUpdater, Watcher
 from minikafka_client.cluster.versions import Request, unsupported
-from minikafka_client.config import ClientConfig
+from minikafka_client.config import DEFAULT_CONNECT_TIMEOUT_MS, ClientConfig
 from minikafka_client.errors import (
     BrokerError,
     ClientError,
@@ -52,6 +52,7 @@ class Cluster:
         self.metrics = Metrics() if metrics is None else metrics
         self.random = random_source()
         self._loop = asyncio.get_running_loop()
+        self.started_at = self._loop.time()
         self._lifetime = lifetime = Lifetime()
         self._metadata = metadata = Metadata()
         self._connections = Connections(config, metadata.nodes, lifetime, self.metrics, self.random)
@@ -76,23 +77,30 @@ class Cluster:
 
     async def start(self, timeout_s: float) -> None:
         """Connect and fetch the list of brokers. Raise Timeout if no broker responds in time."""
+        self.started_at = self._loop.time()
         try:
             await self.refresh([], timeout_s)
         except Timeout as error:
-            if not self._latency_allowance_s():
+            # A handshake may have shown by now that the brokers are distant.
+            deadline = min(self.startup_deadline(), self.started_at + self.config.api_timeout_s)
+            if (left_s := deadline - self._loop.time()) <= 0:
                 raise
             try:
-                await self.refresh([], self._latency_allowance_s())
+                await self.refresh([], left_s)
             except Timeout:
                 raise error from error.__cause__
 
     def startup_deadline(self) -> float:
-        """Return the deadline for the requests with which a client continues after `start`."""
-        return self.deadline(self.config.connect_timeout_ms / 1000 + self._latency_allowance_s())
+        """Return the deadline that `start` and all further steps of a client's start share."""
+        return self.started_at + self.startup_timeout_s()
 
-    def _latency_allowance_s(self) -> float:
+    def startup_timeout_s(self) -> float:
+        """Return `connect_timeout_ms` in seconds. Only its default grows with the latency."""
+        if self.config.connect_timeout_ms is not None:
+            return self.config.connect_timeout_ms / 1000
+        default_s = DEFAULT_CONNECT_TIMEOUT_MS / 1000
         needed_s = _STARTUP_HANDSHAKES * self._connections.reachability.handshake_s
-        return min(needed_s, 3 * self.config.connect_timeout_s)
+        return default_s + min(needed_s, 3 * default_s)
 
     @property
     def closed(self) -> bool:

@@ -213,7 +213,7 @@ class Consumer(AsyncContext, AsyncIteration, Generic[K, V]):
         """Connect and look up the topics. Do nothing if the consumer is already running.
 
         A group is joined in the background, so `assignment` may still be empty afterwards. Without
-        a group, this method also waits up to `api_timeout_ms` for `topics` to exist.
+        a group, this method also waits for `topics` to exist, and takes at most `api_timeout_ms`.
 
         Raises:
             Timeout: No broker responded within `connect_timeout_ms`, or a topic did not appear.

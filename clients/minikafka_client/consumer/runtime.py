@@ -99,9 +99,8 @@ class ConsumerRuntime:
         cluster, settings = self.cluster, self._settings
         try:
             await cluster.start(cluster.config.connect_timeout_s)
-            await self._topics.start(
-                cluster.startup_deadline() if settings.is_member else cluster.deadline()
-            )
+            deadline = cluster.started_at + cluster.config.api_timeout_s
+            await self._topics.start(cluster.startup_deadline() if settings.is_member else deadline)
             cluster.watch(self.subscriber.watched_topics, lambda _: self._update_due.set())
             if self._closing is not None:
                 raise Closed("the consumer was closed while it was starting")

@@ -134,7 +134,8 @@ class TopicTracker:
                 if self._existing(topic) is None:
                     await cluster.topic(topic, deadline)
         if settings.start == LATEST:
-            await self._look_up_end_offsets(min(cluster.startup_deadline(), cluster.deadline()))
+            patience_s = min(cluster.startup_timeout_s(), cluster.config.api_timeout_s)
+            await self._look_up_end_offsets(min(deadline, cluster.deadline(patience_s)))
 
     def switch_to(self, wanted: TopicTracker) -> None:
         """Take over the subscription of `wanted`, and its start offsets for the added topics."""

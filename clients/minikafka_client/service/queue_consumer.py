@@ -61,14 +61,18 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
 
     async def start(self) -> None:
         await super().start()
-        await self.refresh_configs()
-        await self._check_codecs()
+        deadline = self._open.cluster.startup_deadline()
+        await self._read_configs(deadline)
+        await self._check_codecs(deadline)
 
     async def refresh_configs(self) -> None:
+        await self._read_configs(self._open.cluster.deadline())
+
+    async def _read_configs(self, deadline: float) -> None:
         runtime, keys = self._open, [DELIVERY_LIMIT, _WINDOW, _ISOLATION]
         if self.config_refusal is None:
             try:
-                configs = await runtime.worker.configs.read(keys, runtime.cluster.deadline())
+                configs = await runtime.worker.configs.read(keys, deadline)
             except AuthorizationError as error:
                 self.config_refusal = error
                 return
@@ -92,7 +96,7 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
         found = await try_list_offsets(cluster, asked, cluster.deadline(), self._isolation_level)
         return {key: each.offset for key, each in found.items() if isinstance(each, FoundOffset)}
 
-    async def _check_codecs(self) -> None:
+    async def _check_codecs(self, deadline: float) -> None:
         """Raise ConfigError if the group's oldest unfinished records are compressed with a codec
         that is not installed.
 
@@ -104,7 +108,7 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
             return
         cluster, by_leader = self._open.cluster, dict[int, dict[TopicPartition, int]]()
         try:
-            backlog = await self.backlog(1000 * _LOOKUP_TIMEOUT_S)
+            backlog = await self.backlog(1000 * min(_LOOKUP_TIMEOUT_S, cluster.remaining(deadline)))
         except ClientError as error:
             logger.debug(
                 "could not check whether the records that the share group has yet to process use "
@@ -115,14 +119,22 @@ class QueueConsumer(ShareConsumer[bytes, bytes]):
         for partition, (start_offset, lag) in backlog.items():
             if lag and start_offset is not None and (leader := cluster.leader(*partition)) >= 0:
                 by_leader.setdefault(leader, {})[partition] = start_offset
-        peeks = (_peek(cluster, leader, offsets, missing) for leader, offsets in by_leader.items())
+        deadline = min(deadline, cluster.deadline(_LOOKUP_TIMEOUT_S))
+        peeks = (
+            _peek(cluster, leader, offsets, missing, deadline)
+            for leader, offsets in by_leader.items()
+        )
         for problem in await asyncio.gather(*peeks):
             if problem is not None:
                 raise ConfigError(problem)
 
 
 async def _peek(
-    cluster: Cluster, leader: int, offsets: Mapping[TopicPartition, int], missing: Mapping[int, str]
+    cluster: Cluster,
+    leader: int,
+    offsets: Mapping[TopicPartition, int],
+    missing: Mapping[int, str],
+    deadline: float,
 ) -> str | None:
     """Fetch the batches at `offsets` from a leader, and return an error message if one of them uses
     a compression codec in `missing`. Otherwise, or if the fetch fails, return None.
@@ -143,7 +155,6 @@ async def _peek(
     ]
     request = FetchRequest(topics=topics, max_bytes=_PEEK_TOTAL_BYTES)
     with contextlib.suppress(ClientError, CorruptRecordError):
-        deadline = cluster.deadline(_LOOKUP_TIMEOUT_S)
         answer = await cluster.ask(leader, request, FetchResponse, deadline, at_most=_NAMES_AT_MOST)
         for topic in answer.responses:
             for data in topic.partitions:

@@ -123,7 +123,7 @@ class ShareConsumer(AsyncContext, AsyncIteration, Generic[K, V]):
         """Connect and start joining the group in the background. Do nothing if already running.
 
         Raises:
-            Timeout: A step of the startup took longer than `connect_timeout_ms`.
+            Timeout: The consumer could not start within `connect_timeout_ms`.
             AuthenticationError: The TLS handshake or SASL authentication failed.
             BrokerError: The broker is older than Kafka 4.1 (`UNSUPPORTED_VERSION`), or it refused
                 to read or set the group's config for the `start` option.

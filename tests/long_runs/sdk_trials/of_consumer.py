@@ -72,6 +72,12 @@ async def subscribe(world: World, timeout_ms: float) -> AsyncIterator[Call]:
         yield lambda: consumer.subscribe(world.fresh("other"), timeout_ms=timeout_ms)
 
 
+@trial("Consumer.subscribe", variant="from the latest offsets")
+async def subscribe_from_latest(world: World, timeout_ms: float) -> AsyncIterator[Call]:
+    async with Consumer(world.bootstrap, start="latest", **SHORT_TIMEOUTS) as consumer:
+        yield lambda: consumer.subscribe(TOPIC, timeout_ms=timeout_ms)
+
+
 @trial("Consumer.unsubscribe")
 async def unsubscribe(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     async with world.member() as consumer:

@@ -88,6 +88,8 @@ async def records(world: World, timeout_ms: float) -> AsyncIterator[Call]:
             async for _ in consumer.records(timeout_ms):
                 pass
 
+        async for _ in consumer.records(1):  # This waits for the join, which the limit excludes.
+            pass
         yield call
 
 
