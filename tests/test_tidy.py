@@ -199,6 +199,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/runtime/preallocation.py", rules.imports, "ctypes", "once a log is large"),
     ("minikafka/runtime/page_cache.py", rules.imports, "inside", _NOT_AT_START),
     ("minikafka/*disk.py", rules.sizes, "Disk has", "it implements all of Disk"),
+    ("tests/*", rules.sizes, "Disk has", "it inherits all of Disk"),
     ("minikafka/sim/mount.py", rules.sizes, "Mount", "it implements all of Disk"),
     ("minikafka/runtime/late_imports.py", rules.imports, "import_module", "what it is for"),
     ("minikafka/server/security/node.py", rules.imports, "NodeSasl", _OPTIONAL),
@@ -212,6 +213,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("*/controller_core/commands.py", rules.imports, "DECIDERS", _NOT_AT_START),
     ("*/coordinators/transaction_service.py", rules.imports, "coordinator_shard", _NOT_AT_START),
     ("*/replication/follower/fetcher_manager.py", rules.imports, "ReplicaFetcher", _NOT_AT_START),
+    ("*/replication/repair/replica_repairs.py", rules.imports, "LeaderCopy", _NOT_AT_START),
     ("*/replication/storage/log_cleaner.py", rules.imports, "compaction", _NOT_AT_START),
 )
 

@@ -213,6 +213,13 @@ class Disk(Protocol):
         """
         ...
 
+    async def read_uncached(self, path: str, position: int, size: int) -> bytes:
+        """Read a byte range from the storage device in a thread, without using the page cache.
+
+        Where that is not possible, this is an ordinary read.
+        """
+        ...
+
     def exists(self, path: str) -> bool:
         """Return whether a file or directory exists at `path`."""
         ...

@@ -14,7 +14,7 @@ import asyncio
 import os
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from threading import Lock as ThreadLock
 from time import sleep
@@ -186,6 +186,13 @@ class LocalDisk:
 
     def prefetch(self, path: str, position: int, size: int) -> asyncio.Future[None]:
         return self._open_files.prefetcher.prefetch(path, position, size)
+
+    async def read_uncached(self, path: str, position: int, size: int) -> bytes:
+        data = await self._open_files.prefetcher.read_uncached(path, position, size)
+        if data is None:
+            with closing(self.open(path, create=False)) as file:
+                return file.pread(size, position)
+        return data
 
     def replace(self, path: str, data: bytes) -> None:
         """Replace a file's contents atomically, without calling fsync.

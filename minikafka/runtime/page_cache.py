@@ -1,6 +1,6 @@
 """Finds out whether file data is in the page cache, and loads it in threads if it is not (ADR 66).
 
-The threads only fill the cache and return no data. The event loop then reads the file as usual, so
+A prefetch only fills the cache and returns no data. The event loop then reads the file as usual, so
 a file that changes in the meantime needs no locking.
 
 This works only on Linux. Elsewhere, and if a system call is refused, all data counts as cached and
@@ -8,12 +8,13 @@ the event loop reads it directly.
 """
 
 import asyncio
+import errno
 import os
 import sys
 from collections.abc import Callable
 from concurrent.futures import Executor
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from io import FileIO
 
 from minikafka.runtime.clock import real_time_s
@@ -22,6 +23,7 @@ from minikafka.runtime.system import pread, sendfile
 
 _IS_SUPPORTED = sys.platform == "linux"
 _NOWAIT: int = getattr(os, "RWF_NOWAIT", 0)
+_DIRECT: int = getattr(os, "O_DIRECT", 0)
 _TRIAL_READ_MAX_BYTES = 16 << 10
 """Up to this size, trying to read a range is cheaper than mapping it for mincore(2)."""
 
@@ -115,6 +117,27 @@ def _residency_check() -> Callable[[int, int, int], bool]:
     return check
 
 
+def read_from_device(path: str, position: int, size: int) -> bytes:
+    """Read a byte range with direct I/O, or normally if the file system does not support that."""
+    import mmap
+
+    start = position - position % mmap.PAGESIZE
+    length = -(-(position + size - start) // mmap.PAGESIZE) * mmap.PAGESIZE
+    try:
+        with (
+            FileIO(os.open(path, os.O_RDONLY | _DIRECT)) as file,
+            mmap.mmap(-1, length) as aligned,
+        ):
+            file.seek(start)
+            count = file.readinto(aligned) or 0
+            return aligned[position - start : min(count, position + size - start)]
+    except OSError as error:
+        if error.errno != errno.EINVAL:
+            raise
+    with FileIO(path) as file:
+        return pread(file.fileno(), size, position)
+
+
 class Prefetcher:
     """A bounded pool of threads that load file data into the page cache. They start on demand."""
 
@@ -140,6 +163,17 @@ class Prefetcher:
         done: asyncio.Future[None] = loop.create_future()
         done.set_result(None)
         return done
+
+    async def read_uncached(self, path: str, position: int, size: int) -> bytes | None:
+        """Implement `Disk.read_uncached`, or return None if the event loop must read the data."""
+        if not _IS_SUPPORTED:
+            return None
+        read = partial(self._calls.run, "read", path, read_from_device, path, position, size)
+        try:
+            reading = asyncio.get_running_loop().run_in_executor(self._pool(), read)
+        except RuntimeError:  # The process has run out of threads.
+            return None
+        return await reading
 
     def _pool(self) -> Executor:
         if self._executor is None:

@@ -75,6 +75,14 @@ class Mount:
         node = found if isinstance(found, FileNode) else None
         return self._disk.cache.prefetch(node, position, size)
 
+    async def read_uncached(self, path: str, position: int, size: int) -> bytes:
+        """Read a byte range in the background, and leave the simulated page cache as it is."""
+        await self._disk.cache.prefetch(None, 0, 0)
+        self._begin("open", path)
+        node = self._disk.names.file(path)
+        self._begin("pread", path)
+        return bytes(node.data[position : position + size])
+
     def replace(self, path: str, data: bytes) -> None:
         """Replace the content of `path` atomically, without making the change durable."""
         self._held.remove(path, partial(self._replace_now, path, data, durable=False))

@@ -20,6 +20,7 @@ from minikafka.server.log.formats.checkpoints import (
     LEADER_EPOCHS,
     decode_leader_epochs,
     decode_offsets,
+    with_checksum,
 )
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.snapshots import decode_snapshot, encode_snapshot
@@ -324,8 +325,10 @@ async def test_directory_is_unchanged_by_opening_and_closing(data: Path) -> None
             if path.suffix == ".snapshot" and not (data / name / path.name).exists():
                 continue  # Kafka also removes old snapshots that are not at a segment's base.
             assert (data / name / path.name).read_bytes() == path.read_bytes(), path
-    for name in ("log-start-offset-checkpoint", ".kafka_cleanshutdown"):
-        assert (data / name).read_bytes() == (GOLDEN / "data" / name).read_bytes()
+    name = ".kafka_cleanshutdown"
+    assert (data / name).read_bytes() == (GOLDEN / "data" / name).read_bytes()
+    name = "log-start-offset-checkpoint"
+    assert (data / name).read_bytes() == with_checksum((GOLDEN / "data" / name).read_bytes())
     for name in ("recovery-point-offset-checkpoint", "replication-offset-checkpoint"):
         theirs = decode_offsets((GOLDEN / "data" / name).read_bytes())
         assert decode_offsets((data / name).read_bytes()) == theirs

@@ -12,6 +12,7 @@ from unittest.mock import patch
 import minikafka.server.log.formats.batches
 import minikafka.server.log.producers.snapshots
 import minikafka.server.log.recovery.crash_recovery
+import minikafka.server.log.recovery.segment_recovery
 import minikafka.server.log.segments.indexing
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
@@ -21,7 +22,7 @@ from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.integrity import BatchVerifier
-from minikafka.server.log.recovery.crash_recovery import SegmentRecovery
+from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.writing.appending import LogAppender
@@ -138,7 +139,7 @@ SNAPSHOTS: dict[str, Mutant] = {
         SegmentRecovery, "resume", _resume_without_producers
     ),
     "resumed with the later aborts": _replace_with(
-        minikafka.server.log.recovery.crash_recovery,
+        minikafka.server.log.recovery.segment_recovery,
         "restore_transaction_index",
         lambda *_: iter(()),
     ),

@@ -45,6 +45,7 @@ NOT_IN_KAFKA = {
     "minikafka.create.topics": "cluster/test_image_variables.py",
     "minikafka.disk.reserve.bytes": "cluster/test_disk_full.py",
     "minikafka.disk.stall.timeout.ms": "cluster/test_disk_stalls.py",
+    "minikafka.log.check.bytes.per.second": "simulation/test_log_checker.py",
     "minikafka.log.format": "unit/node/test_process_logging.py",
     "minikafka.log.level": "cluster/test_upgrade_while_running.py",
     "minikafka.max.request.elements": "cluster/test_wide_requests.py",

@@ -14,6 +14,7 @@ from minikafka.protocol.types import Buffer
 from minikafka.server.log.formats import batches
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.recovery import crash_recovery, log_loader
+from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.writing.snapshotter import Snapshotter
 from minikafka.server.log.writing.unflushed_files import UnflushedFiles
 from minikafka.server.node import log_directories
@@ -167,14 +168,14 @@ def snapshot_without_fsync(patch: pytest.MonkeyPatch) -> None:
 
 def forget_producers_when_resuming(patch: pytest.MonkeyPatch) -> None:
     """Resume recovery at a snapshot, but drop the snapshot's producers."""
-    resume = crash_recovery.SegmentRecovery.resume
+    resume = SegmentRecovery.resume
 
     def resume_and_forget(self: Any, *arguments: Any) -> Any:
         offset = yield from resume(self, *arguments)
         self._loaded.producers.clear()
         return offset
 
-    patch.setattr(crash_recovery.SegmentRecovery, "resume", resume_and_forget)
+    patch.setattr(SegmentRecovery, "resume", resume_and_forget)
 
 
 MUTANTS: dict[str, Mutant] = {

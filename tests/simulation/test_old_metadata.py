@@ -6,7 +6,7 @@ from harness.simulated_quorum import METADATA_LOG, Violation, values
 
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.runtime.slices import run_to_completion
-from minikafka.server.log.recovery.crash_recovery import SegmentRecovery
+from minikafka.server.log.recovery.segment_recovery import SegmentRecovery
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.raft_core import leader as raft_leader
 from minikafka.server.raft_runtime import batches, snapshots

@@ -3,10 +3,8 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 from errno import EDQUOT, ENOSPC
-from shlex import quote
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.runtime.descriptors import lacks_descriptors
 
 
@@ -14,8 +12,8 @@ class CorruptLogError(KafkaError):
     """A log file is corrupt in a way that recovery must not fix by truncation.
 
     `path` is the file, `offset` is the affected record offset or byte position, and `reason`
-    describes the problem. A running broker returns `CORRUPT_MESSAGE` for the affected partition and
-    keeps serving the others. At startup, this error is fatal.
+    describes the problem. A running broker fails the request for the affected partition and keeps
+    serving the others. If a log cannot be opened because of this error, the node fails to start.
     """
 
     def __init__(self, path: str, offset: int, reason: str) -> None:
@@ -89,11 +87,3 @@ def tolerating_shortage() -> Iterator[None]:
     except OSError as error:
         if not is_shortage(error):
             raise
-
-
-def repair_hint(directory: str) -> str:
-    """Return the instructions for repairing the partition in `directory`, for a log message."""
-    if directory.endswith(f"/{METADATA_TOPIC}-0"):
-        return "no repair is needed if the newest metadata snapshot covers this batch"
-    command = f"minikafka storage repair {quote(directory)}"
-    return f"to skip the corrupt data, stop the node and run: {command}"

@@ -28,8 +28,10 @@ from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.producers.replay import has_producer_batches, rebuild_producers
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.log_reader import LogReader
-from minikafka.server.log.recovery.crash_recovery import LoadedLog, LoadOptions
+from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
 from minikafka.server.log.recovery.log_loader import load
+from minikafka.server.log.recovery.losses import Expectations
+from minikafka.server.log.segments.gaps import end_of_batches
 from minikafka.server.log.segments.indexing import find_offset, load_indexes, write_indexes
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.pending_operations import PendingOperations
@@ -137,6 +139,7 @@ class PartitionLog:
         log_start_offset: int = 0,
         was_compacted: bool = False,
         keep_below: int = 0,
+        expected: Expectations | None = None,
         random: Random | None = None,
     ) -> Steps["PartitionLog"]:
         """Open the log in `directory_path`, or create an empty log there.
@@ -144,7 +147,8 @@ class PartitionLog:
         `clean`, `recovery_point` and `log_start_offset` come from the log directory's clean
         shutdown marker and checkpoints. If `was_compacted` is true, offsets may be missing
         regardless of the current cleanup policy. Recovery refuses to truncate below the offset
-        `keep_below`. `random` is used for `segment.jitter.ms`.
+        `keep_below`. With `expected`, the log notices the records that it has lost, and keeps
+        their offsets. `random` is used for `segment.jitter.ms`.
 
         Raises `CorruptLogError` or `OSError` if the log cannot be opened.
         """
@@ -159,9 +163,12 @@ class PartitionLog:
             wall_ms=wall_ms,
             may_have_gaps=was_compacted or "compact" in settings.cleanup_policy,
             keep_below=keep_below,
+            expected=expected,
         )
         loaded = yield from load(disk, directory_path, options)
-        segments = LogSegments(disk, directory_path, loaded.segments, settings, random, wall_ms)
+        segments = LogSegments(
+            disk, directory_path, loaded.segments, loaded.gaps, settings, random, wall_ms
+        )
         log = cls(disk, directory_path, topic, partition, segments, loaded)
         log.may_have_gaps = was_compacted
         if not clean:
@@ -182,6 +189,14 @@ class PartitionLog:
     @settings.setter
     def settings(self, settings: TopicSettings) -> None:
         self.segments.configure(settings)
+
+    @property
+    def damage(self) -> str:
+        """The path and the fault of the first damaged segment that is not deleted, or ""."""
+        for segment in self.segments.from_offset(self.log_start_offset):
+            if segment.damage:
+                return f"{segment.files.path(LOG_SUFFIX)}: {segment.damage}"
+        return ""
 
     def assign_leader_epoch(self, epoch: int) -> None:
         """Record that this replica is the leader in `epoch`, starting at the log end offset.
@@ -328,10 +343,19 @@ class PartitionLog:
             self._snapshots.cancel_above(end_offset)
             self.producers.replace_with(producers)
             pending.add(partial(self._snapshots.delete_above, end_offset))
+            if self.may_have_gaps:
+                pending.add(self._record_final_gap)
             # Until these paths are flushed, a power failure may restore the truncated data.
             self._unflushed.add(self.directory, segments.active.files.path(LOG_SUFFIX))
             if segments.active.transaction_index.exists:
                 self._unflushed.add(segments.active.transaction_index.path)
+
+    def _record_final_gap(self) -> None:
+        """Record that the log ends after its last batch, if it was truncated inside a gap."""
+        with suppress(CorruptLogError):  # The segment is now marked as damaged.
+            end_offset = run_to_completion(end_of_batches(self.segments.active))
+            if end_offset < self.log_end_offset:
+                self.segments.gaps.add(end_offset)
 
     def truncate_fully_and_start_at(self, offset: int) -> None:
         """Delete all data and restart the log at `offset`, as after fetching a Raft snapshot."""
@@ -358,7 +382,12 @@ class PartitionLog:
         return sum(self.apply_retention(wall_ms, high_watermark, len(self.segments.all)).values())
 
     def apply_retention(
-        self, wall_ms: int, high_watermark: int, max_count: int, is_space_low: bool = False
+        self,
+        wall_ms: int,
+        high_watermark: int,
+        max_count: int,
+        is_space_low: bool = False,
+        is_leader: bool = True,
     ) -> dict[str, int]:
         """Delete at most `max_count` old segments according to the retention rules.
 
@@ -376,6 +405,7 @@ class PartitionLog:
             wall_ms=wall_ms,
             max_count=max_count,
             is_space_low=is_space_low,
+            is_leader=is_leader,
         )
         if not (count := sum(counts.values())):
             return counts

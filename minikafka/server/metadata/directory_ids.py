@@ -23,6 +23,8 @@ NO_SPACE = UUID(bytes=b"no space on disk")
 
 It is not a reserved id, so Apache Kafka and earlier versions treat it as an offline directory.
 """
+DAMAGED = UUID(bytes=b"damaged replica.")
+"""The directory id of a replica that stays out of the ISR until it is repaired (ADR 79)."""
 
 RESERVED_COUNT = 100
 

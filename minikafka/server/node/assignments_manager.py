@@ -7,13 +7,15 @@ controller needs to know the right directories to elect new leaders when a direc
 controller also cannot elect a replica whose recorded directory no longer exists.
 
 A broker with a full disk uses the same request to give up its roles. It assigns each replica that
-its partition can spare to `NO_SPACE`, and assigns it back when that no longer applies (ADR 78).
+its partition can spare to `NO_SPACE`, and assigns it back when that no longer applies (ADR 78). In
+the same way, it assigns a damaged replica to `DAMAGED` until that is repaired (ADR 79).
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import KafkaError
@@ -25,7 +27,7 @@ from minikafka.protocol.messages.assign_replicas_to_dirs import (
 )
 from minikafka.protocol.topic_names import INTERNAL_TOPICS
 from minikafka.server.disk_reserve import SpaceLevel
-from minikafka.server.metadata.directory_ids import LOST, NO_SPACE, UNASSIGNED
+from minikafka.server.metadata.directory_ids import DAMAGED, LOST, NO_SPACE, UNASSIGNED
 from minikafka.server.metadata.record_versions import has_directories
 
 if TYPE_CHECKING:
@@ -49,6 +51,7 @@ _MAX_JITTER_S = 0.3
 """Brokers that fill together leave an ISR at different times, so that each sees whether it can
 still be spared. Apache Kafka's controller does not check that.
 """
+_REPORT_TIMEOUT_S = 10.0
 _REPLICAS_PER_REQUEST = 2250
 """The maximum number of replicas per request, which is the same as in Apache Kafka."""
 
@@ -76,6 +79,7 @@ class AssignmentsManager:
         self._controller = controller
         self._misplaced: dict[tuple[str, int], None] = {}
         self._found = asyncio.Event()
+        self._published = asyncio.Event()
         self._is_supported = has_directories(image.metadata_version)
         self._short_directories: dict[UUID | None, SpaceLevel] = {}
         self.check_all()
@@ -84,6 +88,7 @@ class AssignmentsManager:
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
         """Check the replicas whose assignment may depend on a metadata change."""
+        self._published.set()
         if not self._is_supported and has_directories(image.metadata_version):
             self._is_supported = True
             self.check_all()
@@ -91,7 +96,9 @@ class AssignmentsManager:
             self.check_all()  # A topic may have a new min.insync.replicas.
         for key in sorted(delta.changed_partitions):
             found = image.partition(*key)
-            if found and (self._short_directories or NO_SPACE in found.directories):
+            if found and (
+                self._short_directories or not {NO_SPACE, DAMAGED}.isdisjoint(found.directories)
+            ):
                 self._check(*key)
 
     async def run(self) -> None:
@@ -120,6 +127,17 @@ class AssignmentsManager:
                     )
                 await asyncio.sleep(_PAUSE_S)
 
+    async def report_damage(self) -> None:
+        """Wait for a while until the controller knows which damaged replicas it must not elect."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_REPORT_TIMEOUT_S):
+                while any(
+                    self._actual_directory(each.partition.topic, each.partition.index) == DAMAGED
+                    for each in self._replicas.repairs
+                ):
+                    self._published.clear()
+                    await self._published.wait()
+
     def check_all(self) -> None:
         """Check all of this broker's replicas. Call this when a disk's `SpaceLevel` has changed."""
         self._short_directories = {
@@ -141,8 +159,8 @@ class AssignmentsManager:
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
         """Return the id of the log directory that holds a replica if the cluster metadata records a
         different directory. Return `UNASSIGNED` and then `LOST` if the replica's log has been lost
-        (see `UNASSIGNED`), `NO_SPACE` if it should leave the ISR, and None if there is nothing to
-        report to the controller.
+        (see `UNASSIGNED`), `DAMAGED` or `NO_SPACE` if it should leave the ISR, and None if there is
+        nothing to report to the controller.
         """
         found = self._image.partition(topic, index)
         if found is None or self._node_id not in found.replicas or not self._is_supported:
@@ -151,25 +169,32 @@ class AssignmentsManager:
         logs = self._replicas.log_manager
         directory = logs.directory_of(topic, index)
         future = self._replicas.alter_log_dirs.future(topic, index)
-        if future is not None and future.is_reported:
+        replica = self._replicas.find(topic, self._image.topics[topic].topic_id, index)
+        actual: UUID | None
+        if replica is not None and self._replicas.repairs.should_step_aside(replica):
+            actual = DAMAGED
+        elif future is not None and future.is_reported:
             actual = future.directory.meta.directory_id
         elif directory is None and logs.absent.is_lost((topic, index), found):
             return LOST if recorded == UNASSIGNED else UNASSIGNED
         else:
             # A new replica has no directory while there is no space to create its log.
             actual = recorded if directory is None else directory.meta.directory_id
-            if self._should_step_aside(topic, index, found, actual):
+            if self._lacks_space(topic, replica, found, actual):
                 actual = NO_SPACE
         return None if actual == recorded else actual
 
-    def _should_step_aside(
-        self, topic: str, index: int, partition: PartitionImage, directory: UUID | None
+    def _lacks_space(
+        self,
+        topic: str,
+        replica: Partition | None,
+        partition: PartitionImage,
+        directory: UUID | None,
     ) -> bool:
         """Return whether a replica lacks space for its records, and its partition can spare it."""
         limit = SpaceLevel.FULL if topic in INTERNAL_TOPICS else SpaceLevel.RESERVE
         if self._short_directories.get(directory, SpaceLevel.OK) < limit:
             return False
-        replica = self._replicas.find(topic, self._image.topics[topic].topic_id, index)
         return partition.can_spare(self._node_id, replica.effective_min_isr if replica else 1)
 
     def _next_directories(self) -> list[AssignReplicasToDirsRequestDirectoryData]:

@@ -20,7 +20,7 @@ from minikafka.runtime.jobs import Job
 from minikafka.runtime.slices import in_slices
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.errors import LogDirectoryError
-from minikafka.server.metadata.directory_ids import NO_SPACE, is_real_directory
+from minikafka.server.metadata.directory_ids import DAMAGED, NO_SPACE, is_real_directory
 from minikafka.server.metadata.record_versions import has_directories
 from minikafka.server.raft_runtime.storage import (
     Storage,
@@ -135,7 +135,7 @@ class LogDirectories:
         if not self._unformatted:
             return
         here = {*self.online_directory_ids(), *(m.directory_id for m in self._unformatted.values())}
-        here.add(NO_SPACE)  # An operator may add a directory because the others are full.
+        here |= {NO_SPACE, DAMAGED}  # These replicas are in one of the formatted directories.
         count = sum(
             is_real_directory(directory) and directory not in here
             for _, _, partition in image.partitions()
@@ -211,7 +211,7 @@ class LogDirectories:
         return replicas
 
     def start_background_tasks(self, dynamic_config: DynamicBrokerConfig) -> None:
-        """Start the retention, checkpoint and log cleaner tasks."""
+        """Start retention, the checkpoints, the log cleaner and the background check."""
         replicas = self._replicas
         assert replicas is not None, "the replicas must be loaded before the background tasks start"
         self._maintenance = Maintenance(
@@ -233,6 +233,7 @@ class LogDirectories:
         )
         dynamic_config.follow(self._cleaner.reconfigure)
         self._cleaner.start()
+        replicas.log_checker.start(self._scope)
 
     async def stop_background_tasks(self) -> None:
         """Stop retention and log cleaning. Later directory failures are no longer reported."""
@@ -241,6 +242,8 @@ class LogDirectories:
             self._maintenance.stop()
         if self._cleaner is not None:
             await self._cleaner.stop()
+        if self._replicas is not None:
+            await self._replicas.log_checker.stop()
 
     async def close(self, broker_epoch: int) -> None:
         """Close the logs and write the clean shutdown marker files. Nothing is marked as clean if

@@ -168,8 +168,8 @@ class BrokerServer:
         quorum.on_publish(services.channels.publish)
         quorum.on_publish(services.departed_brokers.publish)
         _start_replication(services, lifecycle)
-        self._start_assignments(services)
         self._status.enter(Phase.UNFENCING)
+        await unless_failed(failed, self._start_assignments(services).report_damage())
         await unless_failed(failed, lifecycle.unfence())
         for each in coordinators:
             each.start()
@@ -233,7 +233,7 @@ class BrokerServer:
         self._status.enter(Phase.RECOVERING)
         await self._logs.recover(self._quorum.image)
 
-    def _start_assignments(self, services: BrokerServices) -> None:
+    def _start_assignments(self, services: BrokerServices) -> AssignmentsManager:
         assignments = AssignmentsManager(
             self._settings.node_id,
             image=self._quorum.image,
@@ -246,6 +246,7 @@ class BrokerServer:
         self._status.space.on_change.append(assignments.check_all)
         self._quorum.on_publish(assignments.publish)
         self._scope.spawn(assignments.run(), "assign replicas to directories")
+        return assignments
 
     async def stop(self, *, is_controlled: bool) -> None:
         """Stop serving clients. Delayed requests are completed before the connections close.
@@ -291,28 +292,28 @@ class BrokerServer:
 
 def _start_replication(services: BrokerServices, lifecycle: BrokerLifecycleManager) -> None:
     """Start the background tasks for replication: the ISR manager, the task that moves replicas
-    between log directories, and the replica fetchers. The tasks run in `services.scope`.
+    between log directories, the replica fetchers and the repairs. They run in `services.scope`.
     """
     replicas = services.replicas
     replicas.isr_manager.start(
         services.controller, lambda: lifecycle.broker_epoch, services.scope, services.random
     )
     replicas.alter_log_dirs.start(services.scope)
-    replicas.fetcher_manager.start(
-        FetcherContext(
-            settings=services.settings,
-            image=services.image,
-            channel_builder=services.security.to_brokers,
-            log_manager=replicas.log_manager,
-            storage_failed=replicas.storage_failed,
-            purgatory=services.purgatory,
-            quota=replicas.fetcher_manager.quota,
-            wall_clock=services.wall_clock,
-            broker_epoch=lambda: lifecycle.broker_epoch,
-            scope=services.scope,
-            random=services.random,
-        )
+    context = FetcherContext(
+        settings=services.settings,
+        image=services.image,
+        channel_builder=services.security.to_brokers,
+        log_manager=replicas.log_manager,
+        storage_failed=replicas.storage_failed,
+        purgatory=services.purgatory,
+        quota=replicas.fetcher_manager.quota,
+        wall_clock=services.wall_clock,
+        broker_epoch=lambda: lifecycle.broker_epoch,
+        scope=services.scope,
+        random=services.random,
     )
+    replicas.fetcher_manager.start(context)
+    replicas.repairs.start(context)
 
 
 def _log_delta(node_id: int, image: MetadataImage, delta: MetadataDelta) -> None:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.disk import FileRegion
+from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.reading.requests import NoBatches, ReadRequest
 from minikafka.server.replication.fetched_partitions import CONSUMER
 from minikafka.server.replication.leader.follower_state import UNKNOWN
@@ -265,6 +266,10 @@ class PartitionReader:
         except OSError as error:
             self.replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
+        except CorruptLogError as error:
+            if params.replica_id != CONSUMER:
+                raise
+            raise self.replicas.repairs.error_for_client(partition, error) from None
         size = len(records) if isinstance(records, bytes) else records.size
         high_watermark = partition.high_watermark
         stable = log.last_stable_offset(high_watermark)

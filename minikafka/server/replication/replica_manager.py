@@ -31,6 +31,8 @@ from minikafka.server.replication.leader.isr_manager import IsrManager
 from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
+from minikafka.server.replication.repair.log_checker import LogChecker
+from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
 from minikafka.server.replication.storage.creation_queue import LogCreationQueue, UnusableNames
 from minikafka.server.replication.storage.deletion_queue import LogDeletionQueue
@@ -106,6 +108,10 @@ class ReplicaManager:
         self.alter_log_dirs = ReplicaAlterLogDirsManager(self, settings, wall_clock, random)
         # This component handles the partitions that this broker follows.
         self.fetcher_manager = ReplicaFetcherManager(settings)
+        self.repairs = ReplicaRepairs(self, image)
+        self.log_checker = LogChecker(settings, self, self.log_manager)
+        for directory in directories:
+            directory.on_damage = lambda key: self.repairs.check(self._by_name.get(key))
 
     # -- looking up ---------------------------------------------------------------------------
 
@@ -235,6 +241,7 @@ class ReplicaManager:
         self.isr_manager.publish(delta)
         self.fetcher_manager.publish(delta)
         self.alter_log_dirs.publish(delta)
+        self.repairs.metadata_changed()
         self._new.run()
 
     def _start_replica(self, name: str, index: int) -> None:
@@ -273,6 +280,7 @@ class ReplicaManager:
         self._unusable_names.forget(key)
         partition.apply(image, loop_time_ms())
         self._role_changed(partition)
+        self.repairs.check(partition)
         for started in self.on_started:
             started(partition)
 
@@ -315,7 +323,7 @@ class ReplicaManager:
         partition.watchers.clear()
         partition.replica_watchers.clear()
 
-    # -- moves between log directories --------------------------------------------------------
+    # -- moves and repairs ---------------------------------------------------------------------
 
     def assigned_directory(self, topic: str, index: int) -> UUID | None:
         """Return the id of the directory that the metadata assigns to this replica, or None."""
@@ -325,7 +333,7 @@ class ReplicaManager:
     def log_replaced(
         self, partition: Partition, log: PartitionLog, directory: LogDirectory
     ) -> None:
-        """Switch a replica to its copy in another directory, and delete the old log."""
+        """Switch a replica to its copy. If that is in another directory, delete the old log."""
         log.on_flush_due = partition.log.on_flush_due
         if partition.is_leader:
             log.assign_leader_epoch(partition.leader_epoch)
@@ -335,6 +343,8 @@ class ReplicaManager:
         self._purgatory.changed(partition)
         topic, index = partition.topic, partition.index
         before = self.log_manager.directory_of(topic, index)
+        if before is directory:
+            return
         try:
             self.log_manager.log_moved(topic, index, directory, log.settings.file_delete_delay_ms)
         except OSError as error:
@@ -392,6 +402,7 @@ class ReplicaManager:
         """Close the logs of each directory cleanly, and write the directory's clean shutdown
         marker.
         """
+        await self.repairs.stop()
         if self._retry is not None:
             self._retry.close()
         self._new.waiting.clear()

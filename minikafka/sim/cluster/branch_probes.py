@@ -20,7 +20,7 @@ from minikafka.server.log import partition_log
 from minikafka.server.log.producers import snapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.reading.log_reader import LogReader
-from minikafka.server.log.recovery import crash_recovery
+from minikafka.server.log.recovery import segment_recovery
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.writing import snapshotter
 from minikafka.server.raft_core.vote_handler import VoteHandler
@@ -98,7 +98,7 @@ _PROBES: Final = (
         "finish",
         begins=lambda owner: owner.has_unfinished,
     ),
-    _Probe("recovery resumed at a snapshot", crash_recovery, "restore_transaction_index"),
+    _Probe("recovery resumed at a snapshot", segment_recovery, "restore_transaction_index"),
     _Probe("producer state rebuilt for a truncation", partition_log, "rebuild_producers"),
     _Probe("fetch waited for cold or unverified data", PendingRead, "result"),
     _Probe("disk full", FullDirectories, "add"),

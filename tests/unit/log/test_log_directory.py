@@ -99,7 +99,7 @@ async def test_clean_shutdown_writes_checkpoints_and_the_marker(tmp_path: Path) 
     points = decode_offsets((tmp_path / "recovery-point-offset-checkpoint").read_bytes())
     assert points == {("seg", 0): 30, ("with-dash", 12): 0}
     starts = (tmp_path / "log-start-offset-checkpoint").read_text()
-    assert starts == "0\n1\nseg 0 12\n"
+    assert starts == "0\n2\nseg 0 12\n#crc32c 0 933840126\n"
     assert (tmp_path / "replication-offset-checkpoint").read_text() == "0\n1\nseg 0 30\n"
 
     again = opened(tmp_path)

@@ -177,7 +177,7 @@ def test_reads_stop_before_a_corrupt_batch(folder: Path, max_bytes: int) -> None
     log.close()
 
 
-def test_repeated_read_of_a_corrupt_batch_logs_the_repair_command(
+def test_repeated_read_of_a_corrupt_batch_marks_the_log_as_damaged(
     folder: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     log = open_log(folder)
@@ -186,7 +186,10 @@ def test_repeated_read_of_a_corrupt_batch_logs_the_repair_command(
     with pytest.raises(CorruptLogError):
         read_repeatedly(lambda: log.read(3, SIZE, max_offset=24, min_one_batch=True))
     log.close()
-    assert f"minikafka storage repair {folder}" in caplog.text
+    assert (
+        log.damage == f"{folder / FIRST}: corrupt at byte {SIZE}: the batch does not match its CRC"
+    )
+    assert log.damage in caplog.text
 
 
 def read_repeatedly(read: Callable[[], Any]) -> None:

@@ -201,13 +201,14 @@ async def test_a_snapshot_above_the_recovery_point_is_not_trusted(node):
     assert (node.log.log_end_offset, node.snapshots()) == (COUNT + 9, [COUNT])
 
 
-async def test_losing_flushed_data_lowers_the_checkpoint(node):
+async def test_lost_flushed_data_keeps_its_offsets(node):
     node.write()
     await node.snapshot()
     node.damage(SEGMENT + ".log", lambda data: data[:-1])
     node.crash()
-    assert node.directory.checkpoints.recovery_points.durable == {("t", 0): COUNT - 1}
-    assert node.snapshots() == []
+    assert node.directory.checkpoints.recovery_points.durable == {("t", 0): COUNT}
+    assert (node.log.log_end_offset, node.snapshots()) == (COUNT, [COUNT])
+    assert "extends past the end of the file" in node.log.damage
 
 
 def test_recovery_without_a_snapshot_takes_short_steps_and_little_memory(node):

@@ -114,7 +114,7 @@ async def test_corrupt_log_is_reported_once_and_other_logs_are_compacted(
     for _ in range(3):
         await cleaning.wake()
     damage, line = [found for found in caplog.records if found.levelno == logging.ERROR]
-    assert "minikafka storage repair" in damage.getMessage()
+    assert damage.getMessage() == damaged.damage
     assert line.getMessage().startswith(
         "damaged-0: compaction failed and is disabled for this log until a restart: "
     )

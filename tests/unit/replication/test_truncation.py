@@ -8,6 +8,7 @@ import pytest
 from unit.log.making import NOW_MS, append, batch
 
 from minikafka.records.batch import read_header
+from minikafka.runtime.clock import WallClock
 from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS, decode_offsets
 from minikafka.server.log.producers.state import PRODUCERS_PER_STEP
 from minikafka.server.replication.follower.partition_fetch_state import PartitionFetchState
@@ -23,7 +24,7 @@ from minikafka.server.replication.follower.truncation import (
 def context(simulated):
     """The parts of a `FetcherContext` that a truncation uses."""
     logs = simulated.replicas.log_manager
-    return SimpleNamespace(log_manager=logs, purgatory=simulated.purgatory)
+    return SimpleNamespace(log_manager=logs, purgatory=simulated.purgatory, wall_clock=WallClock())
 
 
 @pytest.fixture

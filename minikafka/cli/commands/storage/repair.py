@@ -109,7 +109,7 @@ def _examine(disk: Disk, log_directory: str, names: set[str]) -> Iterator[_Found
     was_clean = disk.exists(f"{log_directory}/{CLEAN_SHUTDOWN}")
     # After a clean shutdown, each recovery point is the end offset of its log.
     ends = OffsetCheckpoint(disk, log_directory, RECOVERY_POINTS).offsets if was_clean else {}
-    found, _, _ = scan_partitions(disk, log_directory, was_clean=was_clean)
+    found, _, _ = scan_partitions(disk, log_directory)
     partitions = {Path(partition.path).name: partition for partition in found}
     if unknown := names - {"", *partitions}:
         raise ToolError(f"{log_directory}/{min(unknown)} is not a partition directory")

@@ -171,6 +171,8 @@ def _search_by_time(
         return (
             yield from partition.log.reader.search_by_time(timestamp if timestamp >= 0 else None)
         )
+    except KafkaError as error:
+        raise context.services.replicas.repairs.error_for_client(partition, error) from None
     except OSError as error:
         raise _storage_error(context, partition, error) from error
 

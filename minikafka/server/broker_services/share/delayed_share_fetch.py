@@ -285,7 +285,8 @@ class DelayedShareFetch:
         self, topic_partition: TopicIdPartition, led: LedSharePartition, error: KafkaError | OSError
     ) -> None:
         led.pending_read = None
+        replicas = self._manager.parts.replicas
         if isinstance(error, OSError):
-            self._manager.parts.replicas.storage_failed(led.replica, error)
+            replicas.storage_failed(led.replica, error)
             error = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
-        self._results[topic_partition] = error
+        self._results[topic_partition] = replicas.repairs.error_for_client(led.replica, error)

@@ -26,12 +26,14 @@ from minikafka.server.controller_core.replicas.partition_change import (
     change_partition,
 )
 from minikafka.server.metadata.directory_ids import (
+    DAMAGED,
     LOST,
     MIGRATING,
     NO_SPACE,
     UNASSIGNED,
     is_online_directory,
 )
+from minikafka.server.metadata.intact_replicas import better_replicas
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -89,8 +91,8 @@ def _assigned(
     """Return the metadata record that assigns a broker's replica to a log directory, or None if
     nothing changes.
 
-    A replica that is assigned to a failed directory leaves the ISR. One that only lacks space gets
-    `NOT_ENOUGH_REPLICAS` if the ISR needs it, because several replicas may ask at the same time.
+    A replica that is assigned to a failed directory leaves the ISR. One that is damaged or lacks
+    space gets `NOT_ENOUGH_REPLICAS` if it is still needed, because several may ask at once.
     """
     topic = state.image.topics_by_id.get(topic_id)
     if topic is None:
@@ -103,6 +105,8 @@ def _assigned(
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
     rules = state.partition_rules(topic, state.topic_defaults())
     if directory == NO_SPACE and not partition.can_spare(broker_id, rules.min_isr):
+        raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS)
+    if directory == DAMAGED and not better_replicas(state.image, partition, broker_id):
         raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS)
     target = PartitionTarget(partition)
     target.directories = list(partition.directories) or [MIGRATING] * len(partition.replicas)

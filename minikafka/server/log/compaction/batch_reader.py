@@ -1,6 +1,6 @@
 """Reads the batches of a sealed segment for compaction."""
 
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 
 from minikafka.records.batch import HEADER_BYTES, BatchHeader, compute_crc
 from minikafka.records.compression import decompress
@@ -8,6 +8,7 @@ from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
 from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.formats.batches import NoBatchError
+from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.segment import Segment
 
 _READ_AHEAD_BYTES = 512 << 10
@@ -26,6 +27,23 @@ class ReadAhead:
         if position + size + _HEADER_SEARCH_BYTES > self._end:
             self._end = position + size + _READ_AHEAD_BYTES
             yield from self._segment.warm(position, self._end - position)
+
+
+def complete_headers(
+    segment: Segment, next_offset: int, gaps: Gaps
+) -> Iterator[tuple[int, BatchHeader]]:
+    """Yield (position, header) for each batch of a segment that must end at `next_offset`.
+
+    Raises `CorruptLogError` if batches are out of order or lost, because a compacted segment would
+    hide that.
+    """
+    end_offset = segment.base_offset
+    for position, header in segment.headers():
+        if header.base_offset < end_offset or (end_offset := header.next_offset) > next_offset:
+            reason = f"the batch at offset {header.base_offset} is out of order"
+            raise segment.corrupt(NoBatchError(position, reason))
+        yield position, header
+    gaps.require_no_loss(segment, end_offset, next_offset)
 
 
 def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generator[int, None, bytes]:

@@ -38,14 +38,19 @@ from minikafka.server.log.compaction.batch_filter import (
     expiring_marker,
     filter_batch,
 )
-from minikafka.server.log.compaction.batch_reader import ReadAhead, read_batch, records_of
+from minikafka.server.log.compaction.batch_reader import (
+    ReadAhead,
+    complete_headers,
+    read_batch,
+    records_of,
+)
 from minikafka.server.log.compaction.cleaned_transactions import CleanedTransactionMetadata
 from minikafka.server.log.compaction.dirty_range import DirtySpan
 from minikafka.server.log.compaction.offset_map import LiveOffsets, OffsetMap
 from minikafka.server.log.compaction.record_positions import record_offsets
-from minikafka.server.log.formats.batches import NoBatchError
+from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
-from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX
+from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.formats.transaction_index import AbortedEntries
 from minikafka.server.log.jobs import CompactionJob, OvertakenError
 from minikafka.server.log.segments.empty_markers import as_data_batch
@@ -170,7 +175,7 @@ class Compaction:
             self._job.oldest_in_use = segment
             ahead = ReadAhead(segment)
             yield from ahead.cover(0, 0)
-            for position, header in segment.headers():
+            for position, header in complete_headers(segment, next_offset, log.segments.gaps):
                 yield from ahead.cover(position, header.size_bytes)
                 batch = yield from read_batch(segment, position, header)
                 if header.last_offset < span.first_dirty:
@@ -183,7 +188,7 @@ class Compaction:
                         data, at = records_of(header, batch, limit)
                         yield from offsets.put_records(data, at, record_offsets(header))
                     except _MALFORMED as fault:
-                        raise segment.corrupt(NoBatchError(position, str(fault))) from fault
+                        raise _malformed(segment, position, fault) from fault
                     if offsets.refuses_keys:
                         # Some keys of this batch may be missing from the map, so the batch is kept
                         # unchanged.
@@ -229,12 +234,12 @@ class Compaction:
             yield from self._transactions.add_aborted(aborted)
             ahead = ReadAhead(segment)
             yield from ahead.cover(0, 0)
-            for position, header in segment.headers():
+            for position, header in complete_headers(segment, end, log.segments.gaps):
                 yield from ahead.cover(position, header.size_bytes)
                 try:
                     retained = yield from self._retain(segment, position, header)
                 except _MALFORMED as fault:
-                    raise segment.corrupt(NoBatchError(position, str(fault))) from fault
+                    raise _malformed(segment, position, fault) from fault
                 is_last = segment is last and position + header.size_bytes == segment.size
                 if retained is None and (is_last or self._is_last_of_producer(header)):
                     retained = yield from _placeholder(segment, position, header)
@@ -356,6 +361,11 @@ class Compaction:
         ]
         self._job.oldest_in_use = segments[0][0] if segments else None
         return segments
+
+
+def _malformed(segment: Segment, position: int, fault: Exception) -> CorruptLogError:
+    """Report invalid records that match their CRC. All replicas have them, so it is not damage."""
+    return CorruptLogError(segment.files.path(LOG_SUFFIX), position, str(fault))
 
 
 def _placeholder(segment: Segment, position: int, header: BatchHeader) -> Steps[Retained]:

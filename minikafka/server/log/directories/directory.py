@@ -30,6 +30,7 @@ from minikafka.server.log.directories.partition_directories import (
     STRAY_SUFFIX,
     FoundPartition,
     create_partition_directory,
+    finish_replacements,
     remove_partition_directory,
     renamed_directory_name,
     renamed_partition,
@@ -43,9 +44,11 @@ from minikafka.server.log.formats.checkpoints import (
     decode_clean_shutdown,
     encode_clean_shutdown,
 )
+from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import grace_period
+from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.topic import TopicSettings
 
 _LOG = logging.getLogger("minikafka.log")
@@ -63,7 +66,7 @@ class LogDirectory:
     `was_clean` is true if the previous run shut down cleanly, and `previous_broker_epoch` is the
     broker epoch of that run (-1 if unknown). `checkpoints` holds the offsets that survive a
     restart. `future_paths` lists the unfinished copies of logs that the previous run was moving
-    into this directory.
+    into this directory. `on_damage` is called when a log is found to be damaged.
 
     Treat `logs` as read-only. It is modified by `open_log`, `create_log`, `schedule_delete` and
     `set_aside`.
@@ -77,6 +80,7 @@ class LogDirectory:
         self.space_state = DirectorySpace()
         self.logs: dict[TopicPartition, PartitionLog] = {}
         self.future_paths: dict[TopicPartition, str] = {}
+        self.on_damage: Callable[[TopicPartition], None] = lambda key: None
         self._may_have_deleted_files = False
         self.was_clean = False
         self._has_marker = False
@@ -176,7 +180,8 @@ class LogDirectory:
         """
         self._remove_marker()
         disk, path = self.disk, self.path
-        found, deleted, future = scan_partitions(disk, path, was_clean=self.was_clean)
+        finish_replacements(disk, path)
+        found, deleted, future = scan_partitions(disk, path)
         self._deleted |= dict.fromkeys(deleted, grace_period(wall_ms, 0))
         self.future_paths = {renamed_partition(path): path for path in future}
         present = {(each.topic, each.partition) for each in found}
@@ -184,6 +189,8 @@ class LogDirectory:
             self.checkpoints.forget(key)
         if not self.was_clean:
             self._unrecovered = present - self.logs.keys()
+        if not self.checkpoints.recovery_points.is_verified:
+            self.checkpoints.unexamined = present - self.logs.keys()
         return found
 
     # -- logs -------------------------------------------------------------------------------------
@@ -216,9 +223,10 @@ class LogDirectory:
         wall_ms: int,
         producer_expiration_ms: int,
         random: Random | None = None,
+        is_only_copy: bool = False,
     ) -> Steps[PartitionLog]:
         """Open the log of a partition in this log directory, and recover the log if the last
-        shutdown was not clean.
+        shutdown was not clean. `is_only_copy` is true if the partition has no other replica.
 
         Raises `CorruptLogError` or `OSError` if the log cannot be opened.
         """
@@ -238,11 +246,19 @@ class LogDirectory:
             recovery_point=saved.recovery_point,
             log_start_offset=saved.log_start_offset,
             was_compacted=key in self.checkpoints.with_gaps,
+            expected=self.checkpoints.expectations(
+                key, was_clean=self.was_clean, is_only_copy=is_only_copy
+            ),
             random=random,
         )
         try:
+            if not log.segments.gaps.is_complete:
+                self.checkpoints.unexamined.add(key)
+                with tolerating_shortage():
+                    yield from log.segments.gaps.add_existing(log.segments.all)
+                    self.checkpoints.unexamined.discard(key)
             self.checkpoints.reconcile(log)
-        except OSError:
+        except BaseException:
             log.close(clean=False)
             raise
         self._unrecovered.discard(key)
@@ -253,6 +269,14 @@ class LogDirectory:
         self.logs[log.topic, log.partition] = log
         log.segments.on_files_deleted = self._note_deleted_files
         self._may_have_deleted_files |= bool(log.segments.deleted_files)
+        log.segments.report_damage_to(partial(self._note_damage, (log.topic, log.partition)))
+
+    def _note_damage(self, key: TopicPartition, segment: Segment) -> None:
+        try:
+            self.disk.replace(segment.files.path(DAMAGE_SUFFIX), f"{segment.damage}\n".encode())
+        except OSError as error:  # The next run then has to find the damage again.
+            _LOG.warning("could not record the damage in %s-%d: %s", *key, error)
+        self.on_damage(key)
 
     def _note_deleted_files(self) -> None:
         self._may_have_deleted_files = True
@@ -338,7 +362,11 @@ class LogDirectory:
         limits = LogOffsets(offset, offset, offset, offset)
         async with self.checkpoints.lowered((topic, partition), limits):
             if is_wanted():
-                self.logs[topic, partition].truncate_fully_and_start_at(offset)
+                log = self.logs[topic, partition]
+                # Until the next flush, a power failure can bring the old, shorter log back.
+                flushed_end = min(log.recovery_point, offset)
+                log.truncate_fully_and_start_at(offset)
+                log.recovery_point = flushed_end
 
     def schedule_delete(
         self, topic: str, partition: int, unique: UUID, *, wall_ms: int, delay_ms: int
@@ -375,6 +403,10 @@ class LogDirectory:
         with suppress(FileNotFoundError), tolerating_shortage():
             self.disk.rename(path, deleted)
             path = deleted
+        self.remove_soon(path, wall_ms)
+
+    def remove_soon(self, path: str, wall_ms: int) -> None:
+        """Let the next `purge` remove a directory that holds no partition's log."""
         self._deleted[path] = grace_period(wall_ms, 0)
 
     def set_aside(self, topic: str, partition: int, unique: UUID) -> str:
@@ -398,6 +430,7 @@ class LogDirectory:
         path = f"{self.path}/{renamed_directory_name(topic, partition, unique, suffix)}"
         self.disk.rename(self.log_path(topic, partition), path)
         self._unrecovered.discard((topic, partition))
+        self.checkpoints.unexamined.discard((topic, partition))
         return path
 
     async def purge(self, wall_ms: int) -> None:

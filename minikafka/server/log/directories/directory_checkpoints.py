@@ -10,6 +10,9 @@ The files identify a log only by its name. Three rules tie each entry to the rig
 1. The entries are replaced durably before a new or moved log takes the name.
 2. The entries are lowered durably before the log is truncated.
 3. The entries stay until the log is deleted, even while the log is not open.
+
+The first two files have a checksum. A correct one also shows that neither Kafka nor an earlier
+release has used the directory since, so a log that contradicts these files is damaged (ADR 79).
 """
 
 import logging
@@ -28,6 +31,7 @@ from minikafka.server.log.formats.checkpoints import (
     RECOVERY_POINTS,
 )
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.recovery.losses import Expectations
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -44,7 +48,8 @@ class LogOffsets(NamedTuple):
 class DirectoryCheckpoints:
     """The four offset checkpoint files of one log directory. `logs` holds its open logs.
 
-    The methods that write a file raise `OSError` if the disk fails.
+    `unexamined` holds the logs that may have unrecorded gaps. The methods that write a file raise
+    `OSError` if the disk fails.
     """
 
     def __init__(self, disk: Disk, path: str, logs: Mapping[TopicPartition, PartitionLog]) -> None:
@@ -55,11 +60,30 @@ class DirectoryCheckpoints:
         self._cleaner = OffsetCheckpoint(disk, path, CLEANER_OFFSETS)
         # These are in the order of the fields of `LogOffsets`.
         self._files = (self.recovery_points, self._log_starts, self._high_watermarks, self._cleaner)
+        self.unexamined: set[TopicPartition] = set()
+        starts = self._log_starts
+        if starts.is_verified is False or (
+            starts.offsets and not starts.is_verified and self.recovery_points.is_verified
+        ):
+            # A start offset that is too high would delete records, here and on the followers.
+            _LOG.error("%s: ignoring this damaged checkpoint (wrong checksum)", starts.path)
+            starts.offsets = {}
+        starts.has_checksum = True
 
     # -- queries ----------------------------------------------------------------------------------
 
     def offsets_of(self, key: TopicPartition) -> LogOffsets:
         return LogOffsets(*[file.offsets.get(key, 0) for file in self._files])
+
+    def expectations(
+        self, key: TopicPartition, *, was_clean: bool, is_only_copy: bool
+    ) -> Expectations | None:
+        """Return what a log that is about to be opened must contain, or None if that is unknown."""
+        if not self.recovery_points.is_verified:
+            return None
+        saved = self.offsets_of(key)
+        start = saved.log_start_offset if was_clean and self._log_starts.is_verified else None
+        return Expectations(saved.recovery_point, start, is_only_copy)
 
     @property
     def high_watermarks(self) -> Mapping[TopicPartition, int]:
@@ -105,6 +129,13 @@ class DirectoryCheckpoints:
         compacted.
         """
         key = log.topic, log.partition
+        if (committed := self.high_watermarks.get(key, 0)) > log.log_end_offset:
+            _LOG.warning(
+                "%s: the log ends at offset %d, but records up to offset %d were committed",
+                log.directory,
+                log.log_end_offset,
+                committed - 1,
+            )
         # A power failure can shorten every log, so these are saved together after loading.
         self._high_watermarks.lower(key, log.log_end_offset)
         if self.recovery_points.exceeds(key, log.recovery_point):
@@ -187,6 +218,9 @@ class DirectoryCheckpoints:
 
     async def write_recovery_points(self) -> None:
         """Write the recovery point of each log to disk. Kafka does this every 60 seconds."""
+        if not self.recovery_points.has_checksum and not self.unexamined:
+            await self.write_log_start_offsets()  # From now on, they must have a checksum too.
+        self.recovery_points.has_checksum = not self.unexamined
         self.recovery_points.offsets |= {key: log.recovery_point for key, log in self._logs.items()}
         await self.recovery_points.write()
 

@@ -1,4 +1,4 @@
-"""Copies a live log to another log directory, for AlterReplicaLogDirs.
+"""Replaces a live log with a copy, to move it to another log directory or to repair it.
 
 As in Kafka, the copy is called a future log. It is stored in `<topic>-<partition>.<32 hex>-future`
 until it replaces the original.
@@ -7,6 +7,7 @@ until it replaces the original.
 from __future__ import annotations
 
 from contextlib import contextmanager, suppress
+from errno import EIO
 from functools import partial
 from typing import TYPE_CHECKING
 from uuid import UUID
@@ -14,10 +15,12 @@ from uuid import UUID
 from minikafka.protocol.errors import KafkaError
 from minikafka.server.log.directories.directory_checkpoints import LogOffsets
 from minikafka.server.log.directories.partition_directories import (
+    DELETE_SUFFIX,
     FUTURE_SUFFIX,
+    STRAY_SUFFIX,
     renamed_directory_name,
 )
-from minikafka.server.log.errors import BatchAroundStartError
+from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError
 from minikafka.server.log.formats.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.requests import ReadRequest
@@ -27,8 +30,11 @@ from minikafka.server.log.segments.log_segments import LogSegments
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from minikafka.protocol.types import Buffer
+    from minikafka.runtime.disk import Disk
     from minikafka.runtime.slices import Steps
     from minikafka.server.log.directories.directory import LogDirectory
+    from minikafka.server.log.producers.state import ProducerStates
 
 COPY_STEP_BYTES = 256 << 10
 
@@ -100,14 +106,23 @@ def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) 
     future.apply_retention(wall_ms, high_watermark=source.log_start_offset, max_count=1)
     if not (batches := _read_batches(source, future.log_end_offset)):
         return 0
-    try:
-        future.append_replicated(batches, wall_ms)
-    except BatchAroundStartError as found:
-        future.truncate_fully_and_start_at(found.base_offset)
-        future.append_replicated(batches, wall_ms)
+    append_copied(future, batches, wall_ms)
     # The copy has no high watermark. It takes over the source's transactions when it is complete.
     future.producers.transactions.forget_ended_below(future.log_end_offset)
     return len(batches)
+
+
+def append_copied(future: PartitionLog, batches: Buffer, wall_ms: int) -> None:
+    """Append batches to a copy, and set its `may_have_gaps` if they skip offsets."""
+    while True:
+        try:
+            future.append_replicated(batches, wall_ms, may_have_gaps=future.may_have_gaps)
+        except OffsetGapError:
+            future.may_have_gaps = True
+        except BatchAroundStartError as found:
+            future.truncate_fully_and_start_at(found.base_offset)
+        else:
+            return
 
 
 def _read_batches(source: PartitionLog, offset: int) -> bytes:
@@ -150,14 +165,13 @@ def replace_log(
     offsets = LogOffsets(
         future.log_end_offset, future.log_start_offset, high_watermark, first_dirty
     )
-    directory.checkpoints.replace((topic, partition), offsets, may_have_gaps=source.may_have_gaps)
+    has_gaps = source.may_have_gaps or future.may_have_gaps
+    directory.checkpoints.replace((topic, partition), offsets, may_have_gaps=has_gaps)
     path = directory.log_path(topic, partition)
     disk.rename(future.directory, path)
     try:
         disk.fsync_dir_now(directory.path)
-        loaded = load_moved(
-            disk, path, future.leader_epochs, source.producers, future.log_end_offset
-        )
+        log = _reopen(directory, future, source.producers, source, wall_ms)
     except OSError:
         # The source remains the replica's log. It must not change while the copy has its name,
         # because a restart would prefer the copy.
@@ -165,11 +179,78 @@ def replace_log(
         directory.schedule_delete(topic, partition, unique, wall_ms=wall_ms, delay_ms=0)
         source.segments.pending.add(partial(directory.finish_deletion, (topic, partition)))
         raise
-    segments = LogSegments(disk, path, loaded.segments, source.settings, None, wall_ms)
+    directory.add(log)
+    return log
+
+
+def replace_damaged_log(
+    directory: LogDirectory,
+    future: PartitionLog,
+    damaged: PartitionLog,
+    wall_ms: int,
+    *,
+    high_watermark: int,
+    keep_damaged: bool,
+) -> PartitionLog:
+    """Make `future`, a copy from another replica, the log of its partition, and return it reopened.
+
+    The log `damaged` is in the same directory. It is deleted, or set aside as stray if
+    `keep_damaged` is true. The call blocks while the data since the last flush is written. After a
+    shortage, `damaged` is still the partition's log. After another `OSError`, the directory must be
+    taken offline, and the next start finds one of the two logs.
+    """
+    disk, key, path = directory.disk, (damaged.topic, damaged.partition), damaged.directory
+    future.advance_log_start(min(damaged.log_start_offset, future.log_end_offset))
+    disk.sync_paths_now(future.close(clean=True, finish_snapshots=False))
+    # A crash can leave either log, so these offsets must be right for both.
+    flushed_end = min(damaged.recovery_point, future.log_end_offset)
+    offsets = LogOffsets(flushed_end, future.log_start_offset, high_watermark)
+    has_gaps = damaged.may_have_gaps or future.may_have_gaps
+    directory.checkpoints.replace(key, offsets, may_have_gaps=has_gaps)
+    for segment in damaged.segments.all:
+        segment.close()
+    aside = future.directory.removesuffix(FUTURE_SUFFIX)
+    aside += STRAY_SUFFIX if keep_damaged else DELETE_SUFFIX
+    with _renamed(disk, path, aside), _renamed(disk, future.directory, path):
+        disk.fsync_dir_now(directory.path)
+        log = _reopen(directory, future, future.producers, damaged, wall_ms)
+    damaged.close(clean=False)
+    if not keep_damaged:
+        directory.remove_soon(aside, wall_ms)
+    directory.add(log)
+    return log
+
+
+@contextmanager
+def _renamed(disk: Disk, source: str, target: str) -> Iterator[None]:
+    """Rename a directory, and undo that if the `with` block raises `OSError`."""
+    disk.rename(source, target)
+    try:
+        yield
+    except OSError:
+        try:
+            disk.rename(target, source)
+        except OSError as error:  # Even a shortage now leaves the log without its files.
+            raise OSError(EIO, error.strerror, target) from error
+        raise
+
+
+def _reopen(
+    directory: LogDirectory,
+    future: PartitionLog,
+    producers: ProducerStates,
+    replaced: PartitionLog,
+    wall_ms: int,
+) -> PartitionLog:
+    """Open a closed copy under the final name that it has just received."""
+    disk, topic, partition = directory.disk, future.topic, future.partition
+    path = directory.log_path(topic, partition)
+    loaded = load_moved(disk, path, future.leader_epochs, producers, future.log_end_offset)
+    settings = replaced.settings
+    segments = LogSegments(disk, path, loaded.segments, loaded.gaps, settings, None, wall_ms)
     log = PartitionLog(disk, path, topic, partition, segments, loaded)
     log.log_start_offset = future.log_start_offset
     # Closing the copy may have left out its snapshot.
     log.snapshotter.batch_count = future.snapshotter.batch_count
-    log.may_have_gaps = source.may_have_gaps
-    directory.add(log)
+    log.may_have_gaps = replaced.may_have_gaps or future.may_have_gaps
     return log

@@ -6,7 +6,12 @@ from contextlib import contextmanager
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk
-from minikafka.server.log.formats.checkpoints import decode_offsets, offsets_template
+from minikafka.server.log.formats.checkpoints import (
+    decode_offsets,
+    offsets_template,
+    verify_checksum,
+    with_checksum,
+)
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -19,18 +24,24 @@ class OffsetCheckpoint:
 
     A corrupt file is ignored. The broker then recovers or compacts more data than necessary, or
     starts with a lower high watermark or log start offset.
+
+    If `has_checksum` is set, writes end with an entry that holds the checksum of the others.
+    `is_verified` tells whether the checksum was correct at startup, and is None if there was none.
     """
 
     def __init__(self, disk: Disk, directory: str, name: str) -> None:
         self._disk = disk
-        self._path = f"{directory}/{name}"
+        self.path = f"{directory}/{name}"
         self.offsets: dict[TopicPartition, int] = {}
+        self.is_verified: bool | None = None
         try:
-            self.offsets = decode_offsets(disk.read_bytes(self._path))
+            self.offsets = decode_offsets(data := disk.read_bytes(self.path))
+            self.is_verified = verify_checksum(data)
         except FileNotFoundError:
             pass
         except ValueError as fault:
-            _LOG.error("%s: ignoring this damaged checkpoint (%s)", self._path, fault)
+            _LOG.error("%s: ignoring this damaged checkpoint (%s)", self.path, fault)
+        self.has_checksum = bool(self.is_verified)
         self.durable = dict(self.offsets)
         self.has_removals = False
         self._write_count = 0
@@ -45,14 +56,14 @@ class OffsetCheckpoint:
     async def write(self) -> None:
         """Replace the file's contents with `offsets`, atomically and durably."""
         with self._writing() as data:
-            await self._disk.replace_atomically(self._path, data)
+            await self._disk.replace_atomically(self.path, data)
         if self.has_removals and self.durable.keys() - self.offsets.keys():
             await self.write()  # `forget` was called during the write.
 
     def write_now(self) -> None:
         """Do the same as `write`, but block until the file is durable."""
         with self._writing() as data:
-            self._disk.replace_atomically_now(self._path, data)
+            self._disk.replace_atomically_now(self.path, data)
 
     @contextmanager
     def _writing(self) -> Iterator[bytes]:
@@ -79,7 +90,8 @@ class OffsetCheckpoint:
         """
         if (partitions := list(offsets)) != self._partitions:
             self._partitions, self._template = partitions, offsets_template(partitions)
-        return self._template % tuple(offsets.values())
+        data = self._template % tuple(offsets.values())
+        return with_checksum(data) if self.has_checksum else data
 
     def exceeds(self, partition: TopicPartition, offset: int) -> bool:
         """Return whether the file may hold, now or later, a higher offset for `partition`."""

@@ -3,7 +3,7 @@
 <topic>-<partition>                   the log of a partition
 <topic>-<partition>.<32 hex>-delete   deleted, and removed after file.delete.delay.ms
 <topic>-<partition>.<32 hex>-stray    not in the metadata, and kept for the operator
-<topic>-<partition>.<32 hex>-future   being moved here from another log directory
+<topic>-<partition>.<32 hex>-future   being copied from another log directory or replica
 """
 
 import logging
@@ -33,13 +33,15 @@ _NAME_LENGTH_MAX = 255
 class FoundPartition(NamedTuple):
     """A partition directory that was found on disk.
 
-    `topic_id` is None if the directory has no readable `partition.metadata` file.
+    `topic_id` is None if the directory has no readable `partition.metadata` file. `fault` then
+    describes what is wrong with the file, unless it is missing.
     """
 
     topic: str
     partition: int
     path: str
     topic_id: UUID | None
+    fault: str = ""
 
 
 def renamed_directory_name(topic: str, partition: int, unique: UUID, suffix: str) -> str:
@@ -110,8 +112,22 @@ def remove_partition_directory(disk: Disk, path: str) -> None:
     disk.rmdir(path)
 
 
+def finish_replacements(disk: Disk, log_directory: str) -> None:
+    """Give its final name to each complete copy whose damaged log was already renamed.
+
+    The old log then has the same unique id as the copy (see `future_log.replace_damaged_log`).
+    """
+    names = set(disk.listdir(log_directory))
+    for name in sorted(each for each in names if each.endswith(FUTURE_SUFFIX)):
+        stem = name.removesuffix(FUTURE_SUFFIX)
+        final = stem.rpartition(".")[0]
+        if final not in names and names & {stem + DELETE_SUFFIX, stem + STRAY_SUFFIX}:
+            disk.rename(f"{log_directory}/{name}", f"{log_directory}/{final}")
+            disk.fsync_dir_now(log_directory)
+
+
 def scan_partitions(
-    disk: Disk, log_directory: str, *, was_clean: bool
+    disk: Disk, log_directory: str
 ) -> tuple[list[FoundPartition], list[str], list[str]]:
     """List the partition directories in a log directory, excluding the metadata log and stray
     directories.
@@ -140,20 +156,14 @@ def scan_partitions(
                 path, "this is not a partition directory; move it out of the log directory"
             )
         if topic != METADATA_TOPIC:
-            topic_id = _topic_id(disk, path, was_clean=was_clean)
-            found.append(FoundPartition(topic, int(partition), path, topic_id))
+            found.append(FoundPartition(topic, int(partition), path, *_topic_id(disk, path)))
     return found, deleted, future
 
 
-def _topic_id(disk: Disk, path: str, *, was_clean: bool) -> UUID | None:
-    file = f"{path}/{PARTITION_METADATA}"
+def _topic_id(disk: Disk, path: str) -> tuple[UUID | None, str]:
     try:
-        return decode_partition_metadata(disk.read_bytes(file))
+        return decode_partition_metadata(disk.read_bytes(f"{path}/{PARTITION_METADATA}")), ""
     except FileNotFoundError:
-        return None
+        return None, ""
     except ValueError as fault:
-        if was_clean:
-            raise LogDirectoryError(file, str(fault)) from fault
-        # A log's first flush also makes this file durable, so this log was never flushed.
-        _LOG.warning("%s: %s; the file was probably lost in a power failure", file, fault)
-        return None
+        return None, str(fault)

@@ -12,6 +12,7 @@ from itertools import pairwise
 from uuid import UUID
 
 from minikafka.protocol.types import TopicPartition
+from minikafka.records.crc import crc32c
 
 RECOVERY_POINTS = "recovery-point-offset-checkpoint"
 LOG_START_OFFSETS = "log-start-offset-checkpoint"
@@ -23,6 +24,8 @@ META_PROPERTIES = "meta.properties"
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
 
 _VERSION = "0"
+_CHECKSUM_TOPIC = "#crc32c"
+_CHECKSUM_PREFIX = f"{_CHECKSUM_TOPIC} 0 ".encode()
 _NODE_ID_KEYS = {"0": "broker.id", "1": "node.id"}
 _UUID_TEXT_LENGTH = 22
 
@@ -40,7 +43,24 @@ def decode_offsets(data: bytes) -> dict[TopicPartition, int]:
     offsets = {}
     for topic, index, offset in _decode_lines(data, 3):
         offsets[topic, int(index)] = int(offset)
+    offsets.pop((_CHECKSUM_TOPIC, 0), None)
     return offsets
+
+
+def with_checksum(data: bytes) -> bytes:
+    """Add an entry to an `*-offset-checkpoint` file that holds the checksum of the other entries.
+
+    No topic can have its name. Kafka ignores the entry, and omits it when it rewrites the file.
+    """
+    version, count, entries = data.split(b"\n", 2)
+    last = b"%s%d\n" % (_CHECKSUM_PREFIX, crc32c(entries))
+    return b"%s\n%d\n%s%s" % (version, int(count) + 1, entries, last)
+
+
+def verify_checksum(data: bytes) -> bool | None:
+    """Return whether the entry that `with_checksum` adds is correct, or None if there is none."""
+    entries, prefix, stored = data.split(b"\n", 2)[-1].rpartition(_CHECKSUM_PREFIX)
+    return stored == b"%d\n" % crc32c(entries) if prefix else None
 
 
 def encode_leader_epochs(entries: Iterable[tuple[int, int]]) -> bytes:

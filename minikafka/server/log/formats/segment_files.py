@@ -1,9 +1,10 @@
-"""The files that belong to one segment. Kafka has the same files, except for `.txncrc`.
+"""The files that belong to one segment. Kafka has them too, except `.txncrc` and `.damaged`.
 
 00000000000000000000.log           the 20-digit base offset and the file type
 00000000000000000000.log.deleted   deleted, and removed after `file.delete.delay.ms`
 00000000000000000000.log.cleaned   being written by compaction, and removed after a crash
 00000000000000000000.log.swap      fully compacted, and replaces its sources after a crash
+00000000000000000000.damaged       describes the damage that was found in the segment
 """
 
 from collections.abc import Iterator
@@ -20,6 +21,7 @@ TIME_INDEX_SUFFIX = ".timeindex"
 TRANSACTION_INDEX_SUFFIX = ".txnindex"
 CHECKSUM_SUFFIX = ".txncrc"
 KINDS = (LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, CHECKSUM_SUFFIX)
+DAMAGE_SUFFIX = ".damaged"
 
 DELETED_SUFFIX = ".deleted"
 CLEANED_SUFFIX = ".cleaned"
@@ -76,9 +78,10 @@ class SegmentFiles:
     def delete(self) -> Iterator[str]:
         """Add the suffix `.deleted` to the segment's files, and yield each new path.
 
-        If the disk has no space for the longer name, the file is removed immediately instead.
+        If the disk has no space for the longer name, the file is removed immediately instead. The
+        offset index goes first, so that an index without a `.log` file always shows a loss.
         """
-        for path in map(self.path, KINDS):
+        for path in map(self.path, (INDEX_SUFFIX, LOG_SUFFIX, *KINDS[2:])):
             try:
                 self.disk.rename(path, path + DELETED_SUFFIX)
             except FileNotFoundError:

@@ -90,6 +90,8 @@ class TransactionIndexRebuilder(NamedTuple):
                     if not fault and entry.last_offset < stored_end and _lacks(stored, entry):
                         fault = f"lacks {entry}"
                 position, offset = block.end, block.headers[-1][1].next_offset
+            if following := self.segments.after(segment):
+                self.segments.gaps.require_no_loss(segment, offset, following.base_offset)
         except CorruptLogError as error:
             damage = error
             yield from self._keep_later_entries(segment, offset, derived)

@@ -1,8 +1,8 @@
 """Verifies the data that already existed when a log was opened, before serving it to clients.
 
 A batch's CRC does not cover its base offset or leader epoch. However, offsets increase from batch
-to batch, and the leader epoch cache knows each epoch. On a mismatch, the broker logs an error and
-fails the read with `CORRUPT_MESSAGE`. Data that this process wrote itself is trusted.
+to batch, and the leader epoch cache knows each epoch. On a mismatch, the segment is marked as
+damaged and the read fails. Reads trust the data that this process wrote itself.
 """
 
 import weakref
@@ -19,7 +19,7 @@ from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
 
-_WRONG_CRC = "the batch does not match its CRC"
+WRONG_CRC = "the batch does not match its CRC"
 
 
 class BatchVerifier:
@@ -75,9 +75,13 @@ class BatchVerifier:
             # The following batch can reveal a wrong offset in the last one.
             with suppress(CorruptLogError):
                 headers = [*headers, (block.end, (yield from segment.header_at(block.end)))]
-        next_offset, epochs = segment.base_offset, self._epochs
-        end_offset = self.end_offset(segment)
-        for at, header in headers:
+        self.require_order(segment, block._replace(headers=headers), segment.base_offset)
+        return block
+
+    def require_order(self, segment: Segment, block: Block, next_offset: int) -> None:
+        """Do the checks of `check_headers` on a block, which must not begin below `next_offset`."""
+        epochs, end_offset = self._epochs, self.end_offset(segment)
+        for at, header in block.headers:
             offset = header.base_offset
             if offset < next_offset:
                 reason = f"offset {offset} follows offset {next_offset - 1}"
@@ -93,7 +97,6 @@ class BatchVerifier:
             else:
                 continue
             raise segment.corrupt(NoBatchError(at, reason))
-        return block
 
 
 def _check_crcs(segment: Segment, block: Block, required: int) -> Steps[int]:
@@ -105,7 +108,7 @@ def _check_crcs(segment: Segment, block: Block, required: int) -> Steps[int]:
         block = block._replace(data=segment.open_file().pread(size, block.start))
     end = next((at for at, _, batch in block.batches() if not has_valid_crc(batch)), block.end)
     if end == required:
-        raise segment.corrupt(NoBatchError(end, _WRONG_CRC))
+        raise segment.corrupt(NoBatchError(end, WRONG_CRC))
     for at, header in block.headers:
         if not header.record_count:
             note_if_empty_marker(segment, at, header)
@@ -125,5 +128,5 @@ def verify_if_read_again(segment: Segment, position: int, size: int) -> Steps[No
     if is_repeated and position != segment.verified.last_rechecked:
         yield from segment.warm(position, size)
         if not has_valid_crc(segment.open_file().pread(size, position)):
-            raise segment.corrupt(NoBatchError(position, _WRONG_CRC))
+            raise segment.corrupt(NoBatchError(position, WRONG_CRC))
         segment.verified.last_rechecked = position

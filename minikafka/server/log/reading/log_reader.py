@@ -182,6 +182,7 @@ class LogReader:
             following = None if size else self._segments.after(segment)
             if following is None:
                 return segment, position, size, base_offset
+            yield from self._segments.gaps.check_end(segment, following.base_offset)
             segment = following
             self._segments.keep_indexes(segment)
 

@@ -14,8 +14,7 @@ from minikafka.records.errors import CorruptRecordError
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, decode_records
 from minikafka.records.record_sizes import ANY_RECORD_SIZE, require_record_sizes
 from minikafka.runtime.slices import Steps
-from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.segments.indexing import (
     find_offset,
     indexed_position,
@@ -43,7 +42,7 @@ def first_at_or_after(
     """Return the first record at or after `start_offset` whose timestamp is at least `timestamp`
     (ms).
     """
-    for segment in segments.all:
+    for at, segment in enumerate(segments.all):
         if not segment.indexes.has_timestamps:
             yield from load_timestamps(segment)
         if segment.indexes.largest.timestamp >= timestamp:
@@ -51,6 +50,10 @@ def first_at_or_after(
             position = yield from _position_of(segments, segment, max(entry.offset, start_offset))
             found = yield from _search(segment, position, timestamp, start_offset, max_record_bytes)
             if found is not None:
+                if at and start_offset < found.offset == segment.base_offset:
+                    # The right record may be among the lost ones before this segment.
+                    yield from segments.gaps.check_end(segments.all[at - 1], found.offset)
+                    segments.all[at - 1].forget_indexes()
                 return found
     return None
 
@@ -110,7 +113,7 @@ def _search_batch(
     batch = segment.open_file().pread(header.size_bytes, position)
     if not has_valid_crc(batch):
         reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
-        raise CorruptLogError(segment.files.path(LOG_SUFFIX), position, reason)
+        raise segment.corrupt(NoBatchError(position, reason))
     try:
         records = decode_records(batch)
     except CorruptRecordError:

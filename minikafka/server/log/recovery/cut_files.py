@@ -1,4 +1,4 @@
-"""Saves the data that recovery or repair removes from a log, so that it can be inspected (ADR 40).
+"""Saves the data that recovery, repair or a truncation of committed records removes (ADR 40).
 
 The data is stored in the partition directory. The file name contains the offset of the data and the
 time of its removal in milliseconds:
@@ -9,12 +9,16 @@ Both minikafka and Apache Kafka ignore these files, and retention does not count
 the last five removals are kept. `minikafka dump-log` can read them.
 """
 
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Final, NamedTuple
 
 from minikafka.runtime.disk import DataFile, Disk
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.segments.damage_scan import WholeBatch, scan_for_damage
+from minikafka.server.log.segments.indexing import find_offset
+from minikafka.server.log.segments.log_segments import LogSegments
 
 CUT_SUFFIX: Final = ".cut"
 _CUTS_KEPT: Final = 5
@@ -94,23 +98,45 @@ class CutFiles:
         return path
 
     def keep_bytes(self, source: DataFile, start: int, end: int, offset: int) -> Steps[str]:
-        """Copy part of a segment to a `.cut` file, flush the file, and return its path.
+        """Do the work of `copy_bytes`, and block until the file is flushed."""
+        path = yield from self.copy_bytes(source, start, end, offset)
+        self._disk.sync_paths_now([path])
+        return path
 
-        If the copy fails with `OSError`, the partial file is removed.
+    def copy_bytes(self, source: DataFile, start: int, end: int, offset: int) -> Steps[str]:
+        """Copy part of a segment to a `.cut` file, and return its path.
+
+        If the copy fails or is abandoned, the partial file is removed.
         """
         path = self._prepare_path(offset)
         copy = self._disk.open(path)
         try:
             for position in range(start, end, _COPY_BYTES):
-                copy.append([source.pread(min(_COPY_BYTES, end - position), position)])
-                yield
-        except OSError:
-            self._disk.unlink(path)
+                size = min(_COPY_BYTES, end - position)
+                yield partial(source.prefetch, position, size)
+                copy.append([source.pread(size, position)])
+                yield copy.write_delay(self, size)
+        except (OSError, GeneratorExit):
+            with suppress(FileNotFoundError):  # The log may have been deleted.
+                self._disk.unlink(path)
             raise
         finally:
             copy.close()
-        self._disk.sync_paths_now([path])
         return path
+
+    def copy_tail(
+        self, segments: LogSegments, offset: int, claim_space: Callable[[int], None]
+    ) -> Steps[list[str]]:
+        """Copy the batches from `offset` on to unflushed `.cut` files, and return their paths."""
+        paths = []
+        for segment in segments.from_offset(offset):
+            first = max(offset, segment.base_offset)
+            start = (yield from find_offset(segment, first))[0]
+            if start < segment.size:
+                claim_space(segment.size - start)
+                file = segment.open_file()
+                paths.append((yield from self.copy_bytes(file, start, segment.size, first)))
+        return paths
 
     def flush(self) -> None:
         """Flush the partition directory, so that the renaming of segments to `.cut` files is

@@ -8,15 +8,17 @@
    offset, and `producers.replay` loads the producer state from its snapshot.
 3. After a crash, `crash_recovery` derives both from the batches instead. It skips the flushed ones
    with `resumption`, and saves a damaged tail with `cut_files` before it truncates that tail.
-4. `leader_epoch_recovery` checks the leader epoch checkpoint against the remaining batches.
+4. If flushed records are damaged or missing, nothing is truncated. The segment is marked as damaged
+   instead (see `losses`).
+5. `leader_epoch_recovery` checks the leader epoch checkpoint against the remaining batches.
 
 minikafka is stricter than Kafka in two cases where Kafka silently loses data. An invalid log tail
-is recovered even after a clean shutdown. A missing producer snapshot causes the producer state to
-be rebuilt from the start of the log, instead of being treated as empty.
+is noticed even after a clean shutdown. A missing producer snapshot causes the producer state to be
+rebuilt from the start of the log, instead of being treated as empty.
 """
 
 import logging
-from contextlib import suppress
+from itertools import pairwise
 
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps, run_to_completion
@@ -28,19 +30,24 @@ from minikafka.server.log.producers.replay import rebuild_producers
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.server.log.producers.snapshots import ProducerSnapshots, is_resumable
 from minikafka.server.log.producers.state import ProducerStates
-from minikafka.server.log.recovery.crash_recovery import LoadedLog, LoadOptions, recover
+from minikafka.server.log.recovery.crash_recovery import recover
 from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.leader_epoch_recovery import (
     read_leader_epochs,
     verified_leader_epochs,
 )
+from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
+from minikafka.server.log.recovery.losses import has_batch_before, restore_missing_segments
 from minikafka.server.log.segments.discovery import (
     attach_segments,
     list_files,
     offsets_of,
     read_checksums,
+    read_known_damage,
     remove_leftovers,
+    remove_orphans,
 )
+from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps, report_loss
 from minikafka.server.log.segments.indexing import load_indexes, load_offset_index
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
 from minikafka.server.log.segments.segment import Segment
@@ -57,14 +64,22 @@ def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
     Raises `CorruptLogError` for problems that truncation must not fix: an old message format, an
     unreadable sealed segment, or damage before the offset `options.keep_below`.
     """
-    log_start_offset, wall_ms = options.log_start_offset, options.wall_ms
+    log_start_offset, wall_ms, expected = (
+        options.log_start_offset,
+        options.wall_ms,
+        options.expected,
+    )
     names = list_files(disk, directory)
     yield from remove_leftovers(disk, directory, names)
+    if expected is not None:
+        restore_missing_segments(disk, directory, names, expected, wall_ms)
+    yield from remove_orphans(disk, directory, names)
     segments = attach_segments(disk, directory, names)
     yield from read_checksums(segments, names)
     epochs = read_leader_epochs(disk, directory)
     loaded = LoadedLog(
         segments,
+        Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=expected is not None),
         epochs or LeaderEpochs(),
         ProducerStates(options.producer_expiration_ms),
         ProducerSnapshots(disk, directory, offsets_of(names, SNAPSHOT_SUFFIX)),
@@ -77,10 +92,11 @@ def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
         loaded.leader_epochs.clear()
         return loaded
     loaded.snapshots.delete_below(segments[0].base_offset)
-    if options.clean and not (yield from _ends_with_whole_batch(loaded, options.may_have_gaps)):
-        options = options._replace(clean=False, recovery_point=segments[-1].base_offset)
+    if options.clean:
+        options = yield from _find_end(loaded, options)
     if not options.clean:
         yield from recover(loaded, options, CutFiles(disk, directory, wall_ms))
+    _mark_damaged_segments(loaded, names, log_start_offset)
     yield from _replace_lost_transaction_indexes(loaded, names)
     loaded.snapshots.delete_above(loaded.log_end_offset)
     if options.clean:
@@ -103,8 +119,7 @@ def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
     loaded.leader_epochs.truncate_from_end(loaded.log_end_offset)
     if is_resumable(segments[-1]):
         # The first append would otherwise load or even rebuild large indexes without yielding.
-        with suppress(CorruptLogError):  # The damage is logged, and fails the reads that reach it.
-            yield from load_indexes(segments[-1])
+        yield from load_indexes(segments[-1])
     return loaded
 
 
@@ -117,7 +132,19 @@ def load_moved(
     snapshots = ProducerSnapshots(disk, directory, offsets_of(names, SNAPSHOT_SUFFIX))
     segments = attach_segments(disk, directory, names)
     run_to_completion(read_checksums(segments, names))
-    return LoadedLog(segments, epochs, producers, snapshots, end_offset)
+    gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=True)
+    return LoadedLog(segments, gaps, epochs, producers, snapshots, end_offset)
+
+
+def _mark_damaged_segments(
+    loaded: LoadedLog, names: dict[str, FileStatus], log_start_offset: int
+) -> None:
+    """Mark the segments whose damage is known without reading them."""
+    for segment, following in pairwise(loaded.segments):
+        first, end = segment.base_offset, following.base_offset
+        if not segment.size and end > log_start_offset and loaded.gaps.is_loss(first, end):
+            report_loss(segment, first, end)
+    read_known_damage(loaded.segments, names)
 
 
 def _replace_lost_transaction_indexes(
@@ -144,19 +171,29 @@ def _replace_lost_transaction_indexes(
 # -- finding the log end offset after a clean shutdown --------------------------------------------
 
 
-def _ends_with_whole_batch(loaded: LoadedLog, may_have_gaps: bool) -> Steps[bool]:
-    """Return whether the log ends with a complete batch. If so, set the log end offset."""
-    active = loaded.segments[-1]
-    # Suppress the repair hint, because recovery handles this damage.
-    active.is_corruption_logged = True
+def _find_end(loaded: LoadedLog, options: LoadOptions) -> Steps[LoadOptions]:
+    """Set the log end offset. If the log needs recovery instead, return the options for that."""
+    active, expected = loaded.segments[-1], options.expected
+    flushed_end = options.flushed_end
+    active.damage = "unknown"  # This suppresses the report, because recovery may remove the damage.
     try:
-        loaded.log_end_offset = yield from _end_offset(active, may_have_gaps)
-    except CorruptLogError as fault:
-        _LOG.error("%s: the log is damaged despite a clean shutdown; recovering the segment", fault)
-        return False
-    finally:
-        active.is_corruption_logged = False
-    return True
+        loaded.log_end_offset = yield from _end_offset(active, options.may_have_gaps)
+    except CorruptLogError as error:
+        fault, is_complete = error, (yield from has_batch_before(active, flushed_end))
+        active.damage = ""
+        if expected is None or is_complete or expected.is_torn_write(active, fault.offset):
+            _LOG.error("%s: the log is damaged despite a clean shutdown; recovering it", fault)
+            return options._replace(clean=False, recovery_point=active.base_offset)
+        active.corrupt(NoBatchError(fault.offset, fault.reason))
+    else:
+        active.damage = ""
+        if loaded.log_end_offset > flushed_end:
+            loaded.gaps.is_complete = False  # These files have been put here since the shutdown.
+        if not loaded.gaps.is_loss(loaded.log_end_offset, flushed_end):
+            return options
+        report_loss(active, loaded.log_end_offset, flushed_end)
+    loaded.continue_at(flushed_end, options.wall_ms)
+    return options
 
 
 def _end_offset(segment: Segment, may_have_gaps: bool) -> Steps[int]:

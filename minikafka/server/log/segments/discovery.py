@@ -9,6 +9,7 @@ from minikafka.server.log.formats.batches import NoBatchError, scan_batches
 from minikafka.server.log.formats.segment_files import (
     CHECKSUM_SUFFIX,
     CLEANED_SUFFIX,
+    DAMAGE_SUFFIX,
     DELETED_SUFFIX,
     INDEX_SUFFIX,
     LOG_SUFFIX,
@@ -16,11 +17,13 @@ from minikafka.server.log.formats.segment_files import (
     TIME_INDEX_SUFFIX,
     TRANSACTION_INDEX_SUFFIX,
 )
+from minikafka.server.log.segments.gaps import GAP_SUFFIX
 from minikafka.server.log.segments.segment import Segment
 
 _LOG = logging.getLogger("minikafka.log")
 
 _OFFSET_DIGITS = 20
+_DAMAGE_TEXT_MAX = 300
 
 
 def list_files(disk: Disk, directory: str) -> dict[str, FileStatus]:
@@ -40,11 +43,21 @@ def remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -
         if name.endswith((DELETED_SUFFIX, CLEANED_SUFFIX, SWAP_SUFFIX, ".tmp")):
             disk.unlink(f"{directory}/{names.pop(name).name}")
             yield
+
+
+def remove_orphans(disk: Disk, directory: str, names: dict[str, FileStatus]) -> Steps[None]:
+    """Delete the files that describe segments which no longer exist."""
     logs = set(offsets_of(names, LOG_SUFFIX))
-    for base in sorted(set(offsets_of(names, CHECKSUM_SUFFIX)) - logs):
-        # Kafka and earlier releases leave this file behind when they delete a segment.
-        disk.unlink(f"{directory}/{base:020d}{CHECKSUM_SUFFIX}")
-        yield
+    # Kafka and earlier releases leave these files behind when they delete a segment.
+    unknown_to_kafka = {
+        CHECKSUM_SUFFIX: set(offsets_of(names, CHECKSUM_SUFFIX)) - logs,
+        DAMAGE_SUFFIX: set(offsets_of(names, DAMAGE_SUFFIX)) - logs,
+        GAP_SUFFIX: {at for at in offsets_of(names, GAP_SUFFIX) if at < min(logs, default=at + 1)},
+    }
+    for suffix, offsets in unknown_to_kafka.items():
+        for offset in sorted(offsets):
+            disk.unlink(f"{directory}/{names.pop(f'{offset:020d}{suffix}').name}")
+            yield
     for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX):
         for base in offsets_of(names, suffix):
             if base not in logs:
@@ -114,6 +127,14 @@ def read_checksums(segments: list[Segment], names: dict[str, FileStatus]) -> Ste
         if f"{segment.base_offset:020d}{CHECKSUM_SUFFIX}" in names:
             yield segment.files.prefetch(CHECKSUM_SUFFIX)
             segment.transaction_index.read_checksum(segment.size)
+
+
+def read_known_damage(segments: list[Segment], names: dict[str, FileStatus]) -> None:
+    """Mark the segments in which an earlier run has found damage."""
+    for segment in segments:
+        if not segment.damage and f"{segment.base_offset:020d}{DAMAGE_SUFFIX}" in names:
+            text = segment.files.read(DAMAGE_SUFFIX).decode(errors="replace").strip("\0\n")
+            segment.damage = text[:_DAMAGE_TEXT_MAX] or "an earlier run found damage"
 
 
 def offsets_of(names: dict[str, FileStatus], suffix: str) -> list[int]:

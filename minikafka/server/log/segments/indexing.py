@@ -6,12 +6,14 @@ indexes during any pause, so ask for them again after one.
 """
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 
 from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
 from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import NoBatchError, batch_holding, find_batch
 from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
-from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, TIME_INDEX_SUFFIX
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
 from minikafka.server.log.segments.segment import Segment
 
@@ -44,7 +46,8 @@ def _read_index_file(segment: Segment, kind: str, name: str) -> Steps[bytes | No
     try:
         return segment.files.read(kind)
     except FileNotFoundError:
-        yield from rebuild_indexes(segment, f"the {name} index is missing")
+        with suppress(CorruptLogError):  # The rebuilt indexes cover the batches before the damage.
+            yield from rebuild_indexes(segment, f"the {name} index is missing")
         return None
 
 
@@ -56,10 +59,28 @@ def load_indexes(segment: Segment) -> Steps[None]:
 
 
 def load_timestamps(segment: Segment) -> Steps[None]:
-    """Load the first and the largest timestamp, without keeping indexes that were not loaded."""
+    """Load the first and the largest timestamp, without keeping indexes that were not loaded.
+
+    The largest timestamp of a damaged segment is an upper estimate, so that retention and appends
+    can continue.
+    """
     if segment.indexes.has_timestamps:
         return
     had_indexes = segment.indexes.offsets is not None
+    first, largest = NO_TIMESTAMP, TimeEntry(NO_TIMESTAMP, segment.base_offset)
+    with suppress(CorruptLogError):
+        first, largest = yield from _read_timestamps(segment)
+    if segment.damage:
+        indexed = (yield from load_time_index(segment)).last()[0]
+        modified_ms = segment.files.disk.stat(segment.files.path(LOG_SUFFIX)).modified_ms
+        largest = largest._replace(timestamp=max(largest.timestamp, indexed, modified_ms))
+    if not segment.indexes.has_timestamps:  # An append or a rebuild may have been faster.
+        segment.indexes.set_timestamps(first, largest)
+    if not had_indexes:
+        segment.forget_indexes()
+
+
+def _read_timestamps(segment: Segment) -> Steps[tuple[int, TimeEntry]]:
     largest = yield from time_entry(segment, TimeIndex.last)
     first = (yield from segment.header_at(0)).max_timestamp if segment.size else NO_TIMESTAMP
     # If the time index is empty, scan the headers. Kafka uses the file's age instead.
@@ -68,10 +89,7 @@ def load_timestamps(segment: Segment) -> Steps[None]:
         yield
         block = yield from segment.read_block(position)
         largest, position = _largest_of(segment, largest, block.headers), block.end
-    if not segment.indexes.has_timestamps:  # An append or a rebuild may have been faster.
-        segment.indexes.set_timestamps(first, largest)
-    if not had_indexes:
-        segment.forget_indexes()
+    return first, largest
 
 
 def write_indexes(segment: Segment, *, trim: bool = True) -> list[str]:

@@ -9,9 +9,15 @@ from minikafka.records.batch import BatchHeader
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
-from minikafka.server.log.formats.segment_files import CLEANED_SUFFIX, SWAP_SUFFIX, SegmentFiles
+from minikafka.server.log.formats.segment_files import (
+    CLEANED_SUFFIX,
+    DAMAGE_SUFFIX,
+    SWAP_SUFFIX,
+    SegmentFiles,
+)
 from minikafka.server.log.formats.transaction_index import TRANSACTION_FILES
 from minikafka.server.log.leader_epochs import NO_EPOCH
+from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import find_offset, largest_below, load_indexes
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.segment import ROLL_TIME_UNKNOWN, Segment
@@ -40,12 +46,14 @@ class LogSegments:
     `wall_ms` is the most recent time that a caller has passed in.
 
     The methods that truncate, delete or replace segments leave their file operations in `pending`.
+    `gaps` lists the legitimate gaps between the segments.
     """
 
     __slots__ = (
         "_directory",
         "_disk",
         "_known_position",
+        "_on_damage",
         "_random",
         "_recently_read",
         "_with_aborted",
@@ -53,6 +61,7 @@ class LogSegments:
         "all",
         "base_offsets",
         "deleted_files",
+        "gaps",
         "index_interval_bytes",
         "last_batch_epoch",
         "on_files_deleted",
@@ -70,6 +79,7 @@ class LogSegments:
         disk: Disk,
         directory: str,
         segments: list[Segment],
+        gaps: Gaps,
         settings: TopicSettings,
         random: Random | None,
         wall_ms: int,
@@ -81,6 +91,8 @@ class LogSegments:
         # Maps the path of each file that was renamed to `.deleted` to its `grace_period`.
         self.deleted_files: dict[str, range] = {}
         self.on_files_deleted: Callable[[], None] | None = None
+        self._on_damage: Callable[[Segment], None] | None = None
+        self.gaps = gaps
         self.pending = PendingOperations()
         self.truncation_count = self.version = 0
         self.wall_ms = wall_ms
@@ -103,6 +115,8 @@ class LogSegments:
         self.all = segments
         self.base_offsets = [segment.base_offset for segment in segments]
         self.active = segments[-1]
+        for segment in segments:
+            segment.on_damage = self._on_damage
         self._recently_read = tuple(found for found in self._recently_read if found in segments)
         self.recent_positions: dict[int, int] = {}
         self.last_batch_epoch = NO_EPOCH
@@ -110,6 +124,14 @@ class LogSegments:
         self._known_position = _NO_POSITION
         # This caches the indexes in `all` of the sealed segments that have aborted transactions.
         self._with_aborted: list[int] | None = None
+
+    def report_damage_to(self, on_damage: Callable[[Segment], None]) -> None:
+        """Call `on_damage` for each segment that is damaged, now or later."""
+        self._on_damage = on_damage
+        for segment in self.all:
+            segment.on_damage = on_damage
+            if segment.damage:
+                on_damage(segment)
 
     # -- finding ----------------------------------------------------------------------------------
 
@@ -320,6 +342,7 @@ class LogSegments:
         self.version += 1  # A truncation relies on this even if it deletes no segment.
         for segment in segments:
             segment.close()
+            segment.on_damage = None
             self.pending.add(partial(self._delete_files, segment))
 
     def _delete_files(self, segment: Segment) -> None:
@@ -333,6 +356,8 @@ class LogSegments:
             self.on_files_deleted()
         for path in segment.files.delete():
             self.deleted_files[path] = period
+        if segment.damage:
+            segment.files.remove((DAMAGE_SUFFIX,))
 
     async def purge(self, wall_ms: int, *, at_once: bool = False) -> None:
         """Remove the files of deleted segments after `file.delete.delay.ms`, or `at_once`."""

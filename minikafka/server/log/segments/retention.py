@@ -27,6 +27,7 @@ def deletable_counts(
     wall_ms: int,
     max_count: int,
     is_space_low: bool = False,
+    is_leader: bool = True,
 ) -> dict[str, int]:
     """Return the number of old segments to delete, separately for each reason for deletion.
 
@@ -36,6 +37,9 @@ def deletable_counts(
     the log start offset, regardless of the cleanup policy. Then `retention.bytes` applies, and
     finally `retention.ms`. Kafka exempts the active segment from the first rule, but it may hold
     most of a small disk, so it is not exempt if `is_space_low`.
+
+    Only a leader's clock raises the log start offset. A follower with a wrong clock would otherwise
+    delete records, and make all replicas delete them once it leads.
     """
     ends = [segment.base_offset for segment in segments[1 : max_count + 1]] + [log_end_offset]
     counts: dict[str, int] = {}
@@ -67,7 +71,13 @@ def deletable_counts(
     if settings.retention_ms >= 0:
 
         def too_old(segment: Segment, end: int) -> bool:
+            if not is_leader and end > log_start_offset:
+                return False
             newest_ms = max(largest_timestamp(disk, segment), segment.written_ms)
+            if segment.damage and segment is not segments[-1]:
+                # The age of a damaged segment is an estimate, but it is older than the next one.
+                following = segments[segments.index(segment) + 1]
+                newest_ms = min(newest_ms, largest_timestamp(disk, following))
             return wall_ms - newest_ms > settings.retention_ms
 
         take(f"they are older than retention.ms={settings.retention_ms}", too_old)

@@ -8,13 +8,14 @@ truncated, deleted or closed, the caller must abandon the steps, as `LogReader.c
 """
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
+from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
 from minikafka.runtime.disk import DataFile, Disk
 from minikafka.runtime.jobs import Job
 from minikafka.runtime.slices import Steps
-from minikafka.server.log.errors import CorruptLogError, repair_hint, tolerating_shortage
+from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
 from minikafka.server.log.formats.indexes import TimeEntry
@@ -24,6 +25,8 @@ from minikafka.server.log.segments.segment_indexes import SegmentIndexes
 from minikafka.server.log.segments.verified_ranges import VerifiedRanges
 
 _LOG = logging.getLogger("minikafka.log")
+
+_METADATA_HINT = "; no repair is needed if the newest metadata snapshot covers this batch"
 
 ROLL_TIME_UNKNOWN = -(2**63) - 1
 """A value for `Segment.roll_at` that is below any timestamp.
@@ -38,6 +41,9 @@ class Segment:
     `rebuilds` belongs to `rebuilding`. `empty_markers` has the positions of the empty markers among
     the verified and appended batches. A batch later than `roll_at` (ms) needs a new segment.
 
+    `damage` describes the first damage that was found in the segment, and is otherwise empty.
+    `on_damage` is called when that happens.
+
     `written_ms` is normally -1. In a test cluster whose clock was advanced beyond its clients'
     clocks, it is the time of the last append, and the segment's age is measured from no earlier
     than that.
@@ -47,10 +53,11 @@ class Segment:
         "_file",
         "base_offset",
         "created_ms",
+        "damage",
         "empty_markers",
         "files",
         "indexes",
-        "is_corruption_logged",
+        "on_damage",
         "rebuilds",
         "roll_at",
         "size",
@@ -82,7 +89,8 @@ class Segment:
         self.verified = VerifiedRanges(size)
         self.empty_markers: tuple[int, ...] = ()
         self.rebuilds: dict[str, Job[None]] = {}
-        self.is_corruption_logged = False
+        self.damage = ""
+        self.on_damage: Callable[[Segment], None] | None = None
 
     @classmethod
     def create(
@@ -181,15 +189,17 @@ class Segment:
             raise self.corrupt(fault) from fault
 
     def corrupt(self, fault: NoBatchError) -> CorruptLogError:
-        """Return a `CorruptLogError` that reports an invalid batch in this segment.
+        """Return a `CorruptLogError` that reports invalid or missing data in this segment.
 
-        The first such error of a segment is also logged, with repair instructions.
+        The first such error is also logged, and marks the segment as damaged.
         """
         path = self.files.path(LOG_SUFFIX)
-        if not self.is_corruption_logged:
-            self.is_corruption_logged = True
-            hint = repair_hint(path.rpartition("/")[0])
-            _LOG.error("%s: corrupt at byte %d: %s; %s", path, fault.position, fault.reason, hint)
+        if not self.damage:
+            self.damage = f"corrupt {fault}"
+            hint = _METADATA_HINT if f"/{METADATA_TOPIC}-0/" in path else ""
+            _LOG.error("%s: %s%s", path, self.damage, hint)
+            if self.on_damage is not None:
+                self.on_damage(self)
         return CorruptLogError(path, fault.position, fault.reason)
 
     def trim(self) -> None:

@@ -227,6 +227,8 @@ class LogAppender:
         segments.pending.finish()
         sealed = segments.active
         unflushed.add(*write_indexes(sealed))
+        if base_offset > self._log.log_end_offset:
+            segments.gaps.add(self._log.log_end_offset)
         self._snapshotter.begin(base_offset)
         try:
             segments.add(base_offset)

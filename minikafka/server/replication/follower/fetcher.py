@@ -54,7 +54,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.replicas")
 
 _OUT_OF_RANGE = int(ErrorCode.OFFSET_OUT_OF_RANGE)
-_BATCHES_PER_STEP = 128
+BATCHES_PER_STEP = 128
 _RETRY_MS = 20
 """The time that a follower initially waits before it retries after an error.
 
@@ -293,18 +293,17 @@ class ReplicaFetcher:
         """
         partition, records = fetch_state.partition, cast("Buffer", data.records)
         try:
-            for batches in in_groups(records, _BATCHES_PER_STEP) if records else ():
+            # After a failure, the next fetch should start at the invalid batch, so that the leader
+            # notices the repeated read and verifies that batch.
+            group_size = 1 if fetch_state.failures else BATCHES_PER_STEP
+            for batches in in_groups(records, group_size) if records else ():
                 if is_slice_over(self._slice_began_ns):
                     await let_loop_poll()
                     self._slice_began_ns = slice_clock_ns()
                 await self._append_batches(fetch_state, batches)
         except CorruptRecordError as error:
             logger.error(
-                "%r: leader %d sent invalid records: %s; if the leader's log is corrupt, run "
-                "`minikafka storage repair` on that broker",
-                partition,
-                self._leader_id,
-                error,
+                "%r: leader %d sent invalid records: %s", partition, self._leader_id, error
             )
             self._pause(fetch_state)
             return
@@ -411,7 +410,7 @@ class ReplicaFetcher:
                 self._pause(fetch_state)
         elif not fetch_state.is_removed:
             logger.error(
-                "%r: replication has stopped until the next leader election or restart: %s",
+                "%r: replication has stopped until the next leader election, repair or restart: %s",
                 partition,
                 error,
                 exc_info=None if isinstance(error, CorruptLogError) else error,

@@ -7,6 +7,7 @@ metadata.
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from minikafka.server.metadata.delta import MetadataDelta
@@ -14,6 +15,8 @@ from minikafka.server.replication.partition import NO_LEADER, Partition
 from minikafka.server.replication.throttling import ReplicationQuota
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from minikafka.server.replication.follower.fetcher import ReplicaFetcher
     from minikafka.server.replication.follower.fetcher_context import FetcherContext
     from minikafka.server.settings.broker import BrokerSettings
@@ -29,6 +32,7 @@ class ReplicaFetcherManager:
         )
         self._fetcher_count = settings.num_replica_fetchers
         self._context: FetcherContext | None = None
+        self._suspended: Partition | None = None
         # The key is (leader id, fetcher number).
         self._fetchers: dict[tuple[int, int], ReplicaFetcher] = {}
         # Maps each partition to its fetcher and the leader epoch in which it was assigned.
@@ -66,7 +70,10 @@ class ReplicaFetcherManager:
         partition was removed.
         """
         is_followed = (
-            not partition.retired and not partition.is_leader and partition.leader != NO_LEADER
+            not partition.retired
+            and not partition.is_leader
+            and partition.leader != NO_LEADER
+            and partition is not self._suspended
         )
         if self._context is None:
             if is_followed:
@@ -83,6 +90,17 @@ class ReplicaFetcherManager:
             self._remove(partition)
             self._assigned[partition] = assignment
             fetcher.add_partition(partition)
+
+    @contextmanager
+    def suspended(self, partition: Partition) -> Iterator[None]:
+        """Stop fetching one partition during a `with` block, in which a repair fetches it."""
+        self._suspended = partition
+        self._remove(partition)
+        try:
+            yield
+        finally:
+            self._suspended = None
+            self.role_changed(partition)
 
     def log_replaced(self, partition: Partition) -> None:
         """Restart fetching a partition whose log has moved to another log directory.

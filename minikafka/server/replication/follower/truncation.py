@@ -9,7 +9,14 @@ end offsets.
 from __future__ import annotations
 
 import logging
+from functools import partial
 from typing import TYPE_CHECKING
+
+from minikafka.runtime.jobs import while_valid
+from minikafka.runtime.slices import in_slices
+from minikafka.server.disk_reserve import Writer
+from minikafka.server.log.errors import CorruptLogError, is_shortage
+from minikafka.server.log.recovery.cut_files import CutFiles
 
 if TYPE_CHECKING:
     from minikafka.protocol.messages.fetch import EpochEndOffset
@@ -47,6 +54,10 @@ async def truncate(context: FetcherContext, fetch_state: PartitionFetchState, of
     """
     partition = fetch_state.partition
     before = partition.log.log_end_offset
+    if offset < partition.high_watermark:
+        await _save_committed(context, fetch_state, offset)
+    if not fetch_state.is_current:
+        return
     await _directory_of(context, partition).truncate_log(
         partition.topic, partition.index, offset, lambda: fetch_state.is_current
     )
@@ -55,6 +66,38 @@ async def truncate(context: FetcherContext, fetch_state: PartitionFetchState, of
         partition.high_watermark = min(partition.high_watermark, end_offset)
         logger.info("%r: truncated from offset %d to %d", partition, before, end_offset)
     context.purgatory.changed(partition)  # Consumers may be fetching from this follower.
+
+
+async def _save_committed(
+    context: FetcherContext, fetch_state: PartitionFetchState, offset: int
+) -> None:
+    """Log an error and save the records from `offset` on, which the leader has lost."""
+    partition = fetch_state.partition
+    log, disk = partition.log, _directory_of(context, partition).disk
+    cut_files = CutFiles(disk, log.directory, context.wall_clock.now_ms())
+    claim_space = partial(partition.space.claim, writer=Writer.BACKGROUND)
+    copying = log.reader.consistently(
+        partial(cut_files.copy_tail, log.segments, offset, claim_space)
+    )
+    try:
+        paths = await in_slices(while_valid(copying, lambda: fetch_state.is_current))
+        if paths is None:
+            return
+        await disk.sync_paths(paths)
+        outcome = f"they are saved in {', '.join(paths) or 'no file'}"
+    except (OSError, CorruptLogError) as error:
+        if isinstance(error, OSError) and not is_shortage(error):
+            raise
+        outcome = f"they could not all be saved: {error}"
+    logger.error(
+        "%s: leader %d lacks the committed records at offsets %d to %d, so this replica removes "
+        "them too; %s",
+        partition.name,
+        partition.leader,
+        offset,
+        partition.high_watermark - 1,
+        outcome,
+    )
 
 
 async def truncate_fully_and_start_at(

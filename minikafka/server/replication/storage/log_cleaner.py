@@ -157,7 +157,7 @@ class LogCleaner:
             if "compact" not in log.settings.cleanup_policy or log in self._retry_ms:
                 continue
             directory = self._replicas.log_manager.directory_of(log.topic, log.partition)
-            if directory is None or partition.retired:
+            if directory is None or partition.retired or log.damage:
                 continue
             try:
                 loading = log.reader.consistently(partial(_load_for_check, directory, log))

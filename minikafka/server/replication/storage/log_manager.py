@@ -12,6 +12,7 @@ from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.jobs import while_valid
 from minikafka.server.disk_reserve import SpaceLevel
 from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
+from minikafka.server.log.formats.checkpoints import PARTITION_METADATA, uuid_text
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.metadata.directory_ids import LOST, is_real_directory
 from minikafka.server.metadata.topic_image import NO_LEADER
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from minikafka.runtime.clock import WallClock
     from minikafka.runtime.slices import Steps
     from minikafka.server.log.directories.directory import LogDirectory
+    from minikafka.server.log.directories.partition_directories import FoundPartition
     from minikafka.server.log.partition_log import PartitionLog
     from minikafka.server.metadata.image import MetadataImage, PartitionImage, TopicImage
     from minikafka.server.replication.partition import Partition
@@ -36,6 +38,8 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.log")
 
 _MAX_WANTED = 40_000
+_FLIPPED_BITS_MAX = 8
+"""A recreated topic's random id differs in about 60 bits, so a closer id is a damaged one."""
 
 
 class LogManager:
@@ -68,6 +72,7 @@ class LogManager:
         self._wanted: dict[tuple[str, int], LogDirectory] = {}
         # These are the topic ids of the logs that `load` has found.
         self._found: dict[tuple[str, int], UUID | None] = {}
+        self._unreplicated: set[tuple[str, int]] = set()
         # `open_log` raises these errors, which `load` got when it tried to open the logs.
         self._load_errors: dict[tuple[str, int], OSError] = {}
         self._cordoned: frozenset[str] = frozenset()
@@ -111,6 +116,7 @@ class LogManager:
             wall_ms=self._wall_clock.now_ms(),
             producer_expiration_ms=self.producer_expiration_ms,
             random=self._random,
+            is_only_copy=key in self._unreplicated,
         )
 
     def load_again(self, configs: TopicConfigs) -> Steps[None]:
@@ -142,19 +148,45 @@ class LogManager:
         for directory in self.online_directories:
             for found in directory.scan(self._wall_clock.now_ms()):
                 key = found.topic, found.partition
+                assigned = image.partition(*key)
+                if assigned is not None and assigned.replicas == [self._node_id]:
+                    self._unreplicated.add(key)
+                topic_id = self._topic_id(image, found, was_clean=directory.was_clean)
                 stray: LogDirectory | None = None
-                if not self._is_assigned(image, *key, found.topic_id):
+                if not self._is_assigned(image, *key, topic_id):
                     stray = directory
                 elif key in self._directories:
                     stray = self._superseded(image, key, directory)
                 if stray is not directory:
                     self._directories[key] = directory
-                    self._found[key] = found.topic_id
+                    self._found[key] = topic_id
                 if stray is not None:
                     strays.append((stray, key))
-                    if found.topic_id is not None:
+                    if topic_id is not None:
                         stray.checkpoints.forget(key)
         return strays
+
+    def _topic_id(
+        self, image: MetadataImage, found: FoundPartition, *, was_clean: bool
+    ) -> UUID | None:
+        """Return the topic id of a log, or None if the id is lost or damaged. The log then counts
+        as missing, and is replicated again.
+
+        Raises `LogDirectoryError` instead if there is no other replica and no crash to blame.
+        """
+        fault, known = found.fault, image.topics.get(found.topic)
+        if known is not None and found.topic_id is not None:
+            different_bits = (known.topic_id.int ^ found.topic_id.int).bit_count()
+            if 0 < different_bits <= _FLIPPED_BITS_MAX:
+                fault = f"the topic id should be {uuid_text(known.topic_id)}"
+        if not fault:
+            return found.topic_id
+        file = f"{found.path}/{PARTITION_METADATA}"
+        if was_clean and (found.topic, found.partition) in self._unreplicated:
+            raise LogDirectoryError(file, fault)
+        # After a power failure, this is normal for a log that was never flushed.
+        _LOG.warning("%s: this file is damaged: %s", file, fault)
+        return None
 
     def finish_loading(self, image: MetadataImage, configs: TopicConfigs) -> None:
         """Delete the logs whose replicas were removed during `load`, and find the missing logs and

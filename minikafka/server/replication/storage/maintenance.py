@@ -102,6 +102,7 @@ class Maintenance:
         )
         self._every_async(BACKLOG_CHECK_MS, self.limit_backlog, "snapshot busy logs")
         self._every_async(PURGE_CHECK_MS, self._purge, "remove deleted files")
+        self._scope.spawn(self._in_each_directory(_add_checksums, name := "add checksums"), name)
 
     def stop(self) -> None:
         """Interrupt any retention, snapshot or producer expiry task that is in progress, because
@@ -157,6 +158,7 @@ class Maintenance:
                     partition.high_watermark,
                     SEGMENTS_PER_STEP,
                     is_space_low=partition.space.level >= SpaceLevel.LOW,
+                    is_leader=partition.is_leader,
                 )
                 if counts:
                     deleted.update(counts)
@@ -261,19 +263,30 @@ class Maintenance:
         first_ms: int | None = None,
     ) -> None:
         async def over_all() -> None:
-            for directory in list(self._replicas.log_manager.online_directories):
-                try:
-                    await work(directory)
-                except OSError as error:
-                    self._replicas.directory_failed(directory, error)
-                except Exception as error:
-                    logger.error("%s: %s failed", directory.path, name, exc_info=error)
+            await self._in_each_directory(work, name)
             self._age_clock.call_later(interval_ms, run)
 
         def run() -> None:
             self._scope.spawn(over_all(), name)
 
         self._age_clock.call_later(interval_ms if first_ms is None else first_ms, run)
+
+    async def _in_each_directory(
+        self, work: Callable[[LogDirectory], Awaitable[None]], name: str
+    ) -> None:
+        for directory in list(self._replicas.log_manager.online_directories):
+            try:
+                await work(directory)
+            except OSError as error:
+                self._replicas.directory_failed(directory, error)
+            except Exception as error:
+                logger.error("%s: %s failed", directory.path, name, exc_info=error)
+
+
+async def _add_checksums(directory: LogDirectory) -> None:
+    """Write a new directory's checkpoints at once, so that even an early crash can rely on them."""
+    if not directory.checkpoints.recovery_points.has_checksum:
+        await directory.checkpoints.write_recovery_points()
 
 
 async def _due_for_snapshot(directory: LogDirectory) -> list[PartitionLog]:

@@ -237,6 +237,15 @@ class ServerSettings(Declared):
         "deletions keep working. The default is 5 % of the disk, at most 256 MiB, and at least "
         "4 MiB or an eighth of the disk. 0 also turns off the reserve of inodes and the ballast.",
     )
+    minikafka_log_check_bytes_per_second = setting(
+        "minikafka.log.check.bytes.per.second",
+        1 << 20,
+        kind=LONG,
+        at_least=0,
+        internal=True,
+        doc="How fast the broker reads its logs in the background to find damage. A batch counts "
+        "as at least 2 KiB. 0 turns the check off.",
+    )
     minikafka_disk_stall_timeout_ms = optional(
         "minikafka.disk.stall.timeout.ms",
         kind=INT,

@@ -1,0 +1,75 @@
+"""Reads a whole log from the storage device in order to find damage before a reader does."""
+
+from collections.abc import AsyncGenerator
+
+from minikafka.records.batch import ATTRIBUTES_AT, compute_crc
+from minikafka.records.crc import crc32c
+from minikafka.runtime.slices import Steps, in_slices
+from minikafka.server.log.errors import is_shortage
+from minikafka.server.log.formats.batches import NoBatchError
+from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
+from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.reading.integrity import WRONG_CRC
+from minikafka.server.log.reading.log_reader import LogReader
+from minikafka.server.log.segments.indexing import find_offset
+from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.segments.segment import Segment
+
+
+async def check_segment(
+    segments: LogSegments, reader: LogReader, offset: int
+) -> AsyncGenerator[Block]:
+    """Verify the batches from `offset` to the end of their segment, and yield each intact block.
+
+    Stop early if segments are truncated, deleted or replaced. Raises `CorruptLogError` at damage,
+    which includes unreadable data, `KafkaError` if the log is closed, and `OSError` at a shortage.
+    """
+    version, segment = segments.version, segments.from_offset(offset)[0]
+    position, next_offset, size = 0, segment.base_offset, segment.size
+    if offset > next_offset:
+        position = await in_slices(reader.consistently(lambda: _locate(segments, offset)))
+    while position < size and segments.version == version:
+        try:
+            block = await _read_block(segment, position, size)
+        except (NoBatchError, OSError) as error:
+            if isinstance(error, OSError) and is_shortage(error):
+                raise
+            if segments.version != version:
+                return
+            fault = error if isinstance(error, NoBatchError) else NoBatchError(position, str(error))
+            raise segment.corrupt(fault) from error
+        if segments.version != version:
+            return
+        reader.verifier.require_order(segment, block, next_offset)
+        position, next_offset = block.end, block.headers[-1][1].next_offset
+        yield block
+    following = segments.after(segment) if segments.version == version else None
+    if following is not None and position == segment.size and next_offset < following.base_offset:
+        await in_slices(reader.consistently(lambda: _check_end(segments, segment)))
+
+
+def _locate(segments: LogSegments, offset: int) -> Steps[int]:
+    return (yield from find_offset(segments.from_offset(offset)[0], offset))[0]
+
+
+def _check_end(segments: LogSegments, segment: Segment) -> Steps[None]:
+    if segment in segments.all and (following := segments.after(segment)):
+        yield from segments.gaps.check_end(segment, following.base_offset)
+
+
+async def _read_block(segment: Segment, position: int, end: int) -> Block:
+    disk, path = segment.files.disk, segment.files.path(LOG_SUFFIX)
+    data = await disk.read_uncached(path, position, min(BLOCK_BYTES, end - position))
+    block = decode_block(data, position, end, end)
+    header = block.headers[0][1]
+    if header.size_bytes <= len(data):
+        crcs = [compute_crc(batch) for _, _, batch in block.batches()]
+    else:  # A damaged length can span the whole segment, so a large batch is read in pieces.
+        crcs = [crc32c(data[ATTRIBUTES_AT:])]
+        for start in range(position + len(data), block.end, BLOCK_BYTES):
+            piece = await disk.read_uncached(path, start, min(BLOCK_BYTES, block.end - start))
+            crcs[0] = crc32c(piece, crcs[0])
+    for (at, header), crc in zip(block.headers, crcs, strict=True):
+        if crc != header.crc:
+            raise NoBatchError(at, WRONG_CRC)
+    return block

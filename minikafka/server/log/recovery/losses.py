@@ -1,0 +1,87 @@
+"""Notices at startup that a log has lost flushed records, and keeps their offsets (ADR 79).
+
+A log that merely ended earlier would reuse those offsets, and as a leader it would make the other
+replicas truncate the records that they still have. So the lost range stays in the log as a damaged
+segment, and reads of it fail. Only data beyond the recovery point can be a torn tail.
+"""
+
+from typing import NamedTuple
+
+from minikafka.records.batch import HEADER_BYTES, read_header
+from minikafka.runtime.disk import Disk, FileStatus
+from minikafka.runtime.slices import Steps
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX
+from minikafka.server.log.segments.damage_scan import WholeBatch, scan_with_pauses
+from minikafka.server.log.segments.discovery import offsets_of
+from minikafka.server.log.segments.indexing import find_offset
+from minikafka.server.log.segments.segment import Segment
+
+
+class Expectations(NamedTuple):
+    """What a log must contain according to checkpoints whose checksums are correct.
+
+    All records below `flushed_end` were flushed. `start_offset` is the exact log start offset, or
+    None if retention may have deleted more since the checkpoint. `is_only_copy` is true if the
+    partition has no other replica.
+    """
+
+    flushed_end: int
+    start_offset: int | None
+    is_only_copy: bool = False
+
+    def is_torn_write(self, segment: Segment, position: int) -> bool:
+        """Return whether to truncate the last segment at `position` although that was flushed.
+
+        A disk that acknowledges a flush too early leaves a file that ends inside its last batch.
+        Without a replica to repair it from, the batch is removed like any torn write.
+        """
+        file = segment.open_file()
+        data = file.pread(HEADER_BYTES, position)
+        if not self.is_only_copy or len(data) < HEADER_BYTES:
+            return self.is_only_copy and bool(data)
+        header = read_header(data)
+        return position + header.size_bytes > file.size and header.next_offset == self.flushed_end
+
+
+def restore_missing_segments(
+    disk: Disk, directory: str, names: dict[str, FileStatus], expected: Expectations, wall_ms: int
+) -> None:
+    """Create an empty `.log` file for each segment that has left a trace.
+
+    Without it, a log that has lost its first segment would look as if retention had deleted that.
+    """
+    logs = set(offsets_of(names, LOG_SUFFIX))
+    missing = {at for at in offsets_of(names, INDEX_SUFFIX) if at < expected.flushed_end} - logs
+    start, end = expected.start_offset, expected.flushed_end
+    if start is not None and start < min(logs | missing, default=end) <= end:
+        missing.add(start)
+    for base_offset in sorted(missing):
+        name = f"{base_offset:020d}{LOG_SUFFIX}"
+        disk.open(f"{directory}/{name}").close()
+        names[name] = FileStatus(name, 0, wall_ms, is_directory=False)
+
+
+def has_batch_before(segment: Segment, offset: int) -> Steps[bool]:
+    """Return whether `offset` is the start of a segment or the end of one of its batches."""
+    if offset <= segment.base_offset:
+        return True
+    try:
+        _, size, _, last_offset = yield from find_offset(segment, offset - 1)
+    except CorruptLogError:
+        return False
+    return bool(size) and last_offset == offset - 1
+
+
+def next_intact_batch(segment: Segment, offsets: range) -> Steps[WholeBatch | None]:
+    """Return the first batch within `offsets` that follows the damage at `segment.size`."""
+    file = segment.open_file()
+    for part in scan_with_pauses(file.pread, segment.size, file.size, segment.base_offset):
+        if (
+            isinstance(part, WholeBatch)
+            and part.position > segment.size
+            and part.header.base_offset in offsets
+        ):
+            return part
+        yield
+    return None

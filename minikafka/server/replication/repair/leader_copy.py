@@ -1,0 +1,104 @@
+"""Copies a partition from its leader into a future log, with a follower's usual requests.
+
+The copy comes from one leader in one epoch, because replicas compact independently and their logs
+must not be spliced. It ends where the damaged log ends. A fetch acknowledges all earlier records,
+so the copy never acknowledges more than the log that it may yet fail to replace.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, cast
+
+from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.records.batch import in_groups
+from minikafka.runtime.tasks import let_loop_poll
+from minikafka.server.disk_reserve import Writer
+from minikafka.server.log.directories.future_log import append_copied
+from minikafka.server.replication.follower.fetcher import BATCHES_PER_STEP
+from minikafka.server.replication.follower.leader_endpoint import LeaderEndpoint
+from minikafka.server.replication.follower.partition_fetch_state import PartitionFetchState
+from minikafka.server.replication.follower.truncation import EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
+from minikafka.server.replication.loop_time import loop_time_ms
+from minikafka.server.replication.partition import Partition
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.protocol.messages.fetch import PartitionData
+    from minikafka.protocol.types import Buffer
+    from minikafka.server.log.partition_log import PartitionLog
+    from minikafka.server.replication.follower.fetcher_context import FetcherContext
+
+
+class LeaderCopy:
+    """One attempt to fill the empty log `future` with the records of `partition`."""
+
+    def __init__(self, context: FetcherContext, partition: Partition, future: PartitionLog) -> None:
+        self._context = context
+        self._partition = partition
+        self._future = future
+        client_id = f"broker-{partition.node_id}-repair"
+        self._leader = LeaderEndpoint(partition.leader, client_id, context)
+        copy = Partition(
+            partition.node_id, partition.topic, partition.topic_id, partition.index, future
+        )
+        copy.leader_epoch = partition.leader_epoch
+        self._fetch_state = PartitionFetchState(copy)
+
+    async def run(self, on_progress: Callable[[], None]) -> None:
+        """Fetch, verify and flush the copy.
+
+        Raises `CORRUPT_MESSAGE` if the leader's log is damaged too, another `KafkaError` or
+        `ChannelError` if the leader is unavailable, and `OSError` if the disk fails or is full.
+        """
+        future = self._future
+        try:
+            if not await self._leader.connect():
+                raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
+            leader_end = await self._offset(LATEST_TIMESTAMP)
+            future.truncate_fully_and_start_at(await self._offset(EARLIEST_TIMESTAMP))
+            while future.log_end_offset < min(leader_end, self._partition.log.log_end_offset):
+                before = future.log_end_offset
+                await self._fetch()
+                if future.log_end_offset != before:
+                    on_progress()
+        finally:
+            self._leader.disconnect()
+        await future.flush()
+
+    async def _offset(self, timestamp: int) -> int:
+        offset = await self._leader.list_offset(self._fetch_state, timestamp)
+        if offset is None:
+            raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
+        return offset
+
+    async def _fetch(self) -> None:
+        self._leader.session.add(self._fetch_state)
+        response = await self._leader.fetch(self._context.settings.replica_fetch_wait_max_ms)
+        if response.error_code:
+            raise KafkaError(error_code(response.error_code))
+        for data in (each for topic in response.responses for each in topic.partitions):
+            if (
+                data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+            ):  # Retention has overtaken the copy.
+                self._future.truncate_fully_and_start_at(await self._offset(EARLIEST_TIMESTAMP))
+            elif data.error_code:
+                raise KafkaError(error_code(data.error_code))
+            elif data.records:
+                await self._append(data)
+
+    async def _append(self, data: PartitionData) -> None:
+        context, partition, future = self._context, self._partition, self._future
+        records = cast("Buffer", data.records)
+        partition.space.claim(len(records), Writer.BACKGROUND)
+        for batches in in_groups(records, BATCHES_PER_STEP):
+            append_copied(future, batches, context.wall_clock.now_ms())
+            await let_loop_poll()
+        future.advance_log_start(min(data.log_start_offset, future.log_end_offset))
+        future.producers.transactions.forget_ended_below(data.high_watermark)
+        if wait := future.segments.active.open_file().write_delay(self, len(records)):
+            await wait()
+        if partition.throttled_as_follower:
+            context.quota.record(len(records), now_ms := loop_time_ms())
+            await asyncio.sleep(context.quota.throttle_time_ms(now_ms) / 1000)

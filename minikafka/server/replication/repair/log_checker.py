@@ -1,0 +1,127 @@
+"""Slowly reads all logs of a broker, over and over, to find damage before a reader does.
+
+A round visits the replicas in the order of their names, and the next one begins
+`log.retention.check.interval.ms` later. The position in a round survives a restart in the file
+`log-check-checkpoint` of one log directory. The reads bypass the page cache, so they test the disk
+itself and evict nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import aclosing, suppress
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import KafkaError
+from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
+from minikafka.server.log.reading.checking import check_segment
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.storage.log_manager import LogManager
+    from minikafka.server.settings.broker import BrokerSettings
+
+_LOG = logging.getLogger("minikafka.replicas")
+
+CHECKPOINT = "log-check-checkpoint"
+_SAVE_INTERVAL_S = 60
+_BATCH_COST_BYTES = 2 << 10
+_READ_COST_BYTES = 64 << 10
+"""Small batches and small reads count as this much, which limits the CPU time as well."""
+
+_Position = tuple[tuple[str, int], int]
+"""A partition, and the next offset to check in it."""
+
+
+class LogChecker:
+    """The background check of one broker's logs. `checked_bytes` counts what it has verified."""
+
+    def __init__(
+        self, settings: BrokerSettings, replicas: Iterable[Partition], logs: LogManager
+    ) -> None:
+        self._logs = logs
+        self._settings = settings
+        self._replicas = replicas
+        self._task: asyncio.Task[None] | None = None
+        self._checkpoint: OffsetCheckpoint | None = None
+        self._position: _Position | None = None
+        self._save_at_s = 0.0
+        self.checked_bytes = 0
+
+    def start(self, scope: Scope) -> None:
+        if self._settings.minikafka_log_check_bytes_per_second:
+            self._task = scope.spawn(self._run(), "check the logs")
+
+    async def stop(self) -> None:
+        """Stop checking, and save the position."""
+        task, self._task = self._task, None
+        if task is not None:
+            task.cancel()
+            await asyncio.wait([task])
+            await self._save()
+
+    async def _run(self) -> None:
+        await asyncio.sleep(self._settings.log_initial_task_delay_ms / 1000)
+        with suppress(OSError):  # The round then starts from the beginning.
+            for directory in self._logs.online_directories[:1]:
+                self._checkpoint = OffsetCheckpoint(directory.disk, directory.path, CHECKPOINT)
+                self._position = next(iter(self._checkpoint.offsets.items()), None)
+        self._save_at_s = asyncio.get_running_loop().time() + _SAVE_INTERVAL_S
+        while True:
+            first_key, first_offset = self._position or (("", 0), 0)
+            for partition in sorted(self._replicas, key=_key):
+                if _key(partition) >= first_key:
+                    await self._check(
+                        partition, first_offset if _key(partition) == first_key else 0
+                    )
+            self._position = None
+            await self._save()
+            await asyncio.sleep(self._settings.log_retention_check_interval_ms / 1000)
+
+    async def _check(self, partition: Partition, offset: int) -> None:
+        """Check a replica from `offset` up to its current end, or up to its first damage."""
+        end_offset = partition.log.log_end_offset
+        await self._pace(0)
+        while not partition.retired and not partition.log.damage:
+            log = partition.log
+            offset = max(offset, log.log_start_offset)
+            if offset >= min(end_offset, log.log_end_offset):
+                return
+            version, segment = log.segments.version, log.segments.from_offset(offset)[0]
+            segment_end = log.segments.end_offset(segment, log.log_end_offset)
+            try:
+                async with aclosing(check_segment(log.segments, log.reader, offset)) as blocks:
+                    async for block in blocks:
+                        offset, size = block.headers[-1][1].next_offset, block.end - block.start
+                        self._position = _key(partition), offset
+                        self.checked_bytes += size
+                        await self._pace(max(size, len(block.headers) * _BATCH_COST_BYTES))
+            except (KafkaError, OSError) as error:  # The log reports damage itself.
+                _LOG.debug("%s: the background check has stopped: %s", partition.name, error)
+                return
+            if log.segments.version == version:
+                offset = max(offset, segment_end)
+
+    async def _pace(self, cost_bytes: int) -> None:
+        rate = self._settings.minikafka_log_check_bytes_per_second
+        await asyncio.sleep(max(cost_bytes, _READ_COST_BYTES) / rate)
+        if (now_s := asyncio.get_running_loop().time()) >= self._save_at_s:
+            self._save_at_s = now_s + _SAVE_INTERVAL_S
+            await self._save()
+
+    async def _save(self) -> None:
+        checkpoint, offsets = self._checkpoint, dict([self._position] if self._position else [])
+        if checkpoint is not None and offsets != checkpoint.durable:
+            checkpoint.offsets = offsets
+            try:
+                await checkpoint.write()
+            except OSError as error:  # The next start then repeats a part of the round.
+                _LOG.debug("cannot save the position of the background check: %s", error)
+
+
+def _key(partition: Partition) -> tuple[str, int]:
+    return partition.topic, partition.index

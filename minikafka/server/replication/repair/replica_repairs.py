@@ -1,0 +1,310 @@
+"""Takes damaged replicas out of service, and repairs them one at a time (ADR 79).
+
+1. If a better replica exists, the broker assigns the damaged one to the directory `DAMAGED`. The
+   controller then removes it from the ISR and moves its leadership.
+2. The broker copies the partition from the leader, and then replaces the damaged log.
+3. The broker assigns the replica back, and the replica catches up and rejoins the ISR.
+
+Without a better replica, the damaged one keeps its role and serves the records that it still has.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from enum import Enum
+from shlex import quote
+from typing import TYPE_CHECKING, Protocol
+
+from minikafka.channel.errors import ChannelError
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.entropy import random_uuid
+from minikafka.server.disk_reserve import SpaceLevel, Writer
+from minikafka.server.log.directories.future_log import create_future_log, replace_damaged_log
+from minikafka.server.log.errors import is_shortage
+from minikafka.server.metadata.directory_ids import DAMAGED
+from minikafka.server.metadata.intact_replicas import better_replicas
+from minikafka.server.metadata.record_versions import has_directories
+from minikafka.server.replication.loop_time import loop_time_ms
+from minikafka.server.replication.partition import NO_LEADER
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from minikafka.server.log.directories.directory import LogDirectory
+    from minikafka.server.log.partition_log import PartitionLog
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.replication.follower.fetcher_context import FetcherContext
+    from minikafka.server.replication.follower.fetcher_manager import ReplicaFetcherManager
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
+
+_LOG = logging.getLogger("minikafka.replicas")
+
+_RETRY_S = 1.0
+_DAMAGED_SOURCE_MS = 3_600_000
+"""How long a broker whose log is damaged too is not asked for a copy again, unless it restarts."""
+_NO_COPY_MS = 30_000
+"""How long a replica waits for another one to get in sync before it reports that there is none."""
+
+
+class Replicas(Protocol):
+    """The part of the replica manager's interface that repairs need."""
+
+    alter_log_dirs: ReplicaAlterLogDirsManager
+    fetcher_manager: ReplicaFetcherManager
+    on_misplaced: Callable[[str, int], None]
+
+    def directory_failed(self, directory: LogDirectory, error: OSError) -> None: ...
+    def log_replaced(
+        self, partition: Partition, log: PartitionLog, directory: LogDirectory
+    ) -> None: ...
+
+
+class RepairState(Enum):
+    """Why a damaged replica has not been repaired yet. Each value completes a log message."""
+
+    WAITING = "it will be copied again from another replica"
+    COPYING = "it is being copied again from the leader"
+    NO_SPACE = "its disk has no space for a new copy; free some space"
+    NO_COPY = "no other in-sync replica has an intact copy"
+
+
+class DamagedReplica:
+    """A replica whose log is damaged. `state` is None until the first attempt at a repair."""
+
+    def __init__(self, partition: Partition) -> None:
+        self.partition = partition
+        self.state: RepairState | None = None
+        self.had_source_ms = loop_time_ms()
+        # The leader's log may be larger than this one, which only a failed copy reveals.
+        self.needed_bytes = 0
+        # Maps each broker whose log is damaged too to its broker epoch and the time of the attempt.
+        self.damaged_sources: dict[int, tuple[int, int]] = {}
+
+
+class ReplicaRepairs:
+    """The damaged replicas of one broker. `repaired_count` counts the finished repairs."""
+
+    def __init__(self, replicas: Replicas, image: MetadataImage) -> None:
+        self._replicas = replicas
+        self._image = image
+        self._damaged: dict[Partition, DamagedReplica] = {}
+        self._context: FetcherContext | None = None
+        self._task: asyncio.Task[None] | None = None
+        self._changed = asyncio.Event()
+        # This is the copy in progress, with the leader epoch in which it began, and its time limit.
+        self._copying: tuple[Partition, int, asyncio.Timeout] | None = None
+        self.repaired_count = 0
+
+    def __iter__(self) -> Iterator[DamagedReplica]:
+        return (each for each in list(self._damaged.values()) if not each.partition.retired)
+
+    def start(self, context: FetcherContext) -> None:
+        self._context = context
+        self._wake()
+
+    async def stop(self) -> None:
+        """Cancel the repair in progress, and discard its copy."""
+        task, self._task, self._context = self._task, None, None
+        if task is not None:
+            task.cancel()
+            await asyncio.wait([task])
+
+    def check(self, partition: Partition | None) -> None:
+        """Start repairing a replica if it is being served and its log is damaged."""
+        if partition is not None and partition not in self._damaged and partition.log.damage:
+            self._damaged[partition] = DamagedReplica(partition)
+            self._wake()
+
+    def metadata_changed(self) -> None:
+        if self._damaged:
+            self._wake()
+
+    def should_step_aside(self, partition: Partition) -> bool:
+        """Return whether a replica is damaged, and must therefore leave the ISR and not lead."""
+        damaged = self._damaged.get(partition)
+        if damaged is None or not has_directories(self._image.metadata_version):
+            return False
+        if partition.leader == NO_LEADER and partition.log.settings.unclean_leader_election_enable:
+            return False
+        return bool(self._sources(damaged))
+
+    def error_for_client(self, partition: Partition, error: KafkaError) -> KafkaError:
+        """Replace the `error` of a read with a retriable one if another replica will take over."""
+        if error.code is ErrorCode.CORRUPT_MESSAGE and self.should_step_aside(partition):
+            return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
+        return error
+
+    def _sources(self, damaged: DamagedReplica) -> list[int]:
+        """Return the brokers that may have an intact copy of a damaged replica's records."""
+        partition, image, now_ms = damaged.partition, self._image, loop_time_ms()
+        damaged.damaged_sources = {
+            broker_id: (epoch, tried_ms)
+            for broker_id, (epoch, tried_ms) in damaged.damaged_sources.items()
+            if epoch == self._epoch_of(broker_id) and now_ms - tried_ms < _DAMAGED_SOURCE_MS
+        }
+        found = image.partition(partition.topic, partition.index)
+        better = [] if found is None else better_replicas(image, found, partition.node_id)
+        return [each for each in better if each not in damaged.damaged_sources]
+
+    def _epoch_of(self, broker_id: int) -> int:
+        broker = self._image.brokers.get(broker_id)
+        return -1 if broker is None else broker.epoch
+
+    def _wake(self) -> None:
+        for partition in self._damaged:
+            self._replicas.on_misplaced(partition.topic, partition.index)
+        if self._copying is not None:
+            partition, leader_epoch, limit = self._copying
+            if (
+                partition.retired or partition.leader_epoch != leader_epoch
+            ) and not limit.expired():
+                limit.reschedule(0)
+        self._changed.set()
+        if self._damaged and self._context is not None and self._task is None:
+            self._task = self._context.scope.spawn(self._run(self._context), "repair replicas")
+
+    # -- repairing --------------------------------------------------------------------------------
+
+    async def _run(self, context: FetcherContext) -> None:
+        try:
+            while self._damaged and self._context is not None:
+                self._changed.clear()
+                for damaged in list(self._damaged.values()):
+                    await self._advance(damaged, context)
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_RETRY_S):
+                        await self._changed.wait()
+        finally:
+            self._task = None
+
+    async def _advance(self, damaged: DamagedReplica, context: FetcherContext) -> None:
+        partition = damaged.partition
+        if not partition.retired and partition.log.damage:
+            if sources := self._sources(damaged):
+                damaged.had_source_ms = loop_time_ms()
+            if partition.leader in sources and self._has_stepped_aside(partition):
+                await self._repair(damaged, context)
+            elif (
+                len(partition.replicas) > 1 and loop_time_ms() - damaged.had_source_ms < _NO_COPY_MS
+            ):
+                self._enter(damaged, RepairState.WAITING)
+            else:
+                self._enter(damaged, RepairState.NO_COPY)
+        if partition.retired or not partition.log.damage:  # Retention also removes damage.
+            del self._damaged[partition]
+        self._replicas.on_misplaced(partition.topic, partition.index)
+
+    def _has_stepped_aside(self, partition: Partition) -> bool:
+        """Return whether a copy can begin without making the leader wait for this replica."""
+        found = self._image.partition(partition.topic, partition.index)
+        is_recorded = found is not None and found.directory_of(partition.node_id) == DAMAGED
+        return is_recorded or not has_directories(self._image.metadata_version)
+
+    def _enter(self, damaged: DamagedReplica, state: RepairState) -> None:
+        previous, damaged.state = damaged.state, state
+        partition, advice = damaged.partition, ""
+        if state is previous or {state, previous} == {RepairState.WAITING, RepairState.COPYING}:
+            return
+        if state is RepairState.NO_COPY:
+            command = f"minikafka storage repair {quote(partition.log.directory)}"
+            advice = (
+                ". If no other replica can come back, you can skip the damaged records for good: "
+                f"stop the node and run: {command}"
+            )
+        _LOG.error("%s: this replica is damaged, and %s%s", partition.name, state.value, advice)
+
+    async def _repair(self, damaged: DamagedReplica, context: FetcherContext) -> None:
+        """Make one attempt to replace a damaged log with a copy from the current leader."""
+        partition, source = damaged.partition, damaged.partition.leader
+        directory = context.log_manager.directory_of(partition.topic, partition.index)
+        assert directory is not None, "a replica that is being served must have a log directory"
+        self._replicas.alter_log_dirs.cancel(partition.topic, partition.index)
+        try:
+            needed_bytes = max(partition.log.segments.size_bytes, damaged.needed_bytes)
+            partition.space.claim(needed_bytes, Writer.BACKGROUND)
+            self._enter(damaged, RepairState.COPYING)
+            with self._replicas.fetcher_manager.suspended(partition):
+                await self._copy(damaged, directory, context)
+        except TimeoutError:
+            _LOG.info("%s: the copy from broker %d was interrupted", partition.name, source)
+        except OSError as error:
+            if is_shortage(error):
+                self._enter(damaged, RepairState.NO_SPACE)
+                return
+            self._replicas.directory_failed(directory, error)
+        except (ChannelError, KafkaError) as error:
+            is_damaged = isinstance(error, KafkaError) and error.code is ErrorCode.CORRUPT_MESSAGE
+            if is_damaged:
+                damaged.damaged_sources[source] = self._epoch_of(source), loop_time_ms()
+            level = logging.ERROR if is_damaged else logging.INFO
+            _LOG.log(level, "%s: cannot copy from broker %d: %s", partition.name, source, error)
+        damaged.state, damaged.had_source_ms = RepairState.WAITING, loop_time_ms()
+
+    async def _copy(
+        self, damaged: DamagedReplica, directory: LogDirectory, context: FetcherContext
+    ) -> None:
+        # Imported on first use, because a single node follows no partitions (ADR 16).
+        from minikafka.server.replication.repair.leader_copy import LeaderCopy
+
+        partition, clock = damaged.partition, context.wall_clock
+        old, epoch = partition.log, partition.leader_epoch
+        unique = random_uuid(context.random)
+        future = create_future_log(directory, old, partition.topic_id, unique, clock.now_ms())
+        patience_s = context.settings.replica_socket_timeout_ms / 1000
+
+        def extend_limit() -> None:
+            if partition.retired or partition.leader_epoch != epoch or partition.log is not old:
+                raise TimeoutError
+            if not limit.expired():
+                limit.reschedule(asyncio.get_running_loop().time() + patience_s)
+
+        try:
+            async with asyncio.timeout(patience_s) as limit:
+                self._copying = partition, epoch, limit
+                await LeaderCopy(context, partition, future).run(extend_limit)
+                extend_limit()
+            self._replace(partition, directory, future, clock.now_ms())
+        except BaseException:
+            if partition.space.level >= SpaceLevel.LOW:
+                damaged.needed_bytes = future.segments.size_bytes * 3 // 2
+            future.close(clean=False)
+            if directory in context.log_manager.online_directories:
+                directory.discard_future(future.directory, clock.now_ms())
+            raise
+        finally:
+            self._copying = None
+
+    def _replace(
+        self, partition: Partition, directory: LogDirectory, future: PartitionLog, wall_ms: int
+    ) -> None:
+        old = partition.log
+        self._replicas.alter_log_dirs.cancel(partition.topic, partition.index)
+        # The leader may have lost records in an unclean election. If it is Kafka, it also serves a
+        # log with a missing segment as if that had been compacted.
+        may_lack_records = future.log_end_offset < partition.high_watermark or (
+            future.may_have_gaps
+            and not (old.may_have_gaps or "compact" in old.settings.cleanup_policy)
+        )
+        high_watermark = min(partition.high_watermark, future.log_end_offset)
+        log = replace_damaged_log(
+            directory,
+            future,
+            old,
+            wall_ms,
+            high_watermark=high_watermark,
+            keep_damaged=may_lack_records,
+        )
+        partition.high_watermark = max(high_watermark, log.log_start_offset)
+        self._replicas.log_replaced(partition, log, directory)
+        self.repaired_count += 1
+        _LOG.warning(
+            "%s: repaired this replica with a copy from broker %d%s",
+            partition.name,
+            partition.leader,
+            "; the copy may lack some records, so the old log is kept as a -stray directory"
+            if may_lack_records
+            else "",
+        )
