@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from bench.catalogue import EVERYDAY, MAIN, MICRO, SUITES, Selection, Suite, UnknownName, select
-from bench.command_line import INSTALL, SHARED_OPTIONS, exit_status, run_main
+from bench.command_line import INSTALL, SHARED_OPTIONS, add_shared_option, exit_status, run_main
 
 DEFAULT = (EVERYDAY.name, MICRO.name)
 QUICK = ("orders-plain", "confluent-orders", "bulk-librdkafka", "micro/start")
@@ -38,14 +38,9 @@ def parser() -> argparse.ArgumentParser:
         help="run only this suite, this SUITE/SCENARIO, or the scenarios whose names start with "
         "NAME; may be repeated",
     )
-    for name, definition in SHARED_OPTIONS.items():
-        found.add_argument(f"--{name}", **definition)
+    for name in SHARED_OPTIONS:
+        add_shared_option(found, name)
     main_only = found.add_argument_group("options of the suites everyday, micro and tls")
-    main_only.add_argument(
-        "--check",
-        action="store_true",
-        help="exit with status 1 if a ratio to Apache Kafka exceeds its regression bound",
-    )
     main_only.add_argument(
         "--warm-up",
         type=float,
@@ -90,7 +85,7 @@ def _run_suite(suite: Suite, names: Sequence[str | None], options: argparse.Name
     """Run a suite's own program with those of the given options that it accepts."""
     print(f"\nSuite {suite.name}: {suite.description}\n", flush=True)
     words = ["--rounds=1"] if options.quick and "rounds" in suite.options else []
-    for name in (*SHARED_OPTIONS, "check", "warm-up", "report"):
+    for name in (*SHARED_OPTIONS, "warm-up", "report"):
         value = getattr(options, name.replace("-", "_"))
         if value and name in suite.options:
             values = value if isinstance(value, list) else [value]

@@ -1,8 +1,7 @@
 """The bounds that minikafka meets today, so that exceeding one signals a regression.
 
-A goal says where the project wants to be, and several goals are missed in every run. A bound lies
-about a third above the typical ratio to Apache Kafka, which leaves room for the noise of a shared
-machine. Latencies vary too much to have bounds. Lower a bound when its ratio improves.
+A bound lies about a third above the typical ratio to Apache Kafka, which leaves room for the noise
+of a shared machine. Latencies vary too much to have bounds. Lower a bound when its ratio improves.
 """
 
 from collections.abc import Mapping

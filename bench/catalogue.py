@@ -26,7 +26,7 @@ class Suite:
     module: str
     description: str
     duration: str
-    options: tuple[str, ...] = ("only", "rounds", "reference", "directory", "strict")
+    options: tuple[str, ...] = ("only", "rounds", "reference", "directory", "check")
 
     def program(self) -> ModuleType:
         spec = find_spec(self.module)
@@ -40,8 +40,8 @@ class Suite:
 
 
 _CONTESTANTS = ("subject", "reference", "baseline", "interpreter")
-_ALL_OPTIONS = ("only", "rounds", *_CONTESTANTS, "directory", "strict")
-_WITHOUT_KAFKA = ("only", "rounds", "directory", "strict")
+_ALL_OPTIONS = ("only", "rounds", *_CONTESTANTS, "directory", "check")
+_WITHOUT_KAFKA = ("only", "rounds", "directory", "check")
 
 EVERYDAY = Suite("everyday", MAIN, "typical loads from real clients", "17 min", _ALL_OPTIONS)
 MICRO = Suite("micro", MAIN, "startup, memory and microbenchmarks", "4 min", _ALL_OPTIONS)

@@ -8,7 +8,7 @@ import shlex
 import shutil
 import sys
 import traceback
-from argparse import ArgumentParser, ArgumentTypeError
+from argparse import Action, ArgumentParser, ArgumentTypeError
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, NoReturn
@@ -64,8 +64,16 @@ SHARED_OPTIONS: dict[str, dict[str, Any]] = {
         "type": _directory,
         "help": "where the brokers store their data (default: the system's temporary directory)",
     },
-    "strict": {"action": "store_true", "help": "exit with status 1 if a goal is missed"},
+    "check": {
+        "action": "store_true",
+        "help": "exit with status 1 if a regression bound is exceeded or cannot be checked",
+    },
 }
+
+
+def add_shared_option(parser: ArgumentParser, name: str) -> Action:
+    aliases = ["--strict"] if name == "check" else []
+    return parser.add_argument(f"--{name}", *aliases, **SHARED_OPTIONS[name])
 
 
 def suite_parser(
@@ -82,7 +90,7 @@ def suite_parser(
             text = "run only this scenario; may be repeated"
             parser.add_argument("--only", action="append", choices=scenario_names, help=text)
         else:
-            option = parser.add_argument(f"--{name}", **SHARED_OPTIONS[name])
+            option = add_shared_option(parser, name)
             if name == "rounds":
                 option.help = f"{option.help} (default: {rounds})"
     parser.set_defaults(**dict.fromkeys(SHARED_OPTIONS) | {"rounds": rounds})

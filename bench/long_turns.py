@@ -49,7 +49,7 @@ from minikafka.server.node.process import run_broker
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.presets import ALONE, DEV
 
-TARGET_MS = 100
+BOUND_MS = 100
 PERIOD_S = 8
 _TOPIC = 2
 _CLUSTER_ID = "bG9uZy10dXJucy1iZW5jaA"
@@ -383,7 +383,7 @@ def main(words: Sequence[str]) -> int:
                 print(f"{count:,} {name.replace('-', ' ')}", flush=True)
                 with TemporaryDirectory(dir=scratch) as directory:
                     worst_ms = max(worst_ms, PARTS[name](directory, count))
-    return int(worst_ms > TARGET_MS)
+    return int(worst_ms > BOUND_MS)
 
 
 if __name__ == "__main__":

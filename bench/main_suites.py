@@ -8,7 +8,7 @@ from importlib.util import find_spec
 
 from harness.broker import Software
 
-from bench import RESULTS, everyday, report
+from bench import RESULTS, everyday
 from bench.catalogue import MICRO, TLS, Selection
 from bench.cluster.comparison import ClusterComparison
 from bench.command_line import not_installed
@@ -23,9 +23,7 @@ from bench.scenario import Scenario
 from bench.scenarios import all_scenarios
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.experiment import Experiment, Options
-from minikafka.experiments.lab.meters import OtherLoad
 from minikafka.experiments.report.files import write_html
-from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.report.page import page_of
 from minikafka.experiments.runner import (
     describe_plan,
@@ -54,7 +52,7 @@ SINGLE_COSTS = (
 def scenarios_of(suite_name: str) -> Sequence[Load | Scenario]:
     if suite_name == MICRO.name:
         return all_scenarios()
-    return everyday.secured_loads(TLS.name, 0.7) if suite_name == TLS.name else everyday.all_loads()
+    return everyday.secured_loads(TLS.name) if suite_name == TLS.name else everyday.all_loads()
 
 
 def selected(selection: Selection) -> tuple[list[Load], list[Scenario]]:
@@ -115,8 +113,7 @@ def print_and_save(run: Run, skipped: Sequence[str]) -> tuple[list[Section], lis
     both = (Section(*LOADS, loads), Section(*SINGLE_COSTS, scenarios))
     sections = [section for section in both if section.scenarios]
     for section in sections:
-        table = report.table(section.scenarios, run.results, run.names)
-        print(f"\n{section.title}\n\n{table_markdown(table)}")
+        print(f"\n{section.title}\n\n{run.markdown(section.scenarios)}")
     notices = [*skipped, *run.failures, *cold_notices(loads, run.results)]
     print("", *notices, saved, sep="\n", flush=True)
     return sections, notices
@@ -141,14 +138,14 @@ def run_selection(selection: Selection, options: argparse.Namespace) -> int:
     experiments = EXPERIMENTS if options.report and not (options.only or options.quick) else ()
     announce(options, competing, loads, len(scenarios), experiments)
     with measuring(options.directory) as scratch:
-        run, other_load = Run(competing, options, scratch), OtherLoad()
+        run = Run(competing, options, scratch)
         try:
             compare(run, loads, scenarios)
         finally:
             sections, notices = print_and_save(run, skipped)
     if options.report and sections:
         command = shlex.join(["python", "-m", "bench", *sys.argv[1:]])
-        cores = other_load.cores()
+        cores = run.other_load_cores
         page = comparison_page(sections, run.results, run.names, command, cores, notices)
         with interrupt_on_termination():
             answers = run_all(experiments, Options(options.full), RESULTS, sys.stderr)
@@ -156,6 +153,4 @@ def run_selection(selection: Selection, options: argparse.Namespace) -> int:
         print(f"\nThe report was written to {PAGE}")
         if len(answers) < len(experiments):
             return 1
-    if options.check and (reason := report.why_check_fails(run.finished, run.results, run.names)):
-        sys.exit(reason)
     return run.exit_status()

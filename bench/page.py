@@ -8,7 +8,7 @@ from bench import report
 from bench.comparison import Results
 from bench.scenario import ReportedScenario
 from minikafka.experiments.answer import Bars
-from minikafka.experiments.lab.meters import describe_machine
+from minikafka.experiments.lab.meters import describe_machine, is_busy
 from minikafka.experiments.report.page import Block, Code, Heading, Notice, Page, load_notices
 from minikafka.experiments.table import Row, Table
 
@@ -36,18 +36,21 @@ def comparison_page(
     """
     scenarios = [scenario for section in sections for scenario in section.scenarios]
     rounds = len(results[scenarios[0].name][names[0]])
+    method = f"Each figure is the median of {rounds} round(s). "
+    if len(names) > 1:
+        method += (
+            "The ratio is the first implementation's result divided by the second "
+            "implementation's, computed in each round. "
+        )
     blocks: list[Block] = [
         *load_notices(other_load_cores),
         *map(Notice, notices),
-        f"Each figure is the median of {rounds} round(s). The ratio is the first implementation's "
-        "result "
-        "divided by the second implementation's, computed in each round. `bench/README.md` "
-        "describes the "
-        "scenarios.",
+        f"{method}`bench/README.md` describes the scenarios.",
     ]
+    was_busy = is_busy(other_load_cores)
     for section in sections:
         blocks += [Heading(section.title), section.introduction]
-        blocks.append(report.table(section.scenarios, results, names))
+        blocks.append(report.table(section.scenarios, results, names, was_busy=was_busy))
         blocks += _cpu_charts(section.scenarios, results)
     blocks += [
         Heading("Reproducing the results"),
@@ -55,17 +58,15 @@ def comparison_page(
         f"Measured on {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}. "
         f"Machine: {describe_machine()}.",
     ]
-    missed = f"Goals missed in this run: {report.missed(scenarios, results, names)}."
     if len(names) == 1:
         summary = (
-            "Only one Kafka implementation was measured. If Java and Maven are installed, `make "
-            "bench` "
-            "compares minikafka with Apache Kafka."
+            "Only one Kafka implementation was measured. If Java and Maven are installed, "
+            "`make bench` compares minikafka with Apache Kafka."
         )
         return Page("comparison", f"How fast is {names[0]} on this machine?", summary, blocks)
     summary = (
         "The Kafka implementations ran the same workloads with the same clients, in alternating "
-        f"rounds. {missed}"
+        "rounds."
     )
     return Page("comparison", f"How does {names[0]} compare with {names[1]}?", summary, blocks)
 

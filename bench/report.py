@@ -1,7 +1,6 @@
-"""Reports benchmark results as a table and as JSON, with medians, ratios, goals and bounds."""
+"""Reports benchmark results as a table and as JSON, with medians, ratios and bounds."""
 
 import json
-import operator
 import platform
 import statistics
 import sys
@@ -12,14 +11,18 @@ from os import cpu_count
 from pathlib import Path
 
 from harness import apache
+from harness.broker import Software
 
 from bench import RESULTS
 from bench.bounds import RATIO_BOUNDS
 from bench.comparison import FLOOR, Results
-from bench.contestants import BASELINE, NAMES
+from bench.contestants import NAMES
 from bench.scenario import Figure, Figures, ReportedScenario
 from minikafka.experiments.lab.meters import cpu_model
 from minikafka.experiments.table import Table, text_table
+
+# Programs that were written for earlier releases read these JSON fields.
+_ALWAYS_NULL = dict.fromkeys(("ratio_at_most", "ratio_below", "ratio_at_least"))
 
 
 def median(rounds: list[dict[str, float]], key: str) -> float:
@@ -46,103 +49,107 @@ def _show(value: float | None) -> str:
     return f"{value:.3g}" if abs(value) < 100 else f"{value:.0f}"
 
 
-def _goal(figure: Figure, own: float, to_other: float | None) -> str:
-    """Format the performance goal of a measured quantity and whether this run met it, as in "≤ 5
-    ok". Return an empty string if the quantity has no goal.
-    """
-    if figure.at_most is not None:
-        return f"≤ {_show(figure.at_most)} {'ok' if own <= figure.at_most else 'MISSED'}"
-    for sign, holds, bound in (
-        ("≤", operator.le, figure.ratio_at_most),
-        ("<", operator.lt, figure.ratio_below),
-        ("≥", operator.ge, figure.ratio_at_least),
-    ):
-        if bound is not None:
-            status = "?" if to_other is None else "ok" if holds(to_other, bound) else "MISSED"
-            return f"{sign} {bound} × {status}"
-    return ""
-
-
 def _ratio_to(
     other: str, rounds: dict[str, list[Figures]], names: Sequence[str], figure: Figure
 ) -> float | None:
     return ratio(rounds[names[0]], rounds[other], figure.key)
 
 
-def _bound(bound: float | None, to_kafka: float | None) -> str:
-    if bound is None or to_kafka is None:
-        return ""
-    return f"≤ {bound} × {'ok' if to_kafka <= bound else 'EXCEEDED'}"
+def _bound(
+    scenario: str, figure: Figure, rounds: dict[str, list[Figures]], names: Sequence[str]
+) -> tuple[str, bool | None] | None:
+    """Return the figure's regression bound as text and whether it holds, or None if it has none.
+
+    Whether it holds is None if the run lacks a broker to which the bound applies.
+    """
+    ours, kafka = NAMES[Software.MINIKAFKA], NAMES[Software.APACHE]
+    if figure.at_most is not None:
+        holds = median(rounds[ours], figure.key) <= figure.at_most if names[0] == ours else None
+        return f"≤ {_show(figure.at_most)}", holds
+    if (bound := RATIO_BOUNDS.get((scenario, figure.key))) is None:
+        return None
+    found = _ratio_to(kafka, rounds, names, figure) if list(names[:2]) == [ours, kafka] else None
+    return f"≤ {bound} ×", None if found is None else found <= bound
 
 
 def _cells(
-    scenario: str, figure: Figure, rounds: dict[str, list[Figures]], names: Sequence[str]
+    scenario: str,
+    figure: Figure,
+    rounds: dict[str, list[Figures]],
+    names: Sequence[str],
+    was_busy: bool,
 ) -> dict[str, str]:
-    medians = {name: median(rounds[name], figure.key) for name in names}
     cells = {"figure": figure.label, "unit": figure.unit}
-    cells |= {name: _show(value) for name, value in medians.items()}
-    ratios = [_ratio_to(name, rounds, names, figure) for name in names[1:]] or [None]
-    headings = ["ratio", *(f"to {name}" for name in names[2:])]
-    cells |= dict(zip(headings, map(_show, ratios), strict=True))
+    cells |= {name: _show(median(rounds[name], figure.key)) for name in names}
+    for name in names[1:]:
+        heading = "ratio" if name == names[1] else f"to {name}"
+        cells[heading] = _show(_ratio_to(name, rounds, names, figure))
     floors = rounds.get(FLOOR, [])
     cells[FLOOR] = _show(median(floors, figure.key) if floors and figure.key in floors[0] else None)
     own = sorted(figures[figure.key] for figures in rounds[names[0]])
     cells["spread"] = f"{_show(own[0])}–{_show(own[-1])}"
-    # Goals are relative to Apache Kafka, so they do not apply to a comparison with a baseline.
-    cells["goal"] = "" if BASELINE in names[:2] else _goal(figure, medians[names[0]], ratios[0])
-    to_kafka = ratios[0] if list(names[:2]) == list(NAMES.values()) else None
-    cells["bound"] = _bound(RATIO_BOUNDS.get((scenario, figure.key)), to_kafka)
+    bound, holds = _bound(scenario, figure, rounds, names) or ("", None)
+    verdict = "not checked" if was_busy else "ok" if holds else "EXCEEDED"
+    cells["bound"] = "" if holds is None else f"{bound} {verdict}"
     return cells
 
 
-def rows(
-    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]
-) -> list[dict[str, str]]:
-    """Return one row per measured quantity, as a mapping from column heading to cell text.
+def table(
+    scenarios: Sequence[ReportedScenario],
+    results: Results,
+    names: Sequence[str],
+    *,
+    was_busy: bool = False,
+) -> Table:
+    """Return a table with one row per measured quantity. `scenarios` must not be empty.
 
     The "ratio" column is the first implementation's result divided by the second implementation's.
-    A third implementation gets a separate ratio column. The "floor" column, which shows the results
-    of a minimal server, is omitted if no scenario was run against that server.
+    Each further implementation gets a separate ratio column. Empty columns are omitted. If the
+    machine was busy, the table does not say whether a bound holds.
     """
-    found = [
+    rows = [
         {"scenario": "" if index else scenario.name}
-        | _cells(scenario.name, figure, results[scenario.name], names)
+        | _cells(scenario.name, figure, results[scenario.name], names, was_busy)
         for scenario in scenarios
         for index, figure in enumerate(scenario.figures)
     ]
-    if not any(results[scenario.name].get(FLOOR) for scenario in scenarios):
-        for row in found:
-            del row[FLOOR]
-    if not any(row["bound"] for row in found):
-        for row in found:
-            del row["bound"]
-    return found
-
-
-def table(scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]) -> Table:
-    """Return the benchmark results as a table with one row per measured quantity. `scenarios` must
-    not be empty.
-    """
-    return text_table(rows(scenarios, results, names))
+    for heading, empty in ((FLOOR, _show(None)), ("bound", "")):
+        if all(row[heading] == empty for row in rows):
+            for row in rows:
+                del row[heading]
+    return text_table(rows)
 
 
 def closing_line(rounds: int, path: Path) -> str:
     return f"Each figure is the median of {rounds} round(s). All rounds are saved in {path}"
 
 
-def missed(scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]) -> int:
-    return sum("MISSED" in row["goal"] for row in rows(scenarios, results, names))
-
-
-def why_check_fails(
-    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]
-) -> str | None:
-    """Return why a run does not show that minikafka is within its bounds, or None if it does."""
-    checked = [row["bound"] for row in rows(scenarios, results, names) if row.get("bound")]
-    if not checked:
-        return "No bound was checked: --check needs Apache Kafka and a scenario that has a bound."
-    exceeded = sum("EXCEEDED" in cell for cell in checked)
-    return f"{exceeded} of {len(checked)} bounds were exceeded." if exceeded else None
+def check(
+    scenarios: Sequence[ReportedScenario],
+    results: Results,
+    names: Sequence[str],
+    *,
+    was_busy: bool = False,
+) -> tuple[bool, str]:
+    """Return whether a run shows that minikafka is within all its bounds, and a message."""
+    verdicts = [
+        bound[1]
+        for scenario in scenarios
+        for figure in scenario.figures
+        if (bound := _bound(scenario.name, figure, results[scenario.name], names))
+    ]
+    if not verdicts:
+        return True, "No bound was checked: these scenarios have no regression bounds."
+    if was_busy:
+        return False, "No bound was checked: the machine was busy. Repeat the run when it is idle."
+    if exceeded := verdicts.count(False):
+        return False, f"{exceeded} of {len(verdicts)} bounds were exceeded."
+    if unchecked := verdicts.count(None):
+        return False, (
+            f"{unchecked} of {len(verdicts)} bounds were not checked: they need minikafka as the "
+            "subject and Apache Kafka as the reference."
+        )
+    return True, f"None of {len(verdicts)} bounds was exceeded."
 
 
 def _package(name: str) -> str | None:
@@ -153,7 +160,11 @@ def _package(name: str) -> str | None:
 
 
 def write_json(
-    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str], prefix: str = ""
+    scenarios: Sequence[ReportedScenario],
+    results: Results,
+    names: Sequence[str],
+    other_load_cores: float | None,
+    prefix: str = "",
 ) -> Path:
     """Write the measurements of all benchmark rounds, their medians and a description of the
     machine to a new JSON file, and return its path.
@@ -166,6 +177,7 @@ def write_json(
             "apache kafka": apache.VERSION,
             **{name: _package(name) for name in ("minikafka", "uvloop", "crc32c")},
         },
+        "other_load_cores": other_load_cores,
         "contestants": list(names),
         "scenarios": {
             scenario.name: {
@@ -174,9 +186,7 @@ def write_json(
                     figure.key: {
                         "label": figure.label,
                         "unit": figure.unit,
-                        "ratio_at_most": figure.ratio_at_most,
-                        "ratio_below": figure.ratio_below,
-                        "ratio_at_least": figure.ratio_at_least,
+                        **_ALWAYS_NULL,
                         "at_most": figure.at_most,
                         "ratio_bound": RATIO_BOUNDS.get((scenario.name, figure.key)),
                         "median": {

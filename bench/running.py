@@ -17,7 +17,7 @@ from bench.comparison import BrokerComparison, Results
 from bench.contestants import Contestants
 from bench.everyday.rounds import LoadFailed
 from bench.scenario import ReportedScenario
-from minikafka.experiments.lab.meters import OtherLoad
+from minikafka.experiments.lab.meters import OtherLoad, is_busy
 from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.report.page import load_notices
 from minikafka.experiments.runner import interrupt_on_termination
@@ -36,7 +36,7 @@ def measuring(directory: Path | None = None) -> Iterator[Path]:
     raise_descriptor_limit()  # Apache Kafka inherits it, and keeps a file open for each replica.
     other_load = OtherLoad()
     time.sleep(_LOAD_SAMPLE_S)
-    if load_notices(other_load.cores()):
+    if is_busy(other_load.cores()):
         print("The machine is busy. Stop other programs to get reliable results.", file=sys.stderr)
     with (
         interrupt_on_termination(),
@@ -58,6 +58,9 @@ class Run:
         self.finished: list[ReportedScenario] = []
         self.results: Results = {}
         self.failures: list[str] = []
+        self.other_load_cores: float | None = None
+        """The average number of cores that other programs used. `save` sets it."""
+        self._other_load = OtherLoad()
         self._terms = (competing, options.rounds, scratch)
         self._options = options
 
@@ -83,14 +86,24 @@ class Run:
 
     def save(self, prefix: str = "") -> str:
         """Save the finished scenarios as JSON, and return a sentence that names the file."""
+        self.other_load_cores = cores = self._other_load.cores()
         if not self.finished:
             return "No scenario finished."
-        path = report.write_json(self.finished, self.results, self.names, prefix)
+        path = report.write_json(self.finished, self.results, self.names, cores, prefix)
         return report.closing_line(self._options.rounds, path)
 
+    def markdown(self, scenarios: Sequence[ReportedScenario]) -> str:
+        busy = is_busy(self.other_load_cores)
+        return table_markdown(report.table(scenarios, self.results, self.names, was_busy=busy))
+
     def exit_status(self) -> int:
-        missed = self._options.strict and report.missed(self.finished, self.results, self.names)
-        return 1 if self.failures or missed else 0
+        """Return the exit status. With `--check`, also print the result of that check."""
+        passed = True
+        if self._options.check:
+            busy = is_busy(self.other_load_cores)
+            passed, message = report.check(self.finished, self.results, self.names, was_busy=busy)
+            print(message, file=sys.stderr)
+        return 0 if passed and not self.failures else 1
 
 
 @contextmanager
@@ -103,7 +116,7 @@ def reported_run(competing: Contestants, options: Namespace, prefix: str) -> Ite
         finally:
             saved = run.save(prefix)  # Save first, because the terminal may be gone.
             if run.finished:
-                print(table_markdown(report.table(run.finished, run.results, run.names)))
+                print(run.markdown(run.finished))
             print("", *run.failures, saved, sep="\n", flush=True)
 
 

@@ -3,7 +3,7 @@ measure.
 """
 
 from abc import ABC, abstractmethod
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import ClassVar, Generic, Protocol, TypeVar
 
@@ -18,21 +18,16 @@ Brokers = TypeVar("Brokers", RunningBroker, RunningCluster)
 
 @dataclass(frozen=True)
 class Figure:
-    """A measured quantity, which becomes one row of the report, and its optional goal.
-
-    `ratio_at_most`, `ratio_below` and `ratio_at_least` are bounds on the result of the measured
-    implementation (usually minikafka) divided by the result of the reference (usually Apache
-    Kafka). `at_most` is a bound on the median result of the measured implementation.
-    """
+    """A measured quantity, which becomes one row of the report."""
 
     key: str
     label: str
     unit: str
-    ratio_at_most: float | None = None
-    at_most: float | None = None
-    more_is_better: bool = False
-    ratio_at_least: float | None = None
-    ratio_below: float | None = None
+    at_most: float | None = field(default=None, kw_only=True)
+    """A regression bound on the median, for a quantity that hardly depends on the machine's speed.
+
+    The bounds on ratios to Apache Kafka are in `bench.bounds`.
+    """
 
 
 class ReportedScenario(Protocol):

@@ -11,7 +11,7 @@ from bench.everyday.load import Load
 
 
 def all_scenarios() -> list[Load]:
-    return secured_loads(LOAD_TEAM, 1.05)
+    return secured_loads(LOAD_TEAM)
 
 
 def scenario_names() -> list[str]:
@@ -19,7 +19,7 @@ def scenario_names() -> list[str]:
 
 
 def main(words: Sequence[str]) -> int:
-    # The goal is close to the measurement noise, so this suite runs more rounds than the others.
+    # The cost is close to the measurement noise, so this suite runs more rounds than the others.
     return run_feature_cost(
         "acls", __doc__, all_scenarios(), AclComparison, CONTESTANTS, words, rounds=9
     )

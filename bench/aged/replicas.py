@@ -30,8 +30,8 @@ class Follower(AgedScenario):
         Figure("copy_s", "time to start and copy the log", "s"),
         Figure("rss_mb", "follower's RSS after copying", "MB"),
         Figure("rss_growth", "that RSS, divided by the RSS after a tenth", "×", at_most=1.2),
-        *start_figures("crash", "start after kill -9", 3),
-        *start_figures("clean", "start after a clean shutdown", 1.5),
+        *start_figures("crash", "start after kill -9"),
+        *start_figures("clean", "start after a clean shutdown"),
         *HEALTH,
     )
 
@@ -90,12 +90,12 @@ class Groups(AgedScenario):
         ("log.cleaner.backoff.ms", str(1000 * _CLEANER_BACKOFF_S)),
     )
     figures = (
-        Figure("load_small_s", "first load, until the small group is served", "s", at_most=2),
+        Figure("load_small_s", "first load, until the small group is served", "s"),
         Figure("load_large_s", "first load, until the large group is served", "s"),
         Figure("rss_mb", "RSS after the first load", "MB"),
         Figure("stored_mb", "size of the large group's log at the failover", "MB"),
-        Figure("failover_small_s", "failover, until the small group is served", "s", at_most=2),
-        Figure("failover_large_s", "failover, until the large group is served", "s", at_most=2),
+        Figure("failover_small_s", "failover, until the small group is served", "s"),
+        Figure("failover_large_s", "failover, until the large group is served", "s"),
         *HEALTH,
     )
 

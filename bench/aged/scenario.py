@@ -51,10 +51,10 @@ class AgedScenario(ClusterScenario):
         """Age the running cluster, and cause the event."""
 
 
-def start_figures(event: str, label: str, at_most_s: float | None = None) -> tuple[Figure, ...]:
+def start_figures(event: str, label: str) -> tuple[Figure, ...]:
     """Describe what `Observer.starting` measures."""
     return (
-        Figure(f"{event}_s", label, "s", at_most=at_most_s),
+        Figure(f"{event}_s", label, "s"),
         Figure(f"{event}_cpu_s", label, "CPU s"),
     )
 

@@ -16,8 +16,8 @@ class Restart(AgedScenario):
 
     name = "restart"
     figures = (
-        *start_figures("clean", "start after a clean shutdown", 1.5),
-        *start_figures("crash", "start after one more record and kill -9", 3),
+        *start_figures("clean", "start after a clean shutdown"),
+        *start_figures("crash", "start after one more record and kill -9"),
         *HEALTH,
     )
 
@@ -43,7 +43,7 @@ class IdleWeek(AgedScenario):
     name = "idle-week"
     figures = (
         *start_figures("new", "clean start of a new node"),
-        *start_figures("old", "clean start after an idle week", 1.5),
+        *start_figures("old", "clean start after an idle week"),
         *HEALTH,
     )
     settings = (("metadata.log.max.snapshot.interval.ms", "1000"),)

@@ -118,12 +118,10 @@ class Failover(ClusterScenario):
     role: ClassVar[str]
     request_timeout_s: ClassVar[float] = 20.0
     figures: tuple[Figure, ...] = (
-        Figure("gap_ms", "longest write outage, probed every 20 ms", "ms", at_most=1000),
+        Figure("gap_ms", "longest write outage, probed every 20 ms", "ms"),
         Figure("librdkafka_ms", "longest write outage for librdkafka", "ms"),
-        Figure(
-            "metadata_ms", "time from the kill until a topic can be created", "ms", at_most=1000
-        ),
-        Figure("rejoin_s", "time from the restart until the node is in the ISR", "s", 0.5),
+        Figure("metadata_ms", "time from the kill until a topic can be created", "ms"),
+        Figure("rejoin_s", "time from the restart until the node is in the ISR", "s"),
     )
 
     def __init__(self) -> None:

@@ -27,10 +27,10 @@ class ReplicatedPartitions(ClusterScenario):
         self.name = f"partitions-{count}"
         self._names = [f"t{number}" for number in range(count // _PER_TOPIC)]
         self.figures = (
-            Figure("created_s", "time from CreateTopics until all replicas are in sync", "s", 0.5),
+            Figure("created_s", "time from CreateTopics until all replicas are in sync", "s"),
             Figure("produced_s", "time to produce to every partition, 100 per request", "s"),
             Figure("cpu_s", "CPU of all nodes for creating and producing", "s"),
-            Figure("rss_mb", "RSS of all nodes", "MB", 0.4),
+            Figure("rss_mb", "RSS of all nodes", "MB"),
             Figure(
                 "led_s", "time from kill -9 of a node until its partitions have new leaders", "s"
             ),

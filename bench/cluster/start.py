@@ -26,9 +26,9 @@ class StartUp(ClusterScenario):
     name = "start"
     fresh: ClassVar[bool] = True
     figures = (
-        Figure("first_s", "time from start to the first replicated write", "s", 0.15),
+        Figure("first_s", "time from start to the first replicated write", "s"),
         Figure("cpu_s", "CPU of all nodes until the first replicated write", "s"),
-        Figure("rss_mb", "RSS of all nodes when idle", "MB", 0.2),
+        Figure("rss_mb", "RSS of all nodes when idle", "MB"),
         Figure("idle_cpu", "CPU of all nodes when idle", "ms/s"),
     )
 

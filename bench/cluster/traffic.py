@@ -44,7 +44,7 @@ class ProduceReplicated(ClusterScenario):
         self._records = frames.records_filling(batch_bytes, _RECORD_BYTES)
         self.figures = (
             Figure("cpu_s_per_gb", "CPU of all brokers", "s/GB"),
-            Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
+            Figure("mb_per_s", "throughput", "MB/s"),
             Figure("client_cpu_s_per_gb", "client CPU", "s/GB"),
             Figure("others", "cores used by other processes", ""),
             Figure("rss_mb", "RSS of all brokers afterwards", "MB"),
@@ -84,7 +84,7 @@ class OneAtATime(ClusterScenario):
     name = "latency"
     warm_up_rounds: ClassVar[int] = 3
     figures = (
-        Figure("p50_ms", "produce latency, p50", "ms", 1.0),
+        Figure("p50_ms", "produce latency, p50", "ms"),
         Figure("p99_ms", "produce latency, p99", "ms"),
     )
     _count = 2000
@@ -112,7 +112,7 @@ class EndToEnd(ClusterScenario):
     name = "end-to-end"
     warm_up_rounds: ClassVar[int] = 2
     figures = (
-        Figure("p50_ms", "end-to-end latency, p50", "ms", at_most=5),
+        Figure("p50_ms", "end-to-end latency, p50", "ms"),
         Figure("p99_ms", "end-to-end latency, p99", "ms"),
     )
     _count = 4000

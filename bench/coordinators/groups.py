@@ -69,8 +69,8 @@ class Heartbeats(Scenario):
 
     name = "heartbeats"
     figures = (
-        Figure("cpu_us", "broker CPU, group of 1,000 members", "µs/heartbeat", 1.0),
-        Figure("per_s", "throughput", "heartbeats/s", more_is_better=True),
+        Figure("cpu_us", "broker CPU, group of 1,000 members", "µs/heartbeat"),
+        Figure("per_s", "throughput", "heartbeats/s"),
     )
     MEMBERS = 1_000
     HEARTBEATS_PER_MEMBER = 20
@@ -116,9 +116,9 @@ class Rebalances(Scenario):
     name = "rebalances"
     fresh = True
     figures = (
-        Figure("join_s", "rebalance time after a third member joins", "s", 1.05),
-        Figure("leave_s", "rebalance time after a member leaves", "s", 1.05),
-        Figure("death_s", "rebalance time after a member stops heartbeating", "s", 1.05),
+        Figure("join_s", "rebalance time after a third member joins", "s"),
+        Figure("leave_s", "rebalance time after a member leaves", "s"),
+        Figure("death_s", "rebalance time after a member stops heartbeating", "s"),
     )
 
     def run(self, broker: RunningBroker) -> Figures:

@@ -27,7 +27,7 @@ class OffsetsLoad(Scenario):
     name = "offsets-load"
     fresh = True
     figures = (
-        Figure("readable_s", "time from start until committed offsets are readable", "s", 0.5),
+        Figure("readable_s", "time from start until committed offsets are readable", "s"),
         Figure("cpu_s", "broker CPU until committed offsets are readable", "s"),
         Figure("longest_ms", "longest response time while offsets are loading", "ms"),
     )

@@ -33,8 +33,8 @@ class Queue(Scenario):
 
     name = "queue"
     figures = (
-        Figure("cpu_s", "broker CPU, share group of four workers", "s per million records", 0.5),
-        Figure("per_s", "throughput", "records/s", more_is_better=True),
+        Figure("cpu_s", "broker CPU, share group of four workers", "s per million records"),
+        Figure("per_s", "throughput", "records/s"),
     )
     # With the default heartbeat interval, workers would wait five seconds for their partitions.
     settings = (

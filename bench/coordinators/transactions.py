@@ -26,9 +26,9 @@ class Transactions(Scenario):
         self.name = f"transactions-{records}"
         self.records = records
         self.figures = (
-            Figure("cpu_us", f"broker CPU, transactions of {records} × 100 B", "µs each", 1.0),
-            Figure("per_s", "throughput", "transactions/s", more_is_better=True),
-            Figure("p50_ms", "commit latency, p50", "ms", 1.0),
+            Figure("cpu_us", f"broker CPU, transactions of {records} × 100 B", "µs each"),
+            Figure("per_s", "throughput", "transactions/s"),
+            Figure("p50_ms", "commit latency, p50", "ms"),
             Figure("p99_ms", "commit latency, p99", "ms"),
         )
 

@@ -12,7 +12,7 @@ from bench import report
 from bench.cluster.scenario import ClusterScenario, delete_topics
 from bench.comparison import Results
 from bench.everyday.clients import Client
-from bench.everyday.rounds import LoadFailed, Outcome, end_offsets, record_count
+from bench.everyday.rounds import LoadFailed, Outcome, end_offsets, record_count, records_per_batch
 from bench.scenario import Figure, Figures
 
 # A JVM that spends more than this share of its CPU compiling also runs much unoptimized code.
@@ -33,22 +33,18 @@ class Load(ClusterScenario):
         self,
         name: str,
         client: Client,
-        cpu_ratio_at_most: float | None = None,
         *,
-        cpu_ratio_below: float | None = None,
-        latency_ratio_at_most: float | None = 1.0,
         topic_count: int = 1,
         partition_count: int = 12,
         topic_configs: Mapping[str, str] | None = None,
         node_count: int = 1,
         warm_up_at_most_s: float = 20,
     ) -> None:
-        """Define a benchmark load and its performance goals.
+        """Define a benchmark load.
 
-        Each ratio argument is an upper bound on minikafka's result divided by the result of the
-        implementation that it is compared with. The broker's CPU time is compared per record. If
-        the load has consumers, the CPU usage is also shown as a fraction of a core. A load that
-        sends no records is compared only by that fraction.
+        The broker's CPU time is compared per record. If the load has consumers, the CPU usage is
+        also shown as a fraction of a core. A load that sends no records is compared only by that
+        fraction.
         """
         self.name = name
         self.client = client
@@ -60,21 +56,21 @@ class Load(ClusterScenario):
         self._topic_configs = topic_configs
         self._numbers = count()
         self._reused_topics: dict[RunningCluster, list[str]] = {}
-        cpu = Figure(
-            "cpu_us", "broker CPU", "µs/record", cpu_ratio_at_most, ratio_below=cpu_ratio_below
-        )
+        cpu = Figure("cpu_us", "broker CPU", "µs/record")
+        cores = Figure("cores", "broker CPU", "cores")
+        batches = Figure("records_per_batch", "mean batch size", "records")
         if client.has_consumers and not client.written_bytes:
-            self.figures = (Figure("cores", "broker CPU", "cores", cpu_ratio_at_most),)
+            self.figures = (cores,)
         elif client.has_consumers:
             self.figures = (
                 cpu,
-                Figure("cores", "broker CPU", "cores"),
-                Figure("p50_ms", "end-to-end latency, p50", "ms", latency_ratio_at_most),
-                Figure("p99_ms", "end-to-end latency, p99", "ms", latency_ratio_at_most),
+                cores,
+                batches,
+                Figure("p50_ms", "end-to-end latency, p50", "ms"),
+                Figure("p99_ms", "end-to-end latency, p99", "ms"),
             )
         else:
-            rate = Figure("records_per_s", "throughput", "records/s", more_is_better=True)
-            self.figures = (cpu, rate)
+            self.figures = (cpu, batches, Figure("records_per_s", "throughput", "records/s"))
 
     def prepare(self, cluster: RunningCluster) -> None:
         if self.client.has_consumers:
@@ -95,9 +91,10 @@ class Load(ClusterScenario):
             node = cluster.nodes[0]
             where = f"{self.name} on {node.software.value} ({node.directory.parent.name})"
             raise LoadFailed(f"{where}: {error}") from None
+        batch_size = records_per_batch(cluster.nodes[0].log_dir, before)
         if cluster not in self._reused_topics:
             delete_topics(cluster, *topics)
-        return figures_of(outcome)
+        return figures_of(outcome) | {"records_per_batch": batch_size}
 
     def finish(self, cluster: RunningCluster) -> None:
         if topics := self._reused_topics.pop(cluster, None):

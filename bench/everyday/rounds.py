@@ -1,12 +1,14 @@
 """Runs a client program for one round, measures broker CPU, and checks the record counts."""
 
 import json
+import mmap
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import IO
 
 from harness.broker import PROJECT
@@ -15,10 +17,13 @@ from harness.wire import AnswerError
 
 from bench.cluster.scenario import pids_of
 from minikafka.experiments.lab.meters import Stopwatch, Usage
+from minikafka.records.batch import walk
 from minikafka.runtime.interpreter import python_environment
 
 # Maps a topic to the end offset of each of its partitions.
 EndOffsets = dict[str, list[int]]
+
+_EXIT_TIMEOUT_S = 60
 
 
 class LoadFailed(Exception):
@@ -87,6 +92,32 @@ def record_count(offsets: EndOffsets) -> int:
     return sum(map(sum, offsets.values()))
 
 
+def records_per_batch(log_dir: Path, before: EndOffsets) -> float:
+    """Return the mean size of the batches that were stored from the offsets `before` on, or 0.
+
+    The size is read from the segment files, which works for every client and for both brokers.
+    """
+    counts = [
+        count
+        for topic, offsets in before.items()
+        for index, offset in enumerate(offsets)
+        for segment in (log_dir / f"{topic}-{index}").glob("*.log")
+        for count in _record_counts(segment, offset)
+    ]
+    return sum(counts) / len(counts) if counts else 0.0
+
+
+def _record_counts(segment: Path, first_offset: int) -> list[int]:
+    if not segment.stat().st_size:
+        return []  # An empty file cannot be mapped.
+    with (
+        segment.open("rb") as file,
+        mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as mapped,
+        memoryview(mapped) as batches,
+    ):
+        return [each.record_count for _, each in walk(batches) if each.base_offset >= first_offset]
+
+
 @dataclass(frozen=True)
 class Program:
     """A client process and the temporary file that captures its standard error."""
@@ -150,4 +181,7 @@ def run_program(cluster: RunningCluster, command: Sequence[str]) -> Outcome:
         watch = Stopwatch(pids_of(cluster.nodes))
         program.line_with("end")
         usage = watch.read()
-        return Outcome(usage, **json.loads(program.line_with("{")))
+        outcome = Outcome(usage, **json.loads(program.line_with("{")))
+        # If the program were killed, its children's CPU time would count as that of other programs.
+        program.process.wait(_EXIT_TIMEOUT_S)
+        return outcome

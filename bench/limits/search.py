@@ -63,8 +63,8 @@ class Limit(ClusterScenario):
         self.steps = DEFAULT_STEPS
         self._most = most
         self.figures = (
-            Figure("limit", "largest size that keeps up", unit, more_is_better=True),
-            Figure("too_much", "smallest size that does not (0: none)", unit, more_is_better=True),
+            Figure("limit", "largest size that keeps up", unit),
+            Figure("too_much", "smallest size that does not (0: none)", unit),
             Figure("cores", "broker CPU at the limit", "cores"),
             Figure("p99_ms", "end-to-end latency at the limit, p99", "ms"),
         )

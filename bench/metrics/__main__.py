@@ -27,7 +27,7 @@ class MetricsComparison(ClusterComparison):
 
 
 def all_scenarios() -> list[Load]:
-    return secured_loads("metrics", 1.02)
+    return secured_loads("metrics")
 
 
 def scenario_names() -> list[str]:

@@ -12,13 +12,13 @@ from bench.coordinators.traffic import GROUP, find_coordinator
 from bench.running import measuring
 from bench.storage.bystander import bystander
 from bench.storage.traffic import TIMEOUT_S, connect
-from minikafka.experiments.lab.meters import Stopwatch
+from minikafka.experiments.lab.meters import OtherLoad, Stopwatch, is_busy
 from minikafka.protocol.messages import offset_commit
 
 TOPICS = 100
 PARTITIONS = 100
 GROUPS = 100_000
-GOAL_MS = 20
+BOUND_MS = 20
 _SCRAPES = 3
 _PIPELINED = 500
 
@@ -27,19 +27,26 @@ def main(words: Sequence[str]) -> int:
     """Scrape the metrics of a broker with many partitions and groups three times, and print how
     long another client had to wait.
 
-    Return exit status 1 if one of that client's requests took more than 20 ms, or else 0.
+    Return exit status 1 if one of that client's requests took more than 20 ms although the machine
+    was not busy, or else 0.
     """
     options = suite_parser("bench.metrics.scrape", __doc__).parse_args(words)
     port = free_port()
     settings = {"minikafka.metrics.port": str(port), "offsets.topic.num.partitions": "50"}
+    other_load = OtherLoad()
     with (
         measuring(options.directory) as scratch,
         RunningBroker(scratch, settings, Software.MINIKAFKA) as broker,
     ):
         _fill(broker)
         longest_ms = [_scrape(broker, f"{broker.host}:{port}") for _ in range(_SCRAPES)]
-    print(f"The longest response time was {max(longest_ms):.1f} ms. The goal is {GOAL_MS} ms.")
-    return int(max(longest_ms) > GOAL_MS)
+    print(f"The longest response time was {max(longest_ms):.1f} ms.")
+    if is_busy(other_load.cores()):
+        print(f"The bound of {BOUND_MS} ms was not checked, because the machine was busy.")
+    elif max(longest_ms) > BOUND_MS:
+        print(f"The bound of {BOUND_MS} ms was exceeded.")
+        return 1
+    return 0
 
 
 def _fill(broker: RunningBroker) -> None:

@@ -25,18 +25,12 @@ _LIGHT, _HEAVY = "light", "heavy"
 _PARTITIONS = 12
 _OLD_RECORD_BYTES = 1_000
 _OLD_BATCH_RECORDS = 16
-_MB_PER_S = Figure("mb_per_s", "heavy client's throughput", "MB/s", more_is_better=True)
-_RECORDS_PER_S = Figure(
-    "records_per_s", "heavy clients' throughput", "records/s", more_is_better=True
+_MB_PER_S = Figure("mb_per_s", "heavy client's throughput", "MB/s")
+_RECORDS_PER_S = Figure("records_per_s", "heavy clients' throughput", "records/s")
+_LATENCIES = (
+    Figure("p50_ms", "light load's latency, p50", "ms"),
+    Figure("p99_ms", "light load's latency, p99", "ms"),
 )
-
-
-def _figures(p50_ms: float | None, p99_ms: float | None, *others: Figure) -> tuple[Figure, ...]:
-    return (
-        Figure("p50_ms", "light load's latency, p50", "ms", at_most=p50_ms),
-        Figure("p99_ms", "light load's latency, p99", "ms", at_most=p99_ms),
-        *others,
-    )
 
 
 class LightLoad(ClusterScenario):
@@ -46,7 +40,7 @@ class LightLoad(ClusterScenario):
     """
 
     name = "alone"
-    figures = _figures(None, None)
+    figures: tuple[Figure, ...] = _LATENCIES
     node_count = 1
     warm_up_rounds: ClassVar[int] = 1
     needs_slow_disk = False
@@ -117,7 +111,7 @@ class Replay(_Reader):
     """kcat reads 24 partitions that are not cached, with 100 MB for each second of the round."""
 
     name = "replay"
-    figures = _figures(8, 25, _MB_PER_S)
+    figures = (*_LATENCIES, _MB_PER_S)
     needs_kcat = True
 
     def prepare(self, cluster: RunningCluster) -> None:
@@ -141,7 +135,7 @@ class Stall(_Reader):
     """The disk stalls for five eighths of the round, and a client fetches one uncached batch."""
 
     name = "stall"
-    figures = _figures(6, 25, Figure("read_s", "time to read the old record", "s"))
+    figures = (*_LATENCIES, Figure("read_s", "time to read the old record", "s"))
 
     def prepare(self, cluster: RunningCluster) -> None:
         super().prepare(cluster)
@@ -196,7 +190,7 @@ class Import(_Writers):
     """One franz-go producer writes as fast as it can, which is faster than the disk."""
 
     name = "import"
-    figures = _figures(10, 60, _MB_PER_S)
+    figures = (*_LATENCIES, _MB_PER_S)
     needs_slow_disk = True
     writers = FranzGo(1, 0, records=10**12)
 
@@ -205,7 +199,7 @@ class Flood(_Writers):
     """Four kcat producers send one record per request, as fast as they can."""
 
     name = "flood"
-    figures = _figures(8, 20, _RECORDS_PER_S)
+    figures = (*_LATENCIES, _RECORDS_PER_S)
     needs_kcat = True
 
     def _start(self, cluster: RunningCluster, stack: ExitStack) -> Sequence[Program]:
@@ -218,7 +212,7 @@ class Crowd(_Writers):
     """300 franz-go producers connect, and send 15,000 records a second without lingering."""
 
     name = "crowd"
-    figures = _figures(None, None, _RECORDS_PER_S, Figure("rss_mb", "RSS after the round", "MB"))
+    figures = (*_LATENCIES, _RECORDS_PER_S, Figure("rss_mb", "RSS after the round", "MB"))
     writers = FranzGo(300, 0, records_per_s=15_000, seconds=86_400, linger_ms=0)
 
 

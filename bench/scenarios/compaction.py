@@ -61,19 +61,12 @@ class Compaction(Scenario):
                 "mb_per_s",
                 f"compaction rate, {record_bytes} B values, {records // keys} per key",
                 "MB/s",
-                more_is_better=True,
-                ratio_at_least=1.5 if varied else None,
             ),
             Figure("cpu_s_per_gb", "broker CPU", "s/GB"),
             Figure("before_p99_ms", "produce latency before compaction, p99", "ms"),
             Figure("p50_ms", "produce latency during compaction, p50", "ms"),
-            Figure("p99_ms", "produce latency during compaction, p99", "ms", 1.0),
-            Figure(
-                "beside_mb_per_s",
-                "compaction rate with a concurrent producer",
-                "MB/s",
-                more_is_better=True,
-            ),
+            Figure("p99_ms", "produce latency during compaction, p99", "ms"),
+            Figure("beside_mb_per_s", "compaction rate with a concurrent producer", "MB/s"),
         )
 
     def prepare(self, broker: RunningBroker) -> None:

@@ -35,7 +35,7 @@ class FetchLog(Scenario):
         self.figures = (
             Figure("cpu_s_per_gb", f"broker CPU, {size} per fetch, {in_flight} in flight", "s/GB"),
             Figure("user_s_per_gb", "user-mode part of the broker CPU", "s/GB"),
-            Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
+            Figure("mb_per_s", "throughput", "MB/s"),
             Figure("client_cpu_s_per_gb", "client CPU", "s/GB"),
         )
 

@@ -33,7 +33,7 @@ class ProduceBatches(Scenario):
         self.figures = (
             Figure("cpu_s_per_gb", f"broker CPU, batches of {batch}", "s/GB"),
             Figure("user_s_per_gb", "user-mode part of the broker CPU", "s/GB"),
-            Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
+            Figure("mb_per_s", "throughput", "MB/s"),
             Figure("client_cpu_s_per_gb", "client CPU", "s/GB"),
         )
 
@@ -93,7 +93,7 @@ class SmallRequests(Scenario):
         where = f"over {connections} connections" if connections > 1 else "8 in flight"
         self.figures = (
             Figure("cpu_us_per_request", f"broker CPU, 1 × 100 B, {where}", "µs/request"),
-            Figure("requests_per_s", "throughput", "requests/s", more_is_better=True),
+            Figure("requests_per_s", "throughput", "requests/s"),
             Figure("client_cpu_us_per_request", "client CPU", "µs/request"),
         )
 

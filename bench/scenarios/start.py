@@ -16,10 +16,10 @@ class Start(Scenario):
     name = "start"
     fresh = True
     figures = (
-        Figure("first_answer_ms", "time from start to the first response", "ms", ratio_below=0.1),
+        Figure("first_answer_ms", "time from start to the first response", "ms"),
         Figure("format_ms", "time to format the storage", "ms"),
         Figure("cpu_s", "CPU used for startup", "s"),
-        Figure("idle_rss_mb", f"RSS after {IDLE_S:.0f} s idle", "MB", at_most=50),
+        Figure("idle_rss_mb", f"RSS after {IDLE_S:.0f} s idle", "MB"),
     )
 
     def run(self, broker: RunningBroker) -> Figures:

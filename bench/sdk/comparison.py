@@ -39,12 +39,10 @@ class ClientVariant(NamedTuple):
 
     measure: Callable[[Workload], Awaitable[float]]
     share: float = 1
-    goal: float | None = None
-    """The upper bound on CPU time per record, as a multiple of confluent-kafka's."""
 
 
 PRODUCERS = {
-    "SDK `send`": ClientVariant(produce.send, goal=1.3),
+    "SDK `send`": ClientVariant(produce.send),
     CONFLUENT: ClientVariant(produce.confluent),
     f"{CONFLUENT}, default settings": ClientVariant(partial(produce.confluent, defaults=True)),
     "SDK `send_many`": ClientVariant(produce.send_many),
@@ -55,12 +53,12 @@ PRODUCERS_OF_UNIQUE_KEYS = {
     CONFLUENT: ClientVariant(produce.confluent),
 }
 PRODUCERS_OF_UUID_KEYS = {
-    "SDK `send`": ClientVariant(produce.send, goal=2.3),
+    "SDK `send`": ClientVariant(produce.send),
     CONFLUENT: ClientVariant(produce.confluent),
-    "SDK `send_many`": ClientVariant(produce.send_many, goal=1.0),
+    "SDK `send_many`": ClientVariant(produce.send_many),
 }
 CONSUMERS = {
-    "SDK `async for`": ClientVariant(consume.async_for, goal=1.0),
+    "SDK `async for`": ClientVariant(consume.async_for),
     CONFLUENT: ClientVariant(consume.confluent),
     f"{CONFLUENT}, default settings": ClientVariant(partial(consume.confluent, defaults=True)),
     "SDK `batches()`": ClientVariant(consume.batches),
@@ -80,8 +78,8 @@ BLOCKING_CONSUMERS = {
     CONFLUENT: ClientVariant(consume.confluent),
 }
 POLLING_CONSUMERS = {
-    f"{BLOCKING}, 500 records": ClientVariant(partial(blocking.poll, max_records=500), goal=1.2),
-    f"{ASYNCIO}, 500 records": ClientVariant(partial(consume.poll, max_records=500), goal=1.2),
+    f"{BLOCKING}, 500 records": ClientVariant(partial(blocking.poll, max_records=500)),
+    f"{ASYNCIO}, 500 records": ClientVariant(partial(consume.poll, max_records=500)),
     CONFLUENT: ClientVariant(consume.confluent),
     f"{BLOCKING}, 1 record": ClientVariant(partial(blocking.poll, max_records=1)),
     f"{ASYNCIO}, 1 record": ClientVariant(partial(consume.poll, max_records=1), 0.25),
@@ -98,24 +96,17 @@ class Row(NamedTuple):
     rounds_us: list[float]
     ratios: list[float]
     baseline: str
-    goal: float | None
-
-    @property
-    def met(self) -> bool:
-        return self.goal is None or statistics.median(self.ratios) <= self.goal
 
     def cells(self) -> dict[str, str]:
         ratio = f"{statistics.median(self.ratios):.2f} × {self.baseline}"
         if min(self.ratios) < max(self.ratios):
             ratio += f" ({min(self.ratios):.2f}–{max(self.ratios):.2f})"
-        goal = "" if self.goal is None else f"≤ {self.goal:.2f} {'ok' if self.met else 'MISSED'}"
         us = statistics.median(self.rounds_us)
         return {
             "measurement": self.what,
             "client": self.client,
             "µs": f"{us:.2f}",
             "ratio (range over rounds)": ratio,
-            "goal": goal,
         }
 
 
@@ -158,9 +149,7 @@ async def cpu_rows(
                 )
                 costs[name].append(await variants[name].measure(load))
     return [
-        Row(
-            what, name, us, list(map(truediv, us, costs[CONFLUENT])), CONFLUENT, variants[name].goal
-        )
+        Row(what, name, us, list(map(truediv, us, costs[CONFLUENT])), CONFLUENT)
         for name, us in costs.items()
     ]
 
@@ -168,15 +157,12 @@ async def cpu_rows(
 async def blocking_rows(bootstrap: str, rounds: int) -> list[Row]:
     """Compare the blocking clients with kafka-python and with the asyncio clients too."""
     rows: list[Row] = []
-    for what, variants, goals in (
-        ("post", BLOCKING_PRODUCERS, {KAFKA_PYTHON: 0.25, ASYNCIO: 2.0}),
-        ("read", BLOCKING_CONSUMERS, {KAFKA_PYTHON: 0.5, ASYNCIO: 2.0}),
-    ):
+    for what, variants in (("post", BLOCKING_PRODUCERS), ("read", BLOCKING_CONSUMERS)):
         measured = await cpu_rows(what, variants, bootstrap, rounds)
         costs = {row.client: row.rounds_us for row in measured}
-        for baseline, goal in goals.items():
+        for baseline in (KAFKA_PYTHON, ASYNCIO):
             ratios = list(map(truediv, costs[BLOCKING], costs[baseline]))
-            rows.append(Row(what, BLOCKING, costs[BLOCKING], ratios, baseline, goal))
+            rows.append(Row(what, BLOCKING, costs[BLOCKING], ratios, baseline))
         rows += measured
     return rows
 
@@ -194,8 +180,8 @@ async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
             for rank in (50, 99):
                 what, theirs = f"latency p{rank}, {loop} loop", percentiles["aiokafka"][rank - 1]
                 for name, each in percentiles.items():
-                    us, goal = each[rank - 1], 1.0 if name == latency.SDK else None
-                    rows.append(Row(what, name, [us], [us / theirs], "aiokafka", goal))
+                    us = each[rank - 1]
+                    rows.append(Row(what, name, [us], [us / theirs], "aiokafka"))
     return rows
 
 
@@ -212,8 +198,8 @@ PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
 }
 
 
-async def compare(bootstrap: str, broker: str, parts: Sequence[str], rounds: int) -> list[Row]:
-    """Run the parts, print a table for each, and return all rows.
+async def compare(bootstrap: str, broker: str, parts: Sequence[str], rounds: int) -> None:
+    """Run the parts, and print a table for each.
 
     The finished parts are saved even if a later part fails or is interrupted.
     """
@@ -227,12 +213,13 @@ async def compare(bootstrap: str, broker: str, parts: Sequence[str], rounds: int
     finally:
         if rows:
             print(f"All rounds are saved in {save(rows, broker)}")
-    return rows
 
 
 def save(rows: list[Row], broker: str) -> Path:
     RESULTS.mkdir(exist_ok=True)
     path = RESULTS / time.strftime("sdk-%Y%m%d-%H%M%S.json")
-    found = {"broker": broker, "rows": [row._asdict() | {"met": row.met} for row in rows]}
+    # Programs that were written for earlier releases read these fields.
+    constant = {"goal": None, "met": True}
+    found = {"broker": broker, "rows": [row._asdict() | constant for row in rows]}
     path.write_text(json.dumps(found, indent=1, ensure_ascii=False))
     return path

@@ -28,16 +28,14 @@ class Partitions(Scenario):
         self.name = f"partitions-{count}"
         self._count = count
         self.figures = (
-            Figure(
-                "created_s", "time from CreateTopics until the last partition is writable", "s", 0.2
-            ),
+            Figure("created_s", "time from CreateTopics until the last partition is writable", "s"),
             Figure("cpu_s", "broker CPU during creation", "s"),
-            Figure("longest_ms", "another client's latency during creation, max", "ms", 1.0),
+            Figure("longest_ms", "another client's latency during creation, max", "ms"),
             Figure("meanwhile_p99_ms", "another client's latency during creation, p99", "ms"),
-            Figure("connecting_ms", "first response on a new connection, max", "ms", 1.0),
-            Figure("rss_mb", "RSS with all partitions", "MB", 0.4),
+            Figure("connecting_ms", "first response on a new connection, max", "ms"),
+            Figure("rss_mb", "RSS with all partitions", "MB"),
             Figure("open_files", "open files", ""),
-            Figure("idle_cpu", "broker CPU when idle", "ms/s", at_most=10),
+            Figure("idle_cpu", "broker CPU when idle", "ms/s"),
             Figure("produce_ms", "produce latency, p50", "ms"),
             Figure("produce_p99_ms", "produce latency, p99", "ms"),
             Figure("metadata_ms", "Metadata latency for 1,000 partitions, p50", "ms"),

@@ -26,11 +26,11 @@ class Restart(Scenario):
     fresh = True
     new_memory_bytes = RECORDS * RECORD_BYTES * PARTITIONS
     figures = (
-        Figure("first_s", "restart after kill -9, until the first partition responds", "s", 1.0),
-        Figure("all_s", "restart after kill -9, until all partitions respond", "s", 1.0),
+        Figure("first_s", "restart after kill -9, until the first partition responds", "s"),
+        Figure("all_s", "restart after kill -9, until all partitions respond", "s"),
         Figure("cpu_s", "broker CPU for the restart after kill -9", "s"),
         Figure("rss_mb", "RSS after the restart that follows kill -9", "MB"),
-        Figure("clean_s", "restart after a clean shutdown, until all partitions respond", "s", 1.0),
+        Figure("clean_s", "restart after a clean shutdown, until all partitions respond", "s"),
     )
 
     def run(self, broker: RunningBroker) -> Figures:

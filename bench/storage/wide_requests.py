@@ -36,17 +36,10 @@ class WideRequests(Scenario):
     name = "wide-requests"
     figures = (
         Figure("fetch_ms", "broker CPU, Fetch of 1,000 partitions without a session", "ms"),
-        Figure("metadata_ms", "cached Metadata for 10,000 partitions, p50", "ms", 1.0),
-        Figure(
-            "others_ms", "another client's latency during cached Metadata, max", "ms", at_most=10
-        ),
-        Figure("anew_ms", "uncached Metadata for 10,000 partitions, p50", "ms", 1.0),
-        Figure(
-            "anew_others_ms",
-            "another client's latency during uncached Metadata, max",
-            "ms",
-            at_most=10,
-        ),
+        Figure("metadata_ms", "cached Metadata for 10,000 partitions, p50", "ms"),
+        Figure("others_ms", "another client's latency during cached Metadata, max", "ms"),
+        Figure("anew_ms", "uncached Metadata for 10,000 partitions, p50", "ms"),
+        Figure("anew_others_ms", "another client's latency during uncached Metadata, max", "ms"),
     )
 
     def __init__(self) -> None:

@@ -22,14 +22,14 @@ from minikafka.runtime.interpreter import python_command, python_environment
 
 _ROOT = Path(__file__).parents[2]
 _KIT, _APACHE = "minikafka.testing.plugin", "bench.testing.apache_fixtures"
-_GOALS_MS = {
-    "one broker: from fixture setup to the first response": None,
-    "one broker: including the test file's import of the SDK": None,
-    "one broker: in a test file that imports no client": None,
-    "three brokers: from fixture setup until all have responded": 500,
-    "reset after a test (median)": 10,
-    "twenty tests, including broker startup": 2000,
-}
+_MEASUREMENTS = (
+    "one broker: from fixture setup to the first response",
+    "one broker: including the test file's import of the SDK",
+    "one broker: in a test file that imports no client",
+    "three brokers: from fixture setup until all have responded",
+    "reset after a test (median)",
+    "twenty tests, including broker startup",
+)
 _ENVIRONMENT = {
     **python_environment(_ROOT),
     "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
@@ -79,7 +79,7 @@ def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
 
 def _measure(plugin: str) -> list[float]:
     """Time the Kafka fixtures of a pytest plugin: broker startup in four situations, the reset
-    after a test, and a whole suite. Return the durations in seconds, in the order of `_GOALS_MS`.
+    after a test, and a whole suite. Return the seconds, in the order of `_MEASUREMENTS`.
     """
     one = _run(plugin, "suite.py")
     bare, three = (_run(plugin, f"without_client.py::test_{each}") for each in ("one", "three"))
@@ -122,28 +122,22 @@ def _unused_plugin_overhead_ms() -> tuple[float, float]:
     )
 
 
-def _row(name: str, ours_ms: float, other: str = "", goal_ms: int | None = None) -> dict[str, str]:
-    goal = f"{goal_ms:,} ms: {'met' if ours_ms <= goal_ms else 'MISSED'}" if goal_ms else ""
-    return {
-        "measurement": name,
-        "minikafka": f"{ours_ms:,.1f} ms",
-        "Apache Kafka": other,
-        "goal": goal,
-    }
-
-
 def _rows(round_count: int, *, with_kafka: bool) -> Iterator[dict[str, str]]:
     rounds = [[*_measure(_KIT), _floor_s()] for _ in range(round_count)]
     theirs = _measure(_APACHE) if with_kafka and apache.installed() else None
-    for index, (name, goal_ms) in enumerate(_GOALS_MS.items()):
+
+    def row(name: str, ours_ms: float, other: str = "") -> dict[str, str]:
+        cells = {"measurement": name, "minikafka": f"{ours_ms:,.1f} ms"}
+        return cells if theirs is None else cells | {"Apache Kafka": other}
+
+    for index, name in enumerate(_MEASUREMENTS):
         ours_ms = 1000 * median(each[index] for each in rounds)
-        other = "not run" if theirs is None else f"{1000 * theirs[index]:,.0f} ms"
-        yield _row(name, ours_ms, other, goal_ms)
+        yield row(name, ours_ms, f"{1000 * theirs[index]:,.0f} ms" if theirs else "")
     floor_ms = 1000 * median(each[-1] for each in rounds)
-    yield _row("floor: importing only the broker's dependencies", floor_ms)
+    yield row("floor: importing only the broker's dependencies", floor_ms)
     added_ms, disabled_ms = _unused_plugin_overhead_ms()
-    yield _row("CPU added to a run that uses no fixture", added_ms)
-    yield _row("CPU added to a run with `-p no:minikafka`", disabled_ms)
+    yield row("CPU added to a run that uses no fixture", added_ms)
+    yield row("CPU added to a run with `-p no:minikafka`", disabled_ms)
 
 
 def main(words: Sequence[str]) -> int:

@@ -6,9 +6,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from minikafka.experiments.answer import Answer
+from minikafka.experiments.answer import Answer, Claim
 from minikafka.experiments.errors import ExperimentError
-from minikafka.experiments.experiment import Experiment
+from minikafka.experiments.experiment import Environment, Experiment
+from minikafka.experiments.lab.meters import is_busy
 from minikafka.experiments.table import Cell, Row, Table
 
 
@@ -42,6 +43,16 @@ class Result:
         values measured in this run.
         """
         return self.experiment.explain(*self.tables())
+
+    @property
+    def was_disturbed(self) -> bool:
+        """Whether the experiment measures in real time, and the machine was busy."""
+        environments = {each.environment for each in self.experiment.measurements}
+        return environments != {Environment.SIMULATION} and is_busy(self.run.other_load_cores)
+
+    def refuted(self) -> list[Claim]:
+        """Return the claims that this run contradicts. A disturbed run contradicts none."""
+        return [] if self.was_disturbed else self.answer().refuted
 
     def save(self, directory: Path) -> None:
         """Write the result to `<experiment name>.json`, replacing an earlier result."""

@@ -72,7 +72,7 @@ def run_all(
         result.save(directory)
         results.append(result)
         show(f" {result.run.duration_s:.0f} s\n")
-        for claim in result.answer().refuted:
+        for claim in result.refuted():
             show(f"    contradicted by the results: {claim}\n")
     return results
 

@@ -2,6 +2,7 @@
 
 import pytest
 from harness.broker import PROJECT
+from harness.peer import batch_of
 
 from bench.__main__ import DEFAULT
 from bench.acls.bindings import all_acls
@@ -11,7 +12,7 @@ from bench.contestants import contestants
 from bench.everyday import all_loads
 from bench.everyday.clients import FranzGo, Librdkafka
 from bench.everyday.load import Load, cold_notices, figures_of, runnable
-from bench.everyday.rounds import LoadFailed, Outcome, running
+from bench.everyday.rounds import LoadFailed, Outcome, records_per_batch, running
 from bench.main_suites import selected
 from bench.page import Section, comparison_page
 from minikafka.experiments.lab.meters import Usage
@@ -71,6 +72,17 @@ def test_cpu_per_record_counts_measured_records_and_excludes_jit_time():
     assert (figures["cpu_us"], figures["records_per_s"]) == (2.0, 250_000)
 
 
+def test_batch_size_counts_only_the_batches_of_the_round(tmp_path):
+    def stored(offset, count):
+        return offset.to_bytes(8) + bytes(batch_of(*[b"order"] * count))[8:]
+
+    for index, batches in enumerate([stored(0, 9) + stored(9, 2), stored(0, 4), b""]):
+        (tmp_path / f"orders-{index}").mkdir()
+        (tmp_path / f"orders-{index}" / "0.log").write_bytes(batches)
+    assert records_per_batch(tmp_path, {"orders": [9, 0, 0]}) == 3
+    assert records_per_batch(tmp_path, {"orders": [11, 4, 0]}) == 0
+
+
 def test_cold_jvm_causes_a_warning():
     loads = [Load(name, Librdkafka(1)) for name in ("cold", "warm")]
     shares = {"cold": 0.3, "warm": 0.02}
@@ -92,7 +104,7 @@ def test_load_runs_on_both_checkouts_and_appears_in_the_report(tmp_path):
     checkout = tmp_path / "older"
     checkout.mkdir()
     (checkout / "minikafka").symlink_to(PROJECT / "minikafka")
-    load = LoadRecordingCheckouts("bulk", Librdkafka(records=2_000), 1.0)
+    load = LoadRecordingCheckouts("bulk", Librdkafka(records=2_000))
     load.checkouts = []
     competing = contestants(None, None, checkout)
     comparison = ClusterComparison(competing, 1, tmp_path)
@@ -103,4 +115,4 @@ def test_load_runs_on_both_checkouts_and_appears_in_the_report(tmp_path):
     page = comparison_page(sections, comparison.results, list(competing), "", None, ["No Go."])
     assert Notice("No Go.") in page.blocks
     (table,) = (block for block in page.blocks if isinstance(block, Table))
-    assert [row["figure"] for row in table.rows] == ["broker CPU", "throughput"]
+    assert [row["figure"] for row in table.rows] == ["broker CPU", "mean batch size", "throughput"]

@@ -70,6 +70,15 @@ def test_busy_machine_causes_a_warning_only_for_real_time_measurements(
     assert ("The machine was busy" in text_of(result)) == warns
 
 
+@pytest.mark.parametrize("cores", [0.1, 1.5])
+def test_busy_run_neither_confirms_nor_contradicts_a_claim(cores: float) -> None:
+    result = with_cells(STORED["replication"], "cost", broker_cpu=1)
+    result = replace(result, run=replace(result.run, other_load_cores=cores))
+    is_quiet, text = cores < 1, text_of(result)
+    assert bool(result.refuted()) == is_quiet
+    assert ("CONTRADICTED" in text) == ("Confirmed" in text) == is_quiet
+
+
 def test_unmeasured_figures_are_not_confirmed_or_charted(tmp_path: Path) -> None:
     with_cells(STORED["replication"], "cost", broker_cpu=math.nan).save(tmp_path)
     assert "NaN" not in (tmp_path / "replication.json").read_text()

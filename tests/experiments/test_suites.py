@@ -9,9 +9,10 @@ from contextlib import nullcontext
 import pytest
 from harness.broker import PROJECT
 
-from bench import report
-from bench.__main__ import QUICK
+from bench import report, running
+from bench.__main__ import QUICK, parser
 from bench.catalogue import SUITES, UnknownName, select
+from bench.command_line import suite_parser
 from bench.comparison import BrokerComparison
 from bench.contestants import Contestant
 from bench.everyday.rounds import LoadFailed
@@ -36,6 +37,12 @@ def test_only_selects_from_all_suites():
 def test_every_program_is_in_the_table_of_suites():
     programs = {f"bench.{path.parent.name}" for path in PROJECT.glob("bench/*/__main__.py")}
     assert programs <= {suite.module for suite in SUITES}
+
+
+@pytest.mark.parametrize("flag", ["--check", "--strict"])
+def test_strict_is_another_name_for_check(flag):
+    assert parser().parse_args([flag]).check
+    assert suite_parser("bench.storage", None).parse_args([flag]).check
 
 
 def run_without(packages, *words):
@@ -90,7 +97,7 @@ def test_finished_scenarios_survive_a_failure_and_ctrl_c(tmp_path, monkeypatch, 
         Scripted("interrupted", 1, KeyboardInterrupt()),
         Scripted("never", 1, 1),
     ]
-    options = Namespace(rounds=2, directory=tmp_path, strict=False)
+    options = Namespace(rounds=2, directory=tmp_path, check=False)
     with (
         pytest.raises(KeyboardInterrupt),
         reported_run({"ours": Contestant()}, options, "") as run,
@@ -102,3 +109,32 @@ def test_finished_scenarios_survive_a_failure_and_ctrl_c(tmp_path, monkeypatch, 
     assert medians == {"before": 2, "after": 6}
     assert "failing FAILED: records were lost" in capsys.readouterr().out
     assert run.exit_status() == 1
+
+
+@pytest.mark.parametrize(
+    ("cores", "ms", "cell", "status"),
+    [
+        (0.1, 1, "ok", 0),
+        (0.1, 9, "EXCEEDED", 1),
+        (1, 1, "not checked", 1),
+        (1, 9, "not checked", 1),
+    ],
+)
+def test_busy_run_gives_no_verdict(tmp_path, monkeypatch, capsys, cores, ms, cell, status):
+    monkeypatch.setattr(report, "RESULTS", tmp_path)
+    monkeypatch.setattr(running.OtherLoad, "cores", lambda _: cores)
+    scenario = Scripted("bounded", ms)
+    scenario.figures = (Figure("ms", "time", "ms", at_most=5),)
+    options = Namespace(rounds=1, directory=tmp_path, check=True)
+    with reported_run({"minikafka": Contestant()}, options, "") as run:
+        run.measure(WithoutBrokers, [scenario])
+    assert run.exit_status() == status
+    printed = capsys.readouterr()
+    assert f"≤ 5 {cell}" in printed.out
+    assert ("CPU time per record can be far too low" in printed.out) == (cell == "not checked")
+    assert ("No bound was checked" in printed.err) == (cell == "not checked")
+    (path,) = tmp_path.iterdir()
+    saved = json.loads(path.read_text())
+    assert saved["other_load_cores"] == cores
+    released = {"ratio_at_most", "ratio_below", "ratio_at_least", "at_most", "ratio_bound"}
+    assert released <= set(saved["scenarios"]["bounded"]["figures"]["ms"])

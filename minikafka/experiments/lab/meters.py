@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 _HAS_PROC: Final = sys.platform == "linux"
 _CPUCLOCK_SCHED: Final = 2
+_BUSY_CORES: Final = 0.3
 # These are indexes into the fields that follow the command name in /proc/PID/stat.
 _PARENT, _MINOR_FAULTS, _USER_TICKS, _SYSTEM_TICKS = 1, 7, 11, 12
 
@@ -138,6 +139,11 @@ class OtherLoad:
         if self._before_s is None:
             return None
         return round(max(0.0, _others_cpu_s() - self._before_s) / (now_s() - self._started_s), 2)
+
+
+def is_busy(other_load_cores: float | None) -> bool:
+    """Return whether other programs used enough CPU to disturb real-time measurements."""
+    return other_load_cores is not None and other_load_cores >= _BUSY_CORES
 
 
 def cpu_model() -> str:

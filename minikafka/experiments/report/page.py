@@ -11,11 +11,11 @@ from typing import Final
 
 from minikafka.experiments.answer import Answer, Chart, SequenceDiagram
 from minikafka.experiments.experiment import Environment, Measurement
+from minikafka.experiments.lab.meters import is_busy
 from minikafka.experiments.results import Result, Run
 from minikafka.experiments.table import Figure, Table
 
 TITLE: Final = "Questions about Kafka, answered by measurement"
-_BUSY_CORES: Final = 0.3
 _CLAIM_STATUS: Final = {True: "Confirmed", False: "CONTRADICTED", None: "Not measured"}
 
 
@@ -66,7 +66,9 @@ def page_of(result: Result) -> Page:
     """Build the report page for one experiment's result."""
     answer = result.answer()
     summary = _one_line(answer.summary)
-    if answer.refuted:
+    if result.was_disturbed:
+        summary += " (The machine was busy, so this run neither confirms nor contradicts this.)"
+    elif answer.refuted:
         summary += " (The results of this run contradict part of this answer.)"
     elif any(claim.holds is None for claim in answer.claims):
         summary += " (This run could measure only part of what this answer claims.)"
@@ -76,22 +78,21 @@ def page_of(result: Result) -> Page:
 
 def load_notices(other_load_cores: float | None) -> list[Notice]:
     """Return a warning if other programs used enough CPU to disturb real-time measurements."""
-    if other_load_cores is None or other_load_cores < _BUSY_CORES:
+    if not is_busy(other_load_cores):
         return []
     return [
         Notice(
-            f"The machine was busy: other programs used {other_load_cores:.1f} cores. Throughput "
-            "and latency measured in real time are unreliable."
+            f"The machine was busy: other programs used {other_load_cores:.1f} cores. Throughput, "
+            "latency and CPU time measured in real time are unreliable. CPU time per record can be "
+            "far too low, because delayed clients send larger batches."
         )
     ]
 
 
 def _answer(result: Result, answer: Answer) -> Iterator[Block]:
-    for claim in answer.refuted:
+    for claim in result.refuted():
         yield Notice(f"The results of this run contradict the following claim. {claim}")
-    if any(
-        each.environment is not Environment.SIMULATION for each in result.experiment.measurements
-    ):
+    if result.was_disturbed:
         yield from load_notices(result.run.other_load_cores)
     if any(claim.holds is None for claim in answer.claims):
         yield Notice(
@@ -120,7 +121,8 @@ def _evidence(result: Result, answer: Answer) -> Iterator[Block]:
         yield _method(measurement, run)
         yield table.relabeled(experiment.labels)
     yield Heading("Claims checked against the measurements")
-    yield Items([f"{_CLAIM_STATUS[claim.holds]}: {claim}" for claim in answer.claims])
+    status = dict.fromkeys(_CLAIM_STATUS, "Not checked") if result.was_disturbed else _CLAIM_STATUS
+    yield Items([f"{status[claim.holds]}: {claim}" for claim in answer.claims])
     yield Heading("Reproducing the results")
     command = ["minikafka", "bench", "run", experiment.name]
     command += ["--full"] if run.full else []

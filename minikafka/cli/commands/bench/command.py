@@ -142,7 +142,7 @@ def _report(options: Namespace) -> int:
         write_html([page_of(result) for result in results], output)
         print(output)
     for result in results:
-        for claim in result.answer().refuted:
+        for claim in result.refuted():
             print(
                 f"{result.experiment.name}: this claim is contradicted by the results: {claim}",
                 file=sys.stderr,
@@ -175,4 +175,4 @@ def _look_up(kind: str, name: str, known: Mapping[str, T]) -> T:
 
 
 def _exit_status(results: Sequence[Result], options: Namespace) -> int:
-    return FAILED if options.strict and any(each.answer().refuted for each in results) else OK
+    return FAILED if options.strict and any(each.refuted() for each in results) else OK
