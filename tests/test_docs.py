@@ -1,4 +1,6 @@
-"""Checks that the links and source paths in the documentation lead somewhere."""
+"""Checks that the links and source paths in the documentation lead somewhere, and that the
+documentation names the releases that are tested.
+"""
 
 import re
 from collections import Counter
@@ -8,6 +10,9 @@ from pathlib import Path
 
 import pytest
 from harness.tour_links import DEFINITION, TOUR, refreshed
+from operating.test_earlier_releases import RELEASES
+
+import minikafka
 
 ROOT = Path(__file__).parents[1]
 FOLDERS = ("bench", "clients", "docs", "minikafka", "tests")
@@ -101,6 +106,27 @@ def test_every_page_is_reachable_from_the_readme() -> None:
             pending += (target for target, _ in links(page))
     unreachable = [page.name for page in (ROOT / "docs").rglob("*.md") if page not in reached]
     assert unreachable == []
+
+
+def released_commits() -> dict[str, list[str]]:
+    """Return the commits in the first paragraph of each version in the changelog, newest first."""
+    sections = re.findall(r"(?ms)^## ([\d.]+)\n\n(.*?)\n\n", prose(ROOT / "CHANGELOG.md") + "\n")
+    commits = {version: re.findall(r"`([0-9a-f]{7,40})`", text) for version, text in sections}
+    if not commits.get(minikafka.__version__):
+        commits.pop(minikafka.__version__, None)  # The release's commit cannot contain its own id.
+    return commits
+
+
+def test_the_changelog_names_the_commits_from_which_upgrades_are_tested() -> None:
+    commits = released_commits()
+    assert [version for version, named in commits.items() if not named] == []
+    assert sorted(each for named in commits.values() for each in named) == sorted(RELEASES)
+
+
+def test_the_production_guide_installs_the_latest_release() -> None:
+    latest, *_ = next(iter(released_commits().values()))
+    guide = (ROOT / "docs/operating/README.md").read_text(encoding="utf-8")
+    assert set(re.findall(r"(?m)^release=(\w+)$", guide)) == {latest}
 
 
 def test_a_missing_page_or_heading_is_noticed(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from minikafka.server.metadata.features import BOOTSTRAP_LEVELS
 from minikafka_client import Admin
 
 RELEASES = ("8d163eb", "be63304", "cba1dfb", "d23e514", "11ebf2d5", "5cb98d4d")
-"""The commits of the releases, oldest first."""
+"""The commits of the releases, oldest first. `test_docs.py` compares them with the changelog."""
 
 
 def check_out(release: str, directory: Path) -> Path:

@@ -96,24 +96,20 @@ async def test_whole_cluster_is_backed_up_and_restored() -> None:
             await write_orders(first, b"later")
 
 
+def installing(revision: str, script: str) -> str:
+    commit = subprocess.check_output(["git", "rev-parse", revision], cwd=PROJECT, text=True).strip()
+    return re.sub(r"(?m)^release=\w+$", f"release={commit}", script)
+
+
 async def test_an_earlier_release_is_installed_and_upgraded() -> None:
     with machines(1) as (machine,):
-        clone = machine.root / "minikafka"
-
-        def check_out(commit: str) -> None:
-            shutil.rmtree(clone, ignore_errors=True)
-            clone.mkdir()
-            archive = subprocess.check_output(["git", "archive", commit], cwd=PROJECT)
-            subprocess.run(["tar", "-x", "-C", clone], input=archive, check=True)
-
-        check_out(EARLIER_RELEASE)
-        machine.run(block("Install", 0) + block("Install", 1))
+        (machine.root / "minikafka").symlink_to(PROJECT)
+        machine.run(installing(EARLIER_RELEASE, block("Install", 0)) + block("Install", 1))
         machine.run(block("Install", 2).replace("Type=notify", "Type=exec"))
         machine.run("seq 2 | minikafka produce orders")
         async with Admin(machine.bootstrap) as admin:
             await admin.alter_group_offsets("billing", {TopicPartition("orders", 0): 1})
-        check_out("HEAD")
-        machine.run(block("Upgrade"))
+        machine.run(installing("HEAD", block("Upgrade")))
         machine.run(block("Install", 2).replace("enable --now", "restart"))
         assert "disabled" in machine.run("minikafka doctor")
         page = (PROJECT / "docs/operating/upgrading.md").read_text()
