@@ -43,6 +43,7 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.replicas")
 
 _RETRY_S = 1.0
+_HANDOVER_MS = 5_000
 _DAMAGED_SOURCE_MS = 3_600_000
 """How long a broker whose log is damaged too is not asked for a copy again, unless it restarts."""
 _NO_COPY_MS = 30_000
@@ -145,6 +146,9 @@ class ReplicaRepairs:
             for broker_id, (epoch, tried_ms) in damaged.damaged_sources.items()
             if epoch == self._epoch_of(broker_id) and now_ms - tried_ms < _DAMAGED_SOURCE_MS
         }
+        _, leader_tried_ms = damaged.damaged_sources.get(partition.leader, (0, now_ms))
+        if now_ms - leader_tried_ms > _HANDOVER_MS:
+            return []  # The leader is damaged too, and has found no replica to hand over to.
         found = image.partition(partition.topic, partition.index)
         better = [] if found is None else better_replicas(image, found, partition.node_id)
         return [each for each in better if each not in damaged.damaged_sources]

@@ -1,0 +1,241 @@
+"""A damaged replica repairs itself from the others, and never damages them (ADR 79)."""
+
+import asyncio
+import itertools
+
+import pytest
+from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
+
+from minikafka.server.metadata.directory_ids import DAMAGED
+from minikafka.server.replication.repair.replica_repairs import RepairState
+from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
+from minikafka_client import Admin, CorruptData, ResourceType, TopicPartition
+
+EARLY_CHECK = {"log.initial.task.delay.ms": "100"}
+STARTS = "/data/log-start-offset-checkpoint"
+
+
+def zero_tail(data):
+    return data[:-1000] + bytes(1000)
+
+
+def states(world, node_id):
+    return [each.state for each in world.replicas(node_id).repairs]
+
+
+def test_last_in_sync_replica_with_a_lost_tail_does_not_truncate_the_others(caplog):
+    async def scenario(world, first, *others):
+        await world.stop(*others, first)
+        assert world.partition.elr == [first]
+        world.rewrite(first, world.segment(first, -1), zero_tail)
+        await world.start(first)
+        assert (world.partition.leader, world.log(first).log_end_offset) == (first, COUNT)
+        await world.start(*others)
+        await world.assert_all_intact()
+
+    run(scenario, NO_CHECK, {"min.insync.replicas": "1"})
+    assert "storage repair" not in caplog.text
+
+
+@pytest.mark.parametrize("is_unclean_allowed", [False, True])
+def test_damaged_replica_waits_for_an_offline_eligible_one(is_unclean_allowed):
+    async def scenario(world, first, second, third):
+        await world.stop(third, second, first)
+        world.rewrite(first, world.segment(first, -1), zero_tail)
+        epoch = world.partition.leader_epoch
+        await world.start(first)
+        await asyncio.sleep(5)
+        assert (world.partition.leader_epoch > epoch) == is_unclean_allowed
+        await world.start(second, third)
+        await world.assert_all_intact()
+
+    run(scenario, NO_CHECK, {"unclean.leader.election.enable": str(is_unclean_allowed).lower()})
+
+
+def test_consumer_that_meets_damage_waits_briefly_and_sees_no_error():
+    async def scenario(world, first, *_):
+        await world.stop(first)
+        world.flip(first, 1)
+        await world.start(first)
+        await world.cluster.recover()
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.elect_leaders([TopicPartition("t", 0)])
+        await world.until(lambda: world.partition.leader == first)
+        async with asyncio.timeout(2):
+            assert await world.read() == VALUES
+        await world.assert_all_intact()
+        assert world.replicas(first).repairs.repaired_count == 1
+
+    run(scenario, NO_CHECK)
+
+
+@pytest.mark.parametrize("intact", range(3))
+def test_two_damaged_replicas_are_repaired_from_the_third(intact):
+    async def scenario(world, *brokers):
+        damaged = [each for each in brokers if each != brokers[intact]]
+        for number, node_id in enumerate(damaged):
+            world.flip(node_id, number)
+        await world.until(lambda: all(world.replicas(n).repairs.repaired_count for n in damaged))
+        await world.assert_all_intact()
+
+    run(scenario, EARLY_CHECK)
+
+
+def test_three_damaged_replicas_keep_their_data_and_accept_writes(caplog):
+    async def scenario(world, *brokers):
+        for number, node_id in enumerate(brokers):
+            world.flip(node_id, number)
+        before = {each: world.nodes[each].durable_batches("t-0") for each in brokers}
+        await world.until(
+            lambda: all(states(world, each) == [RepairState.NO_COPY] for each in brokers), 60
+        )
+        epoch = world.partition.partition_epoch
+        await asyncio.sleep(60)
+        assert (len(world.partition.isr), world.partition.partition_epoch) == (3, epoch)
+        await world.write([b"later"])
+        assert await world.read(COUNT - 1, COUNT + 1) == [VALUES[-1], b"later"]
+        assert all(world.nodes[n].durable_batches("t-0").startswith(before[n]) for n in brokers)
+
+    run(scenario, EARLY_CHECK)
+    assert "minikafka storage repair /data/t-0" in caplog.text
+
+
+def remove_files(world, node_id, path):
+    mount, (directory, _, name) = world.nodes[node_id].disk.mount(), path.rpartition("/")
+    for each in mount.listdir(directory):
+        if each.startswith(name.removesuffix("log")):
+            mount.unlink(f"{directory}/{each}")
+
+
+DAMAGE = {
+    "zeroed": lambda world, node_id, path: world.rewrite(
+        node_id, path, lambda old: bytes(len(old))
+    ),
+    "emptied": lambda world, node_id, path: world.rewrite(node_id, path, lambda _: b""),
+    "missing": lambda world, node_id, path: world.nodes[node_id].disk.mount().unlink(path),
+    "missing with its indexes": remove_files,
+}
+
+
+@pytest.mark.parametrize("kind", DAMAGE)
+@pytest.mark.parametrize("number", [0, 1, -1], ids=["first", "second", "last"])
+def test_only_replica_serves_the_rest_and_expires_the_damage(kind, number):
+    async def scenario(world, only):
+        bounds = [*world.log(only).segments.base_offsets, COUNT]
+        start, end = list(itertools.pairwise(bounds))[number]
+        await world.stop(only)
+        DAMAGE[kind](world, only, world.segment(only, number))
+        await world.start(only)
+        await world.write([b"later"])
+        assert await world.read(0, start) == VALUES[:start]
+        with pytest.raises(CorruptData):
+            await world.read(start, end)
+        assert await world.read(end, COUNT + 1) == [*VALUES[end:], b"later"]
+        await world.stop(only)
+        await world.start(only)
+        assert states(world, only) == [RepairState.NO_COPY]
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.alter_configs(ResourceType.TOPIC, "t", {"retention.ms": "1"})
+        await world.until(lambda: not states(world, only), 60)
+        assert world.log(only).log_start_offset == COUNT + 1
+
+    run(scenario, NO_CHECK, topology="1")
+
+
+def test_repair_waits_for_space_above_the_reserve():
+    async def scenario(world, _, second, __):
+        leave_free(world.nodes[second], WITHIN_RESERVE_BYTES)
+        world.flip(second, 1)
+        await world.until(lambda: states(world, second) == [RepairState.NO_SPACE])
+        used = world.nodes[second].disk.used
+        await asyncio.sleep(10)
+        assert world.nodes[second].disk.used - used < 10_000
+        assert world.partition.directory_of(second) == DAMAGED
+        leave_free(world.nodes[second], PLENTY_BYTES)
+        await world.assert_all_intact()
+
+    run(scenario, EARLY_CHECK)
+
+
+@pytest.mark.parametrize("power", [False, True])
+@pytest.mark.parametrize("operation", range(1, 7))
+def test_crash_while_the_copy_replaces_the_log_leaves_one_of_them(operation, power):
+    async def scenario(world, _, second, __):
+        node = world.nodes[second]
+
+        def crash_soon(name, path):
+            if name == "rename" and path.endswith("/t-0"):
+                node.disk.before_change.clear()
+                node.disk.crash_at(operation, power=power)
+
+        node.disk.before_change.append(crash_soon)
+        world.flip(second, 1)
+        await world.until(node.down.is_set)
+        await world.stop(_, __)
+        await world.start(second)
+        assert world.log(second).log_end_offset > COUNT // 2
+        await world.start(_, __)
+        await asyncio.sleep(5)
+        await world.assert_all_intact()
+
+    run(scenario, EARLY_CHECK)
+
+
+def test_wrong_clock_of_a_follower_deletes_nothing():
+    async def scenario(world, first, second, _):
+        world.nodes[second].machine.wall_offset_s += 30 * 86_400
+        await asyncio.sleep(6)
+        world.nodes[second].machine.wall_offset_s -= 30 * 86_400
+        await world.stop(first)
+        assert world.partition.leader == second
+        await world.start(first)
+        await world.assert_all_intact()
+
+    run(scenario, EARLY_CHECK)
+
+
+def test_followers_remove_the_records_that_the_leader_has_expired():
+    async def scenario(world, *brokers):
+        await world.until(lambda: not any(world.log(n).segments.size_bytes for n in brokers), 30)
+
+    run(scenario, EARLY_CHECK, {"retention.ms": "10000"})
+
+
+@pytest.mark.parametrize(
+    "change",
+    [lambda data: data.replace(b"t 0 10", b"t 0 50"), lambda _: b"0\n1\nt 0 50\n"],
+    ids=["wrong checksum", "no checksum"],
+)
+def test_damaged_start_offset_deletes_nothing(change):
+    async def scenario(world, first, second, third):
+        async with Admin(world.cluster.bootstrap) as admin:
+            await admin.delete_records({TopicPartition("t", 0): 10})
+        await world.stop(third, second, first)
+        world.rewrite(first, STARTS, change)
+        await world.start(first)
+        await world.start(second, third)
+        await world.cluster.recover()
+        assert await world.read(10) == VALUES[10:]
+        assert [world.log(each).log_start_offset for each in (second, third)] == [10, 10]
+
+    run(scenario)
+
+
+def test_follower_saves_the_committed_records_that_an_unclean_leader_lacks(caplog):
+    async def scenario(world, first, second, third):
+        await world.stop(third)
+        await world.write([b"only on two replicas"])
+        await world.cluster.until(5, lambda: "" if world.partition.isr == [first, second] else "no")
+        await asyncio.sleep(1)
+        await world.stop(second, first)
+        await world.start(third)
+        await world.until(lambda: world.partition.leader == third)
+        await world.start(second)
+        await world.until(lambda: second in world.partition.isr)
+        files = world.nodes[second].copy_files("/data/t-0")
+        [(path, data)] = [each for each in files.items() if each[0].endswith(".cut")]
+        assert b"only on two replicas" in data
+        assert f"offsets {COUNT} to {COUNT}, so this replica removes them too" in caplog.text
+        assert f"they are saved in {path}" in caplog.text
+
+    run(scenario, configs={"unclean.leader.election.enable": "true"})

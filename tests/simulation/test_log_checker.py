@@ -1,0 +1,65 @@
+"""The background check finds damage without a reader, at its rate, and across restarts."""
+
+import asyncio
+import errno
+
+import pytest
+from simulation.damage_world import NO_CHECK, run
+
+from minikafka.sim.device import Fault
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+RATE = 10_000
+SLOW_CHECK = {
+    "minikafka.log.check.bytes.per.second": str(RATE),
+    "log.initial.task.delay.ms": "9000",
+}
+
+
+def test_check_finds_damage_on_a_follower_without_using_the_page_cache():
+    async def scenario(world, _, follower, __):
+        disk = world.nodes[follower].disk
+        disk.cache.evict(intact := disk.names.file(world.segment(follower, 0)))
+        world.flip(follower, 2)
+        await world.until(lambda: world.log(follower).damage, 40)
+        assert not disk.cache.holds(intact, 0, 1)
+        await world.assert_all_intact()
+
+    run(scenario)
+
+
+def test_unreadable_segment_is_repaired_and_its_directory_stays_online():
+    async def scenario(world, _, follower, __):
+        fault = Fault("pread", world.segment(follower, 1), errno.EIO, 0, 1)
+        world.nodes[follower].disk.faults.append(fault)
+        await world.until(lambda: world.replicas(follower).repairs.repaired_count, 40)
+        await world.assert_all_intact()
+
+    run(scenario)
+
+
+def test_check_can_be_turned_off():
+    async def scenario(world, only):
+        world.flip(only, 1)
+        await asyncio.sleep(100)
+        assert (world.log(only).damage, world.replicas(only).log_checker.checked_bytes) == ("", 0)
+
+    run(scenario, NO_CHECK, topology="1")
+
+
+def test_check_keeps_its_rate_and_resumes_after_a_restart():
+    async def scenario(world, only):
+        sizes = [segment.size for segment in world.log(only).segments.all]
+        checker = world.replicas(only).log_checker
+        await world.until(lambda: checker.checked_bytes)
+        await asyncio.sleep(7)  # Each small read counts as 64 KiB, which takes 6.6 s.
+        assert checker.checked_bytes == sum(sizes[:2])
+        await world.stop(only)
+        world.flip(only, 0)
+        world.flip(only, 2)
+        await world.start(only)
+        await world.until(lambda: world.log(only).damage, 30)
+        assert world.log(only).damage.startswith(world.segment(only, 2))
+
+    run(scenario, SLOW_CHECK, topology="1")

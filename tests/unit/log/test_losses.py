@@ -1,0 +1,173 @@
+"""A log tells lost records from a torn tail and from the gaps that compaction leaves (ADR 79)."""
+
+import uuid
+
+import pytest
+from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, settings
+
+from minikafka.records.batch import assign_offsets
+from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS, MetaProperties
+from minikafka.sim.disk import SimDisk
+
+SIZE = len(batch())
+
+
+def segment(base_offset):
+    return f"/d/t-0/{base_offset:020}.log"
+
+
+class Node:
+    """A log directory with one log, whose checkpoints have their checksums."""
+
+    def __init__(self):
+        self.device = SimDisk()
+        self.disk = self.device.mount()
+        self.options = {
+            "settings": settings(cleanup_policy=("compact",), index_interval_bytes=1),
+            "wall_ms": NOW_MS,
+            "producer_expiration_ms": EXPIRATION_MS,
+        }
+        LogDirectory.write_meta(self.disk, "/d", MetaProperties(1, "c", uuid.UUID(int=7 << 80)))
+        self.directory = LogDirectory.open(self.disk, "/d", node_id=1)
+        self.log = self.directory.create_log("t", 0, uuid.UUID(int=5 << 80), **self.options)
+
+    def replicate(self, *offsets, epoch=0):
+        for offset in offsets:
+            assign_offsets(data := memoryview(bytearray(batch())), offset, epoch)
+            self.log.append_replicated(data, NOW_MS)
+
+    async def checkpoint(self):
+        await self.log.flush()
+        await self.directory.checkpoints.write_recovery_points()
+
+    async def stop(self, *, clean):
+        if clean:
+            await self.directory.close(clean=True)
+        self.device.crash(power=False)
+        self.disk = self.device.mount()
+
+    def rewrite(self, path, change):
+        self.disk.replace(path, change(self.disk.read_bytes(path)))
+
+    def start(self, **options):
+        self.directory = LogDirectory.open(self.disk, "/d", node_id=1)
+        self.directory.scan(NOW_MS)
+        self.log = self.directory.open_log("t", 0, **self.options, **options)
+
+    def can_read(self, offset):
+        try:
+            found = self.log.read(offset, 1, max_offset=2**62, min_one_batch=True)
+        except CorruptLogError:
+            return False
+        found.region.release()
+        return True
+
+
+@pytest.fixture
+async def node():
+    made = Node()
+    await made.checkpoint()
+    return made
+
+
+async def test_hole_that_a_power_failure_leaves_in_a_compacted_log_ends_the_log(node):
+    node.replicate(0, 5, 9)
+    node.log.roll(NOW_MS)
+    node.replicate(10)
+    await node.stop(clean=False)
+    node.rewrite(segment(0), lambda data: data[: 2 * SIZE])
+    node.start()
+    assert (node.log.log_end_offset, node.log.damage) == (6, "")
+
+
+@pytest.mark.parametrize("clean", [True, False])
+async def test_gaps_from_a_compacted_leader_and_from_a_truncation_are_not_damage(node, clean):
+    node.log.may_have_gaps = True
+    node.replicate(0)
+    node.log.roll(NOW_MS, 7)
+    node.replicate(7, 20)
+    await node.directory.truncate_log("t", 0, 15)
+    await node.checkpoint()
+    await node.stop(clean=clean)
+    node.start()
+    assert (node.can_read(1), node.log.damage) == (True, "")
+
+
+async def test_gaps_of_another_broker_are_accepted_once_and_later_ones_are_damage(node):
+    for offset in (0, 10, 11, 12):
+        node.log.roll(NOW_MS, offset)
+        node.replicate(offset)
+    await node.stop(clean=True)
+    node.disk.unlink("/d/t-0/00000000000000000001.gap")
+    node.disk.replace(f"/d/{RECOVERY_POINTS}", b"0\n1\nt 0 13\n")
+    node.start()
+    await node.stop(clean=True)
+    for name in node.disk.listdir("/d/t-0"):
+        if name.startswith(f"{11:020}"):
+            node.disk.unlink(f"/d/t-0/{name}")
+    node.start()
+    assert [node.can_read(offset) for offset in (1, 10, 11, 12)] == [True, True, False, True]
+    assert node.log.damage.endswith("offsets 11 to 11 are missing")
+
+
+@pytest.mark.parametrize("clean", [True, False])
+async def test_lost_tail_keeps_its_offsets_and_leader_epochs(node, clean):
+    node.replicate(0, 1)
+    node.replicate(2, 3, epoch=4)
+    await node.checkpoint()
+    await node.stop(clean=clean)
+    node.rewrite(segment(0), lambda data: data[:SIZE])
+    node.start()
+    assert (node.log.log_end_offset, node.log.end_offset_for_epoch(4)) == (4, (4, 4))
+    assert [node.can_read(offset) for offset in range(4)] == [True, False, False, False]
+
+
+async def test_recovery_keeps_the_batches_after_flushed_damage_and_cuts_the_torn_tail(node):
+    node.replicate(0, 1, 2, 3)
+    await node.checkpoint()
+    node.replicate(4, 5)
+    await node.stop(clean=False)
+    node.rewrite(segment(0), lambda data: bytes(SIZE) + data[SIZE:-1])
+    node.start()
+    assert node.log.log_end_offset == 5
+    assert [node.can_read(offset) for offset in range(5)] == [False, True, True, True, True]
+
+
+async def test_aborted_records_stay_aborted_if_recovery_cannot_read_their_marker(node):
+    append(node.log, batch(producer=(2, 0, 0), transactional=True))
+    position = node.log.segments.active.size
+    append(node.log, marker(2, 0, committed=False))
+    append(node.log, batch(producer=(2, 0, 1), transactional=True))
+    append(node.log, marker(2, 0, committed=True))
+    await node.checkpoint()
+    await node.stop(clean=False)
+    node.device.flip(segment(0), position + 70)
+    node.start()
+    aborted = run_to_completion(node.log.reader.aborted_transactions_in_steps(0, 4))
+    assert [(each.first_offset, each.last_offset) for each in aborted] == [(0, 1)]
+
+
+@pytest.mark.parametrize("clean", [True, False])
+@pytest.mark.parametrize(
+    ("lost_bytes", "is_only_copy", "end_offset"), [(1, True, 2), (1, False, 3), (SIZE + 1, True, 3)]
+)
+async def test_only_a_lone_replica_cuts_a_flushed_batch_and_only_its_last(
+    node, clean, lost_bytes, is_only_copy, end_offset
+):
+    node.replicate(0, 1, 2)
+    await node.checkpoint()
+    await node.stop(clean=clean)
+    node.rewrite(segment(0), lambda data: data[:-lost_bytes])
+    node.start(is_only_copy=is_only_copy)
+    assert (node.log.log_end_offset, bool(node.log.damage)) == (end_offset, end_offset == 3)
+
+
+async def test_garbage_after_the_flushed_records_is_cut(node):
+    node.replicate(0, 1)
+    await node.stop(clean=True)
+    node.rewrite(segment(0), lambda data: data + b"garbage")
+    node.start()
+    assert (node.log.log_end_offset, node.log.damage) == (2, "")
