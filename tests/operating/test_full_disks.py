@@ -119,6 +119,30 @@ async def test_full_nodes_restart_and_recover_with_the_doctors_advice(
         assert not any("Traceback" in node.output_file.read_text() for node in cluster.nodes)
 
 
+async def test_node_without_ballast_serves_and_deletes_its_unreplicated_topics(
+    tmp_path: Path,
+) -> None:
+    cluster = RunningCluster(tmp_path, 3)
+    with on_small_disks(cluster, "tmpfs") as (disk, *_):
+        node = cluster.nodes[0]
+        async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
+            for topic in ("events", "orders"):
+                await admin.create_topic(NewTopic(topic, assignments={0: [node.node_id]}))
+            await producer.send_many("orders", ORDERS)
+        await write_old_events(cluster, 36)
+        node.kill()
+        for ballast in disk.path.glob(".ballast-*"):
+            ballast.unlink()
+        disk.exhaust()
+        node.start()
+
+        assert "cannot write the metadata log" in node.output_file.read_text()
+        assert await read_orders(cluster, "while-full", 100) == ORDERS
+        assert run(cluster, "minikafka topics delete events").returncode == 0
+        wait_until(lambda: run(cluster, "minikafka cluster health").returncode == 0)
+        assert "Traceback" not in node.output_file.read_text()
+
+
 def test_full_metadata_directory_is_unhealthy(tmp_path: Path) -> None:
     with (
         small_disk(tmp_path / "metadata", 8 << 20) as disk,

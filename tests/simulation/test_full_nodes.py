@@ -4,66 +4,25 @@ import asyncio
 import errno
 
 import pytest
+from simulation.full_nodes import (
+    ASSIGNMENTS,
+    WRITES,
+    active_controller,
+    assert_readable,
+    longest_wait_s,
+    partitions,
+    run,
+)
 
 from minikafka.operations import Survey, cluster_health
 from minikafka.server.metadata.directory_ids import NO_SPACE
 from minikafka.server.node import assignments_manager
-from minikafka.sim.cluster.cluster import SimCluster
-from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
 from minikafka.sim.device import Fault
-from minikafka.sim.loop import simulation
-from minikafka_client import Admin, Consumer, DeliveryTimeout, NewTopic, Producer, TopicPartition
+from minikafka_client import Consumer, DeliveryTimeout, NewTopic, Producer, TopicPartition
 
 pytestmark = pytest.mark.usefixtures("quiet")
-
-ASSIGNMENTS = {0: [1, 2, 3], 1: [2, 3, 1], 2: [3, 1, 2]}
-WRITES = ("append", "create")
-SETTINGS = {"min.insync.replicas": "2", "offsets.topic.num.partitions": "1"}
-
-
-def run(scenario, settings=(), topology="3"):
-    """Run `scenario(cluster, producer, admin)`, and check that all nodes recover with space."""
-
-    async def client():
-        async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
-            replicas = {each: [1] for each in ASSIGNMENTS} if topology == "1" else ASSIGNMENTS
-            await admin.create_topic(NewTopic("t", assignments=replicas))
-            await longest_wait_s(producer, rounds=1)
-            await scenario(cluster, producer, admin)
-            for node in cluster.nodes.values():
-                node.disk.heal()
-                leave_free(node, PLENTY_BYTES)
-            await cluster.recover()
-            await longest_wait_s(producer, rounds=1)
-
-    with simulation(limit_s=100) as loop:
-        cluster = SimCluster(loop, ClusterParameters(topology, SETTINGS | dict(settings)))
-        for node in cluster.nodes.values():
-            node.start()
-        loop.run_until_complete(asyncio.sleep(3))
-        loop.run_until_complete(loop.machine("client").start(client))
-        assert (cluster.findings.violations, loop.errors) == ([], [])
-        assert [node.failure for node in cluster.nodes.values() if node.failure] == []
-
-
-async def longest_wait_s(producer, rounds=8, topic="t"):
-    loop, waits_s = asyncio.get_running_loop(), []
-    for _ in range(rounds):
-        began_s = loop.time()
-        await asyncio.gather(*(producer.send(topic, b"v", partition=each) for each in ASSIGNMENTS))
-        waits_s.append(loop.time() - began_s)
-        await asyncio.sleep(0.3)
-    return max(waits_s)
-
-
-def active_controller(cluster):
-    return cluster.metadata.leaders[max(cluster.metadata.leaders)]
-
-
-def partitions(cluster, topic="t"):
-    return list(cluster.metadata.image.topics[topic].partitions.values())
 
 
 @pytest.mark.parametrize("is_active", [True, False], ids=["active controller", "other voter"])
@@ -79,9 +38,8 @@ def test_one_full_node_pauses_writes_briefly(lack, is_active):
         assert await longest_wait_s(producer) < 3
         assert not any(full in each.isr for each in partitions(cluster))
         assert (active_controller(cluster) != active) == (is_active and lack != "reserve")
-        if lack != "reserve":  # The node could only give its clients outdated metadata.
-            with pytest.raises(ConnectionRefusedError):
-                await asyncio.open_connection(node.machine.name, 9092)
+        async with Producer(node.address) as only_this_node:
+            assert await longest_wait_s(only_this_node, rounds=1) < 1
 
     run(scenario)
 
@@ -116,14 +74,9 @@ def test_full_replica_returns_to_an_isr_that_needs_it():
     run(scenario)
 
 
-async def assert_readable(cluster):
-    async with Consumer(cluster.bootstrap, auto_offset_reset="earliest") as reader:
-        reader.assign([TopicPartition("t", each) for each in ASSIGNMENTS])
-        records = aiter(reader)
-        assert {(await anext(records)).partition for _ in ASSIGNMENTS} == {*ASSIGNMENTS}
-
-
-@pytest.mark.parametrize(("topology", "apart_s"), [("1", 0), ("3", 0), ("3", 3), ("1+3", 3)])
+@pytest.mark.parametrize(
+    ("topology", "apart_s"), [("1", 0), ("3", 0), ("3", 3), ("1+3", 0), ("1+3", 3)]
+)
 def test_records_stay_readable_when_no_broker_has_a_byte(topology, apart_s):
     async def scenario(cluster, producer, admin):
         for broker_id in cluster.metadata.image.brokers:
@@ -214,7 +167,7 @@ def test_replicas_that_fill_together_keep_the_minimum_isr(monkeypatch):
 
 def test_voter_stays_out_until_the_metadata_that_it_lacks_fits():
     async def scenario(cluster, producer, admin):
-        node = cluster.nodes[full := active_controller(cluster) % 3 + 1]
+        node = cluster.nodes[active_controller(cluster) % 3 + 1]
         leave_free(node, 140_000)
         entity = dict.fromkeys(("user", "client-id"), "x" * 30_000)
         keys = ("producer_byte_rate", "consumer_byte_rate", "request_percentage")
@@ -223,7 +176,7 @@ def test_voter_stays_out_until_the_metadata_that_it_lacks_fits():
         for _ in range(4000):
             assert not node.broker.quorum.node.can_write
             await asyncio.sleep(0.0005)
-        assert not cluster.metadata.image.brokers[full].is_active
+        assert node.broker.quorum.image.client_quotas
 
     run(scenario)
 

@@ -70,8 +70,7 @@ _UNKNOWN_TO_CONTROLLER = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_
 class BrokerLifecycleManager:
     """Registers this broker process and sends its heartbeats.
 
-    `broker_epoch` is -1 until the broker is registered. `is_fenced` is from the controller's last
-    response. The broker asks to be fenced while `is_outdated` returns True.
+    `broker_epoch` is -1 until the broker is registered.
     """
 
     def __init__(
@@ -101,9 +100,7 @@ class BrokerLifecycleManager:
         self._heartbeats: asyncio.Task[None] | None = None
         self._heartbeat_now = asyncio.Event()
         self._applied = asyncio.Event()
-        self.is_outdated: Callable[[], bool] = lambda: False
-        self.is_fenced = True
-        self._is_withdrawn = False
+        self._wants_fence = False
         self._reported_offline: set[UUID] = set()
         self.broker_epoch = -1
 
@@ -208,12 +205,8 @@ class BrokerLifecycleManager:
 
     def request_fencing(self, is_wanted: bool) -> None:
         """Ask the controller to fence this broker and keep it fenced, or withdraw that request."""
-        self._is_withdrawn = is_wanted
+        self._wants_fence = is_wanted
         self.send_heartbeat_now()
-
-    @property
-    def _wants_fence(self) -> bool:
-        return self._is_withdrawn or self.is_outdated()
 
     async def report_offline_directories(self) -> None:
         """Report the log directories that have failed so far to the controller.
@@ -353,7 +346,6 @@ class BrokerLifecycleManager:
         assert isinstance(response, BrokerHeartbeatResponse)
         if response.error_code:
             raise KafkaError(error_code(response.error_code))
-        self.is_fenced = response.is_fenced
         self._reported_offline.update(request.offline_log_dirs)
         return response
 

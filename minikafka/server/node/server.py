@@ -49,7 +49,6 @@ logger = logging.getLogger("minikafka.broker")
 _CHANGES = logging.getLogger("minikafka.changes")
 
 _PARTITIONS_NAMED = 10
-_OUTDATED_CHECK_S = 0.1
 
 DRAIN_TIMEOUT_S = 5.0
 SHUTDOWN_TIMEOUT_S = 5.0
@@ -135,7 +134,6 @@ class BrokerServer:
         """
         quorum, lifecycle = self._quorum, self._lifecycle
         await self.listeners.bind_ports(self._settings.broker_listeners())
-        lifecycle.is_outdated = self._is_outdated
         quorum.on_publish(lifecycle.publish)
         quorum.on_leader_change(lambda leader_id, epoch: lifecycle.send_heartbeat_now())
         self._status.enter(Phase.REGISTERING)
@@ -178,7 +176,6 @@ class BrokerServer:
             dispatcher.interceptor = self._intercept(dispatcher)
         refuse = partial(illegal_sasl_state_response, services, SERVED)
         await self.listeners.accept(dispatcher.serve, refuse)
-        self._scope.spawn(self._refuse_clients_while_outdated(), "watch the metadata log")
         services.producer_ids.start()
         _log_available_upgrades(quorum.image)
         self._logs.start_background_tasks(self._dynamic_config)
@@ -192,33 +189,6 @@ class BrokerServer:
                 # node, as soon as it has fetched the metadata.
                 await self._quorum.has_joined.wait()
             raise
-
-    def _is_outdated(self) -> bool:
-        """Return whether this node cannot store metadata, and another broker can take its roles."""
-        quorum = self._quorum
-        return not quorum.node.can_write and any(
-            each.is_active and each.broker_id != quorum.node_id
-            for each in quorum.image.brokers.values()
-        )
-
-    async def _refuse_clients_while_outdated(self) -> None:
-        """Send clients to the other brokers, because this one would name old leaders for ever.
-
-        This waits for the fencing, which proves that the cluster continues without this node.
-        """
-        changed = asyncio.Event()
-        self._quorum.on_leader_change(lambda leader_id, epoch: changed.set())
-        while True:
-            is_suspended = False
-            while self._is_outdated():
-                if self._lifecycle.is_fenced:
-                    is_suspended = True
-                    self.listeners.suspend()
-                await asyncio.sleep(_OUTDATED_CHECK_S)
-            if is_suspended and self._status.phase is Phase.RUNNING:
-                self.listeners.resume()
-            changed.clear()
-            await changed.wait()
 
     def _follow_listeners(self) -> DynamicListeners:
         """Keep the listeners and their registration up to date from now on."""

@@ -28,6 +28,7 @@ from minikafka.server.raft_core.states import (
     UnattachedState,
 )
 from minikafka.server.raft_core.timeouts import NEVER
+from minikafka.server.raft_core.voters import NO_REPLICA
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -71,7 +72,8 @@ class Follower:
         """
         quorum = self._quorum
         is_waiting = self._pending_request is not None or self._is_installing_snapshot
-        if is_waiting or quorum.flushed_offset < quorum.next_offset or not self._is_fetching():
+        is_flushing = quorum.can_write and quorum.flushed_offset < quorum.next_offset
+        if is_waiting or is_flushing or not self._is_fetching():
             return NEVER
         return self._next_request_ms
 
@@ -104,9 +106,11 @@ class Follower:
                 max_bytes=quorum.fetch_sizes.snapshot_bytes,
             )
         else:
+            # A full disk may keep the flush from ending. The node must still track the leader.
+            is_flushed = quorum.flushed_offset >= quorum.next_offset
             message = fetch_request(
                 quorum.cluster_id,
-                quorum.key,
+                quorum.key if is_flushed else NO_REPLICA,
                 epoch=quorum.epoch,
                 offset=quorum.next_offset,
                 last_epoch=quorum.log.last_epoch,
@@ -199,6 +203,7 @@ class Follower:
             state.leader_refused_connection = False
             state.is_caught_up = quorum.can_write and self._apply_fetched(data)
             if not quorum.can_write:
+                quorum.learn_leaders_high_watermark(data.high_watermark)
                 self._next_request_ms = quorum.now_ms + quorum.timeouts.max_fetch_wait_ms
         return False
 

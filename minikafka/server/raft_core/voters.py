@@ -24,6 +24,9 @@ VoterEndpoint = tuple[str, str, int]
 ReplicaKey = tuple[int, UUID]
 """A tuple of (node id, directory id). The directory id is NO_DIRECTORY if it is unknown."""
 
+NO_REPLICA: Final[ReplicaKey] = (-1, NO_DIRECTORY)
+"""The sender of a fetch that the leader must not count as an acknowledgement of records."""
+
 
 class Voter:
     """A voter, identified by both its node id and its directory id (KIP-853).

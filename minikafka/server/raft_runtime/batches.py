@@ -10,7 +10,7 @@ from minikafka.protocol.records.raft.voters_record import VotersRecord
 from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.records.batch import read_header, walk
 from minikafka.records.record import decode_records
-from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
 from minikafka.server.log.formats.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.producers.snapshots import ProducerSnapshots, encode_snapshot
@@ -100,7 +100,8 @@ def open_metadata_log(
     producers = ProducerSnapshots(disk, directory).path(snapshot_end_offset)
     if snapshot_end_offset and not disk.exists(producers):
         # Recovery can resume only where it knows the producer state, which is always empty here.
-        disk.replace(producers, encode_snapshot(()))
+        with tolerating_shortage():  # Recovery then begins earlier.
+            disk.replace(producers, encode_snapshot(()))
     return PartitionLog.open(
         disk,
         directory,

@@ -46,6 +46,7 @@ from minikafka.server.raft_runtime.history_check import (
 )
 from minikafka.server.raft_runtime.inspection import inspect_batches, inspect_snapshot
 from minikafka.server.raft_runtime.peers import QuorumPeers
+from minikafka.server.raft_runtime.read_ahead import ReadAhead
 from minikafka.server.raft_runtime.replay import image_of_snapshot
 from minikafka.server.raft_runtime.request_handler import RaftRequestHandler
 from minikafka.server.raft_runtime.shortage import RETRY_S, Shortage
@@ -80,7 +81,7 @@ class RaftDriver:
 
     Args:
         apply: Called in order for each election, loss of leadership and commit.
-        on_load: Called with the metadata delta when a snapshot has replaced the log.
+        on_load: Called with the metadata delta of a snapshot, or of records that were read ahead.
         on_step: Called after the state machine has processed an event.
         on_end: Called once when the driver stops.
     """
@@ -131,8 +132,20 @@ class RaftDriver:
         self._request_timeout_s = request_timeout_s
         self._connected_peers: QuorumPeers | None = None
         self.request_handler = RaftRequestHandler(cluster_id, log, self.enqueue)
-        self.shortage = Shortage(node, log, self.step, self._spawn)
         self._history = HistoryCheck(node, log, lambda to, request: self._peers.send(to, request))
+        read_ahead = ReadAhead(
+            node=node,
+            log=log,
+            replay=replay,
+            history=self._history,
+            cluster_id=cluster_id,
+            timeout_s=request_timeout_s,
+            connect=lambda node_id: self._peers.open(node_id),  # `_peers` is lazy.
+            require_supported=self._require_supported,
+            failing_on_conflict=self._failing_on_conflict,
+            publish=on_load,
+        )
+        self.shortage = Shortage(node, log, self.step, self._spawn, read_ahead.run)
 
     # -- lifecycle --------------------------------------------------------------------------------
 
@@ -460,8 +473,9 @@ class RaftDriver:
 
     # -- tasks ------------------------------------------------------------------------------------
 
-    def _spawn(self, coroutine: Coroutine[None, None, None], what: str) -> None:
-        self._tasks[what] = self._scope.spawn(coroutine, f"{what} {QUORUM_TASK}")
+    def _spawn(self, coroutine: Coroutine[None, None, None], what: str) -> asyncio.Task[None]:
+        task = self._tasks[what] = self._scope.spawn(coroutine, f"{what} {QUORUM_TASK}")
+        return task
 
     def _is_running(self, what: str) -> bool:
         task = self._tasks.get(what)

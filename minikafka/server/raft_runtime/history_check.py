@@ -25,7 +25,7 @@ from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
 from minikafka.records.batch import HEADER_BYTES, read_header
 from minikafka.server.raft_core.events import RequestFailed, ResponseReceived
 from minikafka.server.raft_core.fetch_messages import fetch_request
-from minikafka.server.raft_core.voters import NO_DIRECTORY
+from minikafka.server.raft_core.voters import NO_REPLICA
 from minikafka.server.raft_runtime.batches import BatchIdentity
 from minikafka.server.raft_runtime.committed import LogPosition
 from minikafka.server.raft_runtime.snapshot_ancestry import find_unrelated_history
@@ -38,11 +38,6 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.raft_core.node import RaftNode
     from minikafka.server.raft_runtime.log import RaftLog
-
-_NO_REPLICA = (-1, NO_DIRECTORY)
-"""The replica identity for fetches that the leader must not count as an acknowledgement of
-records.
-"""
 
 
 class HistoryConflictError(Exception):
@@ -128,7 +123,7 @@ class HistoryCheck:
         if fetch.compared is not None:
             request = fetch_request(
                 request.cluster_id,
-                _NO_REPLICA,
+                NO_REPLICA,
                 epoch=fetch.epoch,
                 offset=fetch.compared.offset,
                 # Use the leader's epoch. If the epoch is older than its oldest snapshot, Apache
@@ -281,19 +276,28 @@ class HistoryCheck:
             )
         if is_for_comparison and theirs.end_offset <= committed.end_offset:
             return False
-        if committed.end_offset:
-            last = log.batch_before(committed.end_offset)  # A batch is committed as a whole.
-            evidence = find_unrelated_history(
-                snapshot,
-                committed=image_at(committed.end_offset if last is None else last.end_offset),
-                latest=image_at(log.log_end_offset),
-                node_id=self._node.node_id,
-                reusable_directories={voter.directory_id for voter in self._node.voters}
-                - {self._node.directory_id},
-            )
-            if evidence is not None:
-                raise HistoryConflictError(evidence)
+        self.check_ancestry(snapshot, image_at)
         return True
+
+    def check_ancestry(
+        self, snapshot: MetadataImage, image_at: Callable[[int], MetadataImage]
+    ) -> None:
+        """Raise `HistoryConflictError` if a snapshot cannot derive from this node's metadata."""
+        log, end_offset = self._log, self.committed.end_offset
+        last = log.batch_before(end_offset)  # A batch is committed as a whole.
+        committed = image_at(end_offset if last is None else last.end_offset)
+        if not 0 <= committed.offset <= snapshot.offset:
+            return  # Nothing is committed, or this node has read ahead of the snapshot.
+        evidence = find_unrelated_history(
+            snapshot,
+            committed=committed,
+            latest=image_at(log.log_end_offset),
+            node_id=self._node.node_id,
+            reusable_directories={voter.directory_id for voter in self._node.voters}
+            - {self._node.directory_id},
+        )
+        if evidence is not None:
+            raise HistoryConflictError(evidence)
 
 
 def _is_conflict(ours: BatchIdentity, theirs: BatchIdentity | None, committed: LogPosition) -> bool:

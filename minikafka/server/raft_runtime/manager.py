@@ -120,14 +120,13 @@ class RaftManager:
         # These functions register callbacks. `on_publish` callbacks get (image, delta) after
         # committed records are applied. `on_elected` and `on_deposed` callbacks get the epoch, and
         # on election the controller has already replayed the whole log. `on_leader_change`
-        # callbacks get (leader id or -1, epoch) when either changes, or when `node.can_write` does.
+        # callbacks get (leader id or -1, epoch) when either changes.
         self.on_publish: Callable[[Publish], None] = self._published.append
         self.on_elected: Callable[[EpochChange], None] = self._elected.append
         self.on_deposed: Callable[[EpochChange], None] = self._deposed.append
         self.on_leader_change: Callable[[LeaderChange], None] = self._leader_changed.append
         self.traffic = QuorumTraffic()
         self._leader = (-1, -1)
-        self._could_write = True
         self._has_seen_commit = False
         self.has_joined = asyncio.Event()
         self._waiting: CommitQueue[asyncio.Future[None]] = CommitQueue()
@@ -243,7 +242,7 @@ class RaftManager:
             wall_clock=self.wall_clock,
             age_clock=self._age_clock,
             scope=self._scope,
-            in_transaction=lambda: self._replay.in_transaction,
+            is_allowed=lambda: self._replay.allows_snapshot,
         )
         self.on_publish(snapshots.publish)
         snapshots.start()
@@ -369,9 +368,6 @@ class RaftManager:
         if isinstance(item, Committed):
             delta = self._replay.commit(item.high_watermark)
             self._log.committed.advance(self._replay.last_change)
-            if not self._has_seen_commit:
-                self._has_seen_commit = True
-                self._log.committed.forget_conflict()
             self._publish(delta)
         elif isinstance(item, Elected):
             _LOG.info("became the quorum leader in epoch %d", item.epoch)
@@ -390,6 +386,9 @@ class RaftManager:
         """Pass a committed metadata change to the callbacks that were registered with `on_publish`,
         and wake the tasks that are waiting for those records to be committed.
         """
+        if not self._has_seen_commit:
+            self._has_seen_commit = True
+            self._log.committed.forget_conflict()
         if METADATA_VERSION in self.image.features and self.has_caught_up():
             self.has_joined.set()
         for callback in self._published:
@@ -406,8 +405,8 @@ class RaftManager:
         if self._is_open:
             self._wait.update()
         leader = self.leader_id, self.leader_epoch
-        if leader != self._leader or self._node.can_write != self._could_write:
-            self._leader, self._could_write = leader, self._node.can_write
+        if leader != self._leader:
+            self._leader = leader
             for changed in list(self._leader_changed):
                 changed(*leader)
 

@@ -85,6 +85,15 @@ class QuorumPeers:
         if len(peer.waiting) == 1:
             self._scope.spawn(self._connect(peer), f"connect to node {node_id}")
 
+    async def open(self, node_id: int) -> Channel:
+        """Open another connection to a node, which the caller owns. Raises `ChannelError`."""
+        address = self._address_of(node_id)
+        if address is None:
+            raise ChannelError(f"node {node_id} has no known address")
+        return await self._channel_builder.open(
+            *address, client_id=self._client_id, timeout_s=self._timeout_s
+        )
+
     def send_api_versions(self, requested: SendApiVersions) -> None:
         """Ask a new voter which kraft.version levels it supports, using an ApiVersions request.
 

@@ -6,6 +6,9 @@
 A standby controller sees only committed records. When it is elected, it also replays the pending
 records, which the first record of its epoch will commit. When it loses leadership, it reverts to
 the committed state, because its last decisions may not have reached any other node.
+
+After a full disk, the image can be ahead of the log (`read_ahead`). The pending batches that it
+already contains are then skipped.
 """
 
 from __future__ import annotations
@@ -24,7 +27,7 @@ from minikafka.server.raft_runtime.committed import LogPosition
 from minikafka.server.state_machine.commit_queue import CommitQueue
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable, Iterator
 
     from minikafka.server.controller_core.controller import ClusterController
     from minikafka.server.raft_core.snapshots import Snapshot
@@ -44,14 +47,16 @@ class MetadataReplay:
         self._controller = controller
         self._pending: CommitQueue[MetadataBatch] = CommitQueue()
         self._is_leading = False
+        self._stored_end_offset = 0  # The end of the committed records that the log has.
         self.last_change = LogPosition()
 
     @property
-    def in_transaction(self) -> bool:
-        """Whether committed records are missing from the image because their metadata transaction
-        is still open.
+    def allows_snapshot(self) -> bool:
+        """Whether the image has exactly the committed records of the log.
+
+        It lacks those of an open metadata transaction, and has more after a full disk.
         """
-        return self._loader.transaction_offset >= 0
+        return self._loader.transaction_offset < 0 and self.image.offset < self._stored_end_offset
 
     def append(self, batch: MetadataBatch) -> None:
         """Queue a batch that was just appended to the metadata log, so that it is applied to the
@@ -70,7 +75,7 @@ class MetadataReplay:
         committed records.
         """
         assert not self._is_leading, "a leader never truncates its log"
-        assert end_offset > self.image.offset, "committed records are never truncated"
+        assert end_offset >= self._stored_end_offset, "committed records are never truncated"
         self._pending.truncate(end_offset)
 
     def elected(self) -> None:
@@ -78,7 +83,7 @@ class MetadataReplay:
         node has become the Raft leader.
         """
         self._is_leading = True
-        for batch in self._pending:
+        for batch in self._not_applied(self._pending):
             self._replay_into_controller(batch)
 
     def deposed(self) -> None:
@@ -92,36 +97,52 @@ class MetadataReplay:
         """Apply the newly committed batches, which are those below `high_watermark`, to the
         metadata image and to a standby controller. Return the changes to the image.
         """
-        delta = MetadataDelta()
-        loader = self._loader
-        for batch in self._pending.take_committed(high_watermark):
-            _replay(batch, partial(loader.replay_batch, delta=delta), loader.skip_control_batch)
-            delta.features_changed |= batch.kraft_version is not None
+        batches = self._pending.take_committed(high_watermark)
+        for batch in batches:
+            self._stored_end_offset = batch.last_offset + 1
             if batch.records is None or any(record.api_key != NO_OP for record in batch.records):
                 self.last_change = LogPosition(batch.last_offset + 1, batch.epoch)
+        return self.apply(batches)
+
+    def apply(self, batches: Iterable[MetadataBatch]) -> MetadataDelta:
+        """Apply committed batches, which need not be in the log, and return the changes."""
+        delta = MetadataDelta()
+        loader = self._loader
+        for batch in self._not_applied(batches):
+            _replay(batch, partial(loader.replay_batch, delta=delta), loader.skip_control_batch)
+            delta.features_changed |= batch.kraft_version is not None
             if not self._is_leading:
                 self._replay_into_controller(batch)
         return delta
+
+    def _not_applied(self, batches: Iterable[MetadataBatch]) -> Iterator[MetadataBatch]:
+        return (batch for batch in batches if batch.last_offset > self.image.offset)
 
     def image_at(self, end_offset: int) -> MetadataImage:
         """Return a copy of this node's metadata image to which the uncommitted batches below
         `end_offset` have also been applied.
         """
         loader = self._loader.copy()
-        for batch in self._pending:
+        for batch in self._not_applied(self._pending):
             if batch.last_offset < end_offset:
                 _replay(batch, loader.replay_batch, loader.skip_control_batch)
         return loader.image
 
     def load(self, end_offset: int, epoch: int, snapshot: Snapshot) -> MetadataDelta:
-        """Replace this node's metadata with the content of a snapshot that ends at `end_offset`.
-        Return the differences between the old and the new metadata.
+        """Continue from a snapshot that has replaced the log, and return the changes."""
+        self._pending.take_all()
+        self._stored_end_offset = end_offset
+        return self.advance_to(image_of_snapshot(end_offset, epoch, snapshot))
+
+    def advance_to(self, image: MetadataImage) -> MetadataDelta:
+        """Replace this node's metadata with a committed `image`, unless that is older. Return the
+        differences between the old and the new metadata.
         """
-        image = image_of_snapshot(end_offset, epoch, snapshot)
+        if image.offset < self.image.offset:
+            return MetadataDelta()
         delta = difference(self.image, image)
         self.image.replace_with(image)
         self._loader = MetadataLoader(self.image)
-        self._pending.take_all()
         if self._controller is not None:
             self._controller.reload(self._loader)
         return delta

@@ -2,7 +2,7 @@
 
 During a shortage, the node neither leads, votes nor stores records. It still tracks the leader, so
 that its broker can reach the active controller. The epochs that it learns need not be durable yet,
-because it promises nothing in them.
+because it promises nothing in them. `read_ahead` keeps its metadata current meanwhile.
 """
 
 from __future__ import annotations
@@ -30,24 +30,36 @@ RETRY_S: Final = 1.0
 
 
 class Shortage:
-    """Tells the Raft state machine, through `step`, when a shortage begins and when it ends."""
+    """Tells the Raft state machine, through `step`, when a shortage begins and when it ends.
+
+    `read_ahead` runs for as long as the state machine stores nothing.
+    """
 
     def __init__(
         self,
         node: RaftNode,
         log: RaftLog,
         step: Callable[[Event], None],
-        spawn: Callable[[Coroutine[None, None, None], str], None],
+        spawn: Callable[[Coroutine[None, None, None], str], asyncio.Task[None]],
+        read_ahead: Callable[[], Coroutine[None, None, None]],
     ) -> None:
         self._node = node
         self._log = log
         self._step = step
         self._spawn = spawn
+        self._read_ahead = read_ahead
+        self._reading: asyncio.Task[None] | None = None
         self.is_active = self._is_closed = False
         self._needed_bytes = 0
 
     def close(self) -> None:
         self._is_closed = True
+        self._stop_reading()
+
+    def _stop_reading(self) -> None:
+        if self._reading is not None:
+            self._reading.cancel()
+            self._reading = None
 
     def check_space(self, size: int) -> bool:
         """Return whether the leader may append `size` bytes, and report a shortage if not."""
@@ -60,13 +72,15 @@ class Shortage:
         """Handle a write of `size` bytes that has failed or would fail."""
         self._step(WriteFailed())
         self._log.space.write_failed(error)
+        if not self._node.can_write and self._reading is None:
+            self._reading = self._spawn(self._read_ahead(), "read ahead")
         if not self.is_active:
             self.is_active = True
             # With less space, the node would take its roles back only to fail again.
             self._needed_bytes = size + MIN_FREE_BYTES
             _LOG.error(
                 "cannot write the metadata log, so this node %s until it can: %s",
-                "refuses metadata changes" if self._node.is_leader else "gives up its roles",
+                "refuses metadata changes" if self._node.is_leader else "leaves the quorum",
                 error,
             )
             self._spawn(self._wait_for_end(), "wait for space")
@@ -85,4 +99,5 @@ class Shortage:
                 )
                 self.is_active = False
         _LOG.info("the metadata log in %s is writable again", log.directory)
+        self._stop_reading()
         self._step(WritesResumed())

@@ -52,9 +52,8 @@ _RECORDS_PER_SLICE = 20
 class MetadataSnapshots:
     """Writes a node's snapshots and deletes old ones. Call `publish` after every commit.
 
-    No snapshot is taken while a metadata transaction is open, because the image lacks its records.
-    A failed write is logged and retried when the next snapshot is due. Its only effect is a slower
-    restart.
+    A snapshot is taken only while `is_allowed` returns True. A failed write is logged and retried
+    when the next snapshot is due. Its only effect is a slower restart.
     """
 
     def __init__(
@@ -67,7 +66,7 @@ class MetadataSnapshots:
         wall_clock: WallClock,
         age_clock: AgeClock,
         scope: Scope,
-        in_transaction: Callable[[], bool],
+        is_allowed: Callable[[], bool],
     ) -> None:
         self._settings = settings
         self._disk = disk
@@ -78,7 +77,7 @@ class MetadataSnapshots:
         self._wall_clock = wall_clock
         self._age_clock = age_clock
         self._scope = scope
-        self._in_transaction = in_transaction
+        self._is_allowed = is_allowed
         self._writing: asyncio.Task[None] | None = None
         self._end_offset = max((found[0] for found in self._snapshots_on_disk()), default=0)
         self._size_at_snapshot = self._size_below(self._end_offset)
@@ -104,8 +103,8 @@ class MetadataSnapshots:
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
         """Handle a metadata commit by starting to write a snapshot if enough bytes or batches have
-        been appended since the last snapshot. No snapshot is started while another is being written
-        or a metadata transaction is open.
+        been appended since the last snapshot. No snapshot is started while another is being
+        written.
         """
         self._image = image
         new_bytes = self._log.segments.size_bytes - self._size_at_snapshot
@@ -127,7 +126,7 @@ class MetadataSnapshots:
             self._start_snapshot(image)
 
     def _start_snapshot(self, image: MetadataImage) -> None:
-        if not self._in_transaction() and (self._writing is None or self._writing.done()):
+        if self._is_allowed() and (self._writing is None or self._writing.done()):
             self._size_at_snapshot = self._log.segments.size_bytes
             self._writing = self._scope.spawn(self._write(image), "metadata snapshot")
 

@@ -17,10 +17,11 @@ from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_B
 from minikafka.sim.combined.world import TIMEOUTS, Action, World
 from minikafka.sim.disk_stalls import Stall
 from minikafka.sim.node import BrokerNode
-from minikafka_client import NewTopic, Producer
+from minikafka_client import Admin, NewTopic, Producer
 from minikafka_client.errors import ClientError
 
 WRITABLE: Final = "partitions accept writes during a lasting fault"
+CURRENT: Final = "a full broker serves clients with current metadata"
 _FAILOVER_S: Final = 10.0
 _BULK: Final = "bulk"
 _BULK_BYTES: Final = 900_000
@@ -54,7 +55,33 @@ async def full(world: World, node: BrokerNode, random: Random) -> AsyncIterator[
     yield
     if node.failure is not None:
         world.findings.violate(WRITABLE, f"the full node has exited: {node.failure}")
+    await _require_current(world, node)
+    if random() < 0.3:
+        world.log_event(f"{node.machine.name} is killed while it is full")
+        node.crash(power=False)
+        await asyncio.sleep(2 * random())  # It may restart before or after it has space.
     leave_free(node, PLENTY_BYTES)
+
+
+async def _require_current(world: World, node: BrokerNode) -> None:
+    """Check that a broker stays unfenced, applies what is committed now, and accepts clients."""
+    end_offset = world.cluster.metadata.end_offset
+    try:
+        async with asyncio.timeout(_FAILOVER_S):
+            while not _is_active_at(node, end_offset):  # noqa: ASYNC110  # The time is virtual.
+                await asyncio.sleep(0.05)
+            async with Admin(node.address):
+                pass
+    except (TimeoutError, ClientError) as error:
+        message = f"{node.machine.name} is fenced, closed or behind offset {end_offset}: {error!r}"
+        world.findings.violate(CURRENT, message)
+
+
+def _is_active_at(node: BrokerNode, end_offset: int) -> bool:
+    quorum = node.broker and node.broker.quorum
+    if not quorum or quorum.image.offset + 1 < end_offset:
+        return False
+    return quorum.image.brokers[quorum.node_id].is_active
 
 
 @asynccontextmanager
@@ -78,7 +105,10 @@ async def isolated(world: World, node: BrokerNode, random: Random) -> AsyncItera
 
 
 async def fill_all_nodes(world: World, random: Random) -> None:
-    """Fill every broker up to its reserve, and free the space only by deleting a topic."""
+    """Fill every broker, and free the space only by deleting a topic.
+
+    Controllers keep their reserve, because they must store the deletion. Others may lose all of it.
+    """
     if "large values" in world.parts:
         return  # The writers would use up the freed space at once.
     cluster = world.cluster
@@ -90,8 +120,10 @@ async def fill_all_nodes(world: World, random: Random) -> None:
         await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_unavailable)
         world.log_event("all brokers are full")
         nodes = [cluster.nodes[node_id] for node_id in world.brokers]
+        free_bytes = pick(random, (0, 0, WITHIN_RESERVE_BYTES))
         for node in nodes:
-            leave_free(node, WITHIN_RESERVE_BYTES)
+            is_controller = node.broker is None or node.broker.controller is not None
+            leave_free(node, WITHIN_RESERVE_BYTES if is_controller else free_bytes)
         await asyncio.sleep(1.2 + random())
         await admin.delete_topic(_BULK)
     await _require_writes(world, min_replicas=1)

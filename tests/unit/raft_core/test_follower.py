@@ -15,8 +15,13 @@ from minikafka.server.raft_core.events import (
     ResponseReceived,
     Started,
     TimerFired,
+    WriteFailed,
 )
-from minikafka.server.raft_core.fetch_messages import fetch_response, fetch_snapshot_response
+from minikafka.server.raft_core.fetch_messages import (
+    fetch_response,
+    fetch_snapshot_response,
+    fetching_replica,
+)
 from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
 from minikafka.server.raft_core.voters import Voter, VoterSet
 
@@ -81,6 +86,16 @@ def test_only_the_batches_before_an_invalid_one_are_appended(fault):
 
 def test_nothing_is_appended_if_the_first_batch_is_invalid():
     assert Following().receive(records(batch_at(1))).batches == ()
+
+
+def test_follower_whose_flush_fails_tracks_the_leader_without_acknowledging():
+    follower = Following()
+    follower.receive(records(batch_at(0)))
+    follower.node._quorum.log.log_end_offset = 1
+    follower.step(WriteFailed())
+    follower.step(TimerFired(), 100)
+    assert follower.request.topics[0].partitions[0].fetch_offset == 1
+    assert fetching_replica(follower.request)[0] == -1
 
 
 @pytest.fixture
