@@ -500,6 +500,18 @@ def test_missing_segment_does_not_truncate_records_that_must_be_kept(directory):
     assert (directory / f"{2:020d}.log").stat().st_size == len(batch())
 
 
+def test_zeros_do_not_truncate_records_that_must_be_kept(directory):
+    log = open_log(directory)
+    for _ in range(3):
+        append(log, batch())
+    log.close()
+    file, size = directory / f"{0:020d}.log", len(batch())
+    file.write_bytes(file.read_bytes()[:size] + bytes(2 * size))
+    with pytest.raises(CorruptLogError, match="magic 0"):
+        open_log(directory, keep_below=3)
+    assert file.stat().st_size == 3 * size
+
+
 def test_crash_that_undoes_the_deletion_of_an_epoch_is_not_damage(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -65,7 +65,8 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
         if fault is not None:
             cut = yield from examine_cut(segment.open_file(), segment.size, segment.base_offset)
             # A file that only ends early may have been copied while it was being written.
-            if end < options.keep_below and not (cut.is_torn and segment is segments[-1]):
+            ends_early = cut.is_torn and cut.end > segment.size and segment is segments[-1]
+            if end < options.keep_below and not ends_early:
                 raise CorruptLogError(segment.files.path(LOG_SUFFIX), segment.size, fault)
             yield from _drop_from(
                 cut_files, segments, at + 1, "the log was truncated before this segment"
