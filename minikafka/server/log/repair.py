@@ -1,4 +1,4 @@
-"""Repairs the log of an offline partition by skipping its corrupt data (ADR 40).
+"""Repairs the log of an offline partition by skipping its corrupt or missing data (ADR 40).
 
 Each damaged range is replaced by an empty batch that spans the same offsets, like the empty batches
 that compaction leaves. No offset changes or is reused, so consumers, followers, recovery and Apache
@@ -19,20 +19,24 @@ from minikafka.records.batch import (
     encode_batch,
 )
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
-from minikafka.runtime.disk import Disk
+from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.formats.segment_files import (
     CHECKSUM_SUFFIX,
     CLEANED_SUFFIX,
+    DAMAGE_SUFFIX,
     INDEX_SUFFIX,
     LOG_SUFFIX,
+    SWAP_SUFFIX,
     TIME_INDEX_SUFFIX,
 )
-from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
+from minikafka.server.log.recovery.losses import Expectations, missing_segments
 from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
-from minikafka.server.log.segments.discovery import attach_segments, list_files
+from minikafka.server.log.segments.discovery import attach_segments, list_files, offsets_of
+from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps
 from minikafka.server.log.segments.indexing import write_indexes
 from minikafka.server.log.segments.rebuilding import DEFAULT_INDEX_INTERVAL_BYTES
 from minikafka.server.log.segments.segment import Segment
@@ -45,6 +49,7 @@ class Loss(NamedTuple):
 
     `open_producers` lists the producers with an open transaction at that point, whose commit
     markers may have been lost. `replacement` holds the batches that replace the damaged bytes.
+    The size of `damage` is 0 if the data is missing.
     """
 
     segment: Segment
@@ -59,15 +64,25 @@ class LogRepair:
     """Repairs one partition's log by replacing its corrupt ranges with empty batches.
 
     The caller must lock the log directory. `log_end_offset` is known only after a clean shutdown.
-    If it is None, damage at the end of the last segment is left for crash recovery to handle.
+    If it is None, unflushed damage at the end of the last segment is left for crash recovery to
+    handle. Without `expected`, missing data looks like a legitimate gap, as it does to the broker.
     """
 
-    def __init__(self, disk: Disk, directory: str, log_end_offset: int | None) -> None:
+    def __init__(
+        self, disk: Disk, directory: str, log_end_offset: int | None, expected: Expectations | None
+    ) -> None:
         self._disk = disk
         self._directory = directory
         self._log_end_offset = log_end_offset
+        self._names = names = list_files(disk, directory)
+        # An interrupted compaction leaves a gap, which the next start fills with a `.swap` file.
+        if expected is None or any(name.endswith(LOG_SUFFIX + SWAP_SUFFIX) for name in names):
+            expected = Expectations(flushed_end=0, start_offset=None)
+        self._expected = expected
+        self._gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=True)
         self._epochs = read_leader_epochs(disk, directory) or LeaderEpochs()
         self._epoch = 0  # The leader epoch of the last valid batch.
+        self._timestamp = NO_TIMESTAMP  # The largest timestamp of the last valid batch.
         # Maps the producer id of each open transaction to the transaction's latest batch.
         self._open_transactions: dict[int, BatchHeader] = {}
 
@@ -76,8 +91,9 @@ class LogRepair:
 
         Raises `OSError` if a read fails.
         """
-        names = list_files(self._disk, self._directory)
-        segments = attach_segments(self._disk, self._directory, names)
+        missing = missing_segments(self._names, self._expected)
+        empty = {name: FileStatus(name, 0, 0, is_directory=False) for name in missing}
+        segments = attach_segments(self._disk, self._directory, self._names | empty)
         losses: list[Loss] = []
         for segment, following in pairwise([*segments, None]):
             assert segment is not None
@@ -106,10 +122,15 @@ class LogRepair:
             if damage is not None:
                 yield self._loss(segment, damage, range(offset, header.base_offset), header)
             offset, damage, self._epoch = header.next_offset, None, header.partition_leader_epoch
+            self._timestamp = header.max_timestamp
             if header.is_control:
                 self._open_transactions.pop(header.producer_id, None)
             elif header.is_transactional:
                 self._open_transactions[header.producer_id] = header
+        if offset < (flushed_end := self._expected.flushed_end):
+            end_offset = flushed_end if end_offset is None else end_offset
+            if damage is None and self._gaps.is_loss(offset, end_offset):
+                damage = Damage(segment.size, 0, "the data is missing")
         if damage is not None and end_offset is not None:
             after = behind.header if isinstance(behind, WholeBatch) else None
             yield self._loss(segment, damage, range(offset, end_offset), after)
@@ -135,10 +156,19 @@ class LogRepair:
                 offset < header.base_offset and offset < after.base_offset < header.next_offset
             )
             is_of_other_epoch |= self._epoch <= after.partition_leader_epoch < epoch
+        if self._log_end_offset is not None and not self._has_epoch(header.base_offset, epoch):
+            # If a neighbor disagrees with the checkpoint too, then the checkpoint is wrong.
+            is_of_other_epoch |= self._has_epoch(offset - 1, self._epoch) and (
+                not isinstance(following, WholeBatch)
+                or self._has_epoch(header.next_offset, following.header.partition_leader_epoch)
+            )
         if is_misplaced or is_of_other_epoch:
             reason = f"offset {header.base_offset} of leader epoch {epoch} is out of order"
             return Damage(batch.position, header.size_bytes, reason)
         return batch
+
+    def _has_epoch(self, offset: int, epoch: int) -> bool:
+        return self._epochs.at(offset) in (NO_EPOCH, epoch)
 
     def _loss(
         self, segment: Segment, damage: Damage, offsets: range, after: BatchHeader | None
@@ -155,6 +185,10 @@ class LogRepair:
         }
         starts = [start for _, start in self._epochs.entries() if start in offsets]
         bounds = {offsets.start, offsets.stop, *starts, *aborted, *(at + 1 for at in aborted)}
+        # Without any timestamp, retention would count a segment's age from the time of the repair.
+        timestamp = self._timestamp
+        if timestamp == NO_TIMESTAMP and after is not None:
+            timestamp = max(after.max_timestamp - 1, NO_TIMESTAMP)
         batches = []
         for first, end in pairwise(sorted(bounds) if offsets else ()):
             epoch = self._epochs.at(first)
@@ -163,31 +197,36 @@ class LogRepair:
             self._epoch = max(self._epoch, epoch)
             last = self._open_transactions.pop(aborted.get(first, NO_PRODUCER_ID), None)
             if last is None:
-                batches.append(_placeholder(first, end, self._epoch))
+                batches.append(_placeholder(first, end, self._epoch, timestamp))
             else:
                 batches.append(_abort_marker(last, first, self._epoch))
         producers = tuple(self._open_transactions) if offsets else ()
         return Loss(segment, damage, offsets.start, offsets.stop, producers, b"".join(batches))
 
-    def skip(self, losses: Sequence[Loss], wall_ms: int) -> list[str]:
-        """Rewrite the damaged segments, and return the `.cut` files that hold the removed data.
+    def skip(self, losses: Sequence[Loss], wall_ms: int) -> list[str | None]:
+        """Rewrite the damaged segments. Return for each loss the `.cut` file that holds the removed
+        data, or None if the data was missing.
 
         Raises `OSError` if the disk fails.
         """
-        cut_files, kept = CutFiles(self._disk, self._directory, wall_ms), []
+        cut_files = CutFiles(self._disk, self._directory, wall_ms)
+        kept: list[str | None] = []
         for segment, group in groupby(losses, lambda loss: loss.segment):
             own = list(group)
             try:
-                for loss in own:
-                    start, end = loss.damage.position, loss.damage.position + loss.damage.size
-                    copying = cut_files.keep_bytes(
-                        segment.open_file(), start, end, loss.first_offset
-                    )
-                    kept.append(run_to_completion(copying))
+                kept += [_keep(cut_files, loss) if loss.damage.size else None for loss in own]
                 self._rewrite(segment, own)
             finally:
                 segment.close()
         return kept
+
+    def forget_damage(self) -> int:
+        """Remove the log's `.damaged` files, and return their number. Call this after `skip`."""
+        offsets = offsets_of(self._names, DAMAGE_SUFFIX)
+        for offset in offsets:
+            self._disk.unlink(f"{self._directory}/{offset:020d}{DAMAGE_SUFFIX}")
+            self._disk.fsync_dir_now(self._directory)
+        return len(offsets)
 
     def _rewrite(self, segment: Segment, losses: Sequence[Loss]) -> None:
         """Replace a segment with a repaired copy.
@@ -203,7 +242,8 @@ class LogRepair:
                 new.open_file().append([loss.replacement])
                 position = loss.damage.position + loss.damage.size
             _copy(segment, new, position, segment.size)
-            for part in _parts(new):
+            file = new.open_file()
+            for part in scan_for_damage(file.pread, 0, file.size, new.base_offset):
                 if isinstance(part, WholeBatch):
                     header = part.header
                     extent = header.last_offset, header.max_timestamp, header.size_bytes
@@ -225,8 +265,14 @@ class LogRepair:
 
 
 def _parts(segment: Segment) -> Iterator[WholeBatch | Damage]:
-    file = segment.open_file()
-    return scan_for_damage(file.pread, 0, file.size, segment.base_offset)
+    if size := segment.size:  # The file of an empty segment may be missing.
+        yield from scan_for_damage(segment.open_file().pread, 0, size, segment.base_offset)
+
+
+def _keep(cut_files: CutFiles, loss: Loss) -> str:
+    file, start = loss.segment.open_file(), loss.damage.position
+    end = start + loss.damage.size
+    return run_to_completion(cut_files.keep_bytes(file, start, end, loss.first_offset))
 
 
 def _copy(source: Segment, target: Segment, start: int, end: int) -> None:
@@ -235,7 +281,7 @@ def _copy(source: Segment, target: Segment, start: int, end: int) -> None:
         target.open_file().append([piece])
 
 
-def _placeholder(first_offset: int, end_offset: int, epoch: int) -> bytes:
+def _placeholder(first_offset: int, end_offset: int, epoch: int, timestamp: int) -> bytes:
     header = BatchHeader(
         base_offset=first_offset,
         batch_length=0,
@@ -245,7 +291,7 @@ def _placeholder(first_offset: int, end_offset: int, epoch: int) -> bytes:
         attributes=0,
         last_offset_delta=end_offset - first_offset - 1,
         base_timestamp=NO_TIMESTAMP,
-        max_timestamp=NO_TIMESTAMP,
+        max_timestamp=timestamp,
         producer_id=NO_PRODUCER_ID,
         producer_epoch=NO_PRODUCER_EPOCH,
         base_sequence=NO_SEQUENCE,

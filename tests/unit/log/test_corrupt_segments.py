@@ -200,7 +200,7 @@ def test_repair_does_not_conceal_a_lost_transaction_index(tmp_path, lost):
     write_log(tmp_path, [sent(0)], batch(), [abort()])
     for suffix in lost:
         (tmp_path / f"{0:020d}{suffix}").unlink()
-    repair = LogRepair(LocalDisk(), str(tmp_path), 3)
+    repair = LogRepair(LocalDisk(), str(tmp_path), 3, None)
     repair.skip(repair.find_losses(), NOW_MS)
     assert aborted(open_log(tmp_path, clean=True), 0, 1) == [(7, 0, 2)]
 

@@ -34,7 +34,7 @@ def parser() -> ArgumentParser:
         help="the feature level to look up; may be repeated",
     )
     _add_repair(
-        actions.add_parser("repair", help="skip corrupt batches in the logs of a stopped node")
+        actions.add_parser("repair", help="skip lost records in the logs of a stopped node")
     )
     info = actions.add_parser("info", help="show which cluster and node the directories belong to")
     info.add_argument("--json", action="store_true", help="print one JSON document")
@@ -104,9 +104,10 @@ def _add_formatting(formatting: ArgumentParser) -> None:
 
 def _add_repair(repairing: ArgumentParser) -> None:
     repairing.description = (
-        "Read every record batch and report the offsets of corrupt batches. Then skip those "
-        "batches, so that consumers and followers can read past them. The damaged bytes are kept "
-        "in .cut files next to the log."
+        "Read every record batch and report the offsets of corrupt or missing batches. Then skip "
+        "those offsets for good, so that consumers and followers can read past them. The damaged "
+        "bytes are kept in .cut files next to the log. Use this only if no replica is intact, and "
+        "on one node only."
     )
     repairing.add_argument(
         "paths",

@@ -1,5 +1,5 @@
-"""Implements `minikafka storage repair`, which finds and skips corrupt batches in the logs of a
-stopped node.
+"""Implements `minikafka storage repair`, which finds and skips corrupt or missing batches in the
+logs of a stopped node.
 """
 
 from __future__ import annotations
@@ -20,16 +20,12 @@ from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.directories.directory import LOCK_FILE
-from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
+from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.directories.partition_directories import (
     FoundPartition,
     scan_partitions,
 )
-from minikafka.server.log.formats.checkpoints import (
-    CLEAN_SHUTDOWN,
-    META_PROPERTIES,
-    RECOVERY_POINTS,
-)
+from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.repair import LogRepair, Loss
 
@@ -58,12 +54,14 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
         output.writelines(f"{line}\n" for loss in losses for line in _lines(loss))
         output.flush()
         is_repaired = bool(losses) and not options.dry_run and _is_wanted(options)
-        if is_repaired:
+        cleared_count = 0
+        if is_repaired or not (losses or options.dry_run):
             wall_ms = WallClock().now_ms()
-            kept: list[str] = []
+            kept: list[str | None] = []
             for partition, log, own in found:
                 try:
                     kept += log.skip(own, wall_ms)
+                    cleared_count += log.forget_damage()
                 except OSError as error:
                     done = ", ".join(dict.fromkeys(each["file"] for each in losses[: len(kept)]))
                     raise ToolError(
@@ -75,10 +73,13 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
     if options.json:
         print_json({"partitions": len(found), "losses": losses, "repaired": is_repaired})
     elif is_repaired:
-        sys.stdout.write("The corrupt batches were skipped. The damaged bytes are kept in:\n")
-        sys.stdout.writelines(f"  {loss['keptIn']}\n" for loss in losses)
+        files = "".join(f"\n  {loss['keptIn']}" for loss in losses if loss["keptIn"])
+        saved = f"The corrupt batches were skipped. The damaged bytes are kept in:{files}"
+        sys.stdout.write(f"{saved if files else 'The missing offsets were skipped.'}\n")
     else:
         nothing = f"No damage was found. Partitions checked: {len(found)}."
+        if cleared_count:
+            nothing += f" Outdated .damaged files removed: {cleared_count}."
         sys.stdout.write("Nothing was changed.\n" if losses else f"{nothing}\n")
     return OK if is_repaired or not losses else FAILED
 
@@ -107,15 +108,19 @@ def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
 
 def _examine(disk: Disk, log_directory: str, names: set[str]) -> Iterator[_Found]:
     was_clean = disk.exists(f"{log_directory}/{CLEAN_SHUTDOWN}")
-    # After a clean shutdown, each recovery point is the end offset of its log.
-    ends = OffsetCheckpoint(disk, log_directory, RECOVERY_POINTS).offsets if was_clean else {}
+    checkpoints = DirectoryCheckpoints(disk, log_directory, {})
+    # After a clean shutdown, each intact recovery point is the end offset of its log.
+    points = checkpoints.recovery_points
+    ends = points.offsets if was_clean and points.is_verified is not False else {}
     found, _, _ = scan_partitions(disk, log_directory)
     partitions = {Path(partition.path).name: partition for partition in found}
     if unknown := names - {"", *partitions}:
         raise ToolError(f"{log_directory}/{min(unknown)} is not a partition directory")
     for name, partition in partitions.items():
         if names & {"", name}:
-            log = LogRepair(disk, partition.path, ends.get((partition.topic, partition.partition)))
+            key = partition.topic, partition.partition
+            expected = checkpoints.expectations(key, was_clean=was_clean, is_only_copy=False)
+            log = LogRepair(disk, partition.path, ends.get(key), expected)
             yield partition, log, log.find_losses()
 
 
@@ -139,7 +144,8 @@ def _describe(partition: FoundPartition, loss: Loss) -> dict[str, Any]:
 def _lines(loss: dict[str, Any]) -> Iterator[str]:
     lost = "offsets {firstOffset} to {lastOffset} are" if loss["offsets"] else "no offset is"
     yield f"{{topic}}-{{partition}}: {lost} lost".format_map(loss)
-    yield "  {file}: {size} bytes starting at byte {position}: {reason}".format_map(loss)
+    where = "{size} bytes starting at byte {position}" if loss["size"] else "after byte {position}"
+    yield f"  {{file}}: {where}: {{reason}}".format_map(loss)
     for producer in loss["openProducers"]:
         yield (
             f"  producer {producer} had an open transaction, which may hang if its commit marker "

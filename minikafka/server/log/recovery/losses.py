@@ -44,6 +44,16 @@ class Expectations(NamedTuple):
         return position + header.size_bytes > file.size and header.next_offset == self.flushed_end
 
 
+def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> list[str]:
+    """Return the names of the missing `.log` files that have left a trace."""
+    logs = set(offsets_of(names, LOG_SUFFIX))
+    missing = {at for at in offsets_of(names, INDEX_SUFFIX) if at < expected.flushed_end} - logs
+    start, end = expected.start_offset, expected.flushed_end
+    if start is not None and start < min(logs | missing, default=end) <= end:
+        missing.add(start)
+    return [f"{base_offset:020d}{LOG_SUFFIX}" for base_offset in sorted(missing)]
+
+
 def restore_missing_segments(
     disk: Disk, directory: str, names: dict[str, FileStatus], expected: Expectations, wall_ms: int
 ) -> None:
@@ -51,13 +61,7 @@ def restore_missing_segments(
 
     Without it, a log that has lost its first segment would look as if retention had deleted that.
     """
-    logs = set(offsets_of(names, LOG_SUFFIX))
-    missing = {at for at in offsets_of(names, INDEX_SUFFIX) if at < expected.flushed_end} - logs
-    start, end = expected.start_offset, expected.flushed_end
-    if start is not None and start < min(logs | missing, default=end) <= end:
-        missing.add(start)
-    for base_offset in sorted(missing):
-        name = f"{base_offset:020d}{LOG_SUFFIX}"
+    for name in missing_segments(names, expected):
         disk.open(f"{directory}/{name}").close()
         names[name] = FileStatus(name, 0, wall_ms, is_directory=False)
 
