@@ -2,7 +2,7 @@
 
 The `observing` package collects data without changing anything, and stores it in the types of
 `observations`. The `judging` package turns that data into `findings` without performing I/O. The
-`examination` module runs both steps.
+`examination` module runs both steps, and `trial_start` reads a stopped node's files as it would.
 """
 
 from minikafka.doctor.examination import examine_addresses, examine_cluster

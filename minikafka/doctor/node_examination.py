@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, examine_addresses
 from minikafka.doctor.findings import Finding, Report
+from minikafka.doctor.judging.damage import judge_known_damage
 from minikafka.doctor.judging.host import judge_closed_port, judge_host, judge_own_port
 from minikafka.doctor.judging.quorum import judge_quorum
 from minikafka.doctor.judging.stalls import judge_stalls
@@ -20,6 +21,7 @@ from minikafka.doctor.observations import Address, Host, Probe, Voter
 from minikafka.doctor.observing.host import User, observe_host
 from minikafka.doctor.observing.probes import CLIENT_ID, Connector, as_client, probe_all, probe_port
 from minikafka.doctor.observing.stalls import observe_stalls
+from minikafka.doctor.trial_start import try_start
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.tasks import Scope
@@ -85,8 +87,11 @@ async def examine_node(
     unseen = [] if host.process else [_UNSEEN_PROCESS]
     own_port = await _probe_own_port(settings, timeout_s)
     if own_port is not None and own_port.obstacle is not None:
+        if host.process is None:
+            report = try_start(settings, host) + report
         # Any earlier finding already explains the closed port.
         closed = [] if report.findings else [judge_closed_port(host, own_port)]
+        closed += judge_known_damage(host)
         return report + Report.of(closed, [f"{UNSEEN_CLUSTER}: the node's port is closed."])
     if own_port is not None and host.process is None:
         plainly = as_client(ClientConfig.of(str(own_port.address), {}).security, timeout_s)

@@ -161,7 +161,7 @@ class Directory(NamedTuple):
     `damage` explains why the directory or its `meta.properties` cannot be used. `forbidden` lists
     the paths in or above the directory that the node's user cannot access, each with its owner.
     `strays` lists the name and size of each partition directory that the broker has renamed with
-    the suffix `-stray`.
+    the suffix `-stray`. `damage_files` lists the `.damaged` files of its segments.
     """
 
     path: str
@@ -173,6 +173,7 @@ class Directory(NamedTuple):
     segment_count: int = 0
     strays: Sequence[tuple[str, int]] = ()
     space: DiskSpace | None = None
+    damage_files: Sequence[str] = ()
 
 
 class Process(NamedTuple):

@@ -17,6 +17,7 @@ from minikafka_client import (
     QuorumDescription,
     QuorumReplica,
     Reassignment,
+    ReplicaSize,
     ResourceType,
     TopicDescription,
     TopicPartition,
@@ -35,7 +36,8 @@ class Health(NamedTuple):
     A partition without a leader is listed in `offline` and not as under-replicated. `not_preferred`
     lists partitions that are not led by their first replica. The partitions in `not_preferred`
     and `reassigning` do not count as faults. Neither do `nearly_full_log_dirs`. Log directories are
-    given as (broker id, path) pairs.
+    given as (broker id, path) pairs. `faulty_replicas` holds the replicas that are damaged or whose
+    compaction has failed, by (broker id, partition).
     """
 
     overview: ClusterOverview
@@ -49,6 +51,7 @@ class Health(NamedTuple):
     failed_log_dirs: list[tuple[int, str]]
     full_log_dirs: Sequence[tuple[int, str]] = ()
     nearly_full_log_dirs: Sequence[tuple[int, str]] = ()
+    faulty_replicas: Mapping[tuple[int, TopicPartition], ReplicaSize] = {}
 
     @property
     def fenced_brokers(self) -> list[int]:
@@ -57,11 +60,11 @@ class Health(NamedTuple):
     @property
     def is_healthy(self) -> bool:
         """Whether the cluster has no offline or under-replicated partitions, fenced brokers,
-        lagging voters, or failed or full log directories.
+        lagging voters, failed or full log directories, or faulty replicas.
 
         Checks that could not be run do not affect the result.
         """
-        partitions = self.offline or self.under_replicated
+        partitions = self.offline or self.under_replicated or self.faulty_replicas
         nodes = self.fenced_brokers or self.lagging_voters or self.failed_log_dirs
         return not (partitions or nodes or self.full_log_dirs)
 
@@ -111,6 +114,12 @@ async def cluster_health(survey: Survey) -> Health:
             for key, each in disks.items()
             if is_nearly_full(each.total_bytes, each.usable_bytes) and not is_full(each)
         ],
+        faulty_replicas={
+            (broker, topic_partition): replica
+            for (broker, _), each in disks.items()
+            for topic_partition, replica in each.replicas.items()
+            if replica.repair_state or replica.compaction_error
+        },
     )
 
 

@@ -24,6 +24,8 @@ from minikafka.protocol.types import ZERO_UUID, Message
 
 WITHOUT_CLASS = {"AbortedTxn"}
 """The transaction index reads its fixed-size entries with `struct`."""
+OWN_TAGS_FROM = 7900
+"""Tagged fields from this number on exist only in minikafka (ADR 79)."""
 
 pytestmark = pytest.mark.skipif(
     apache.VERSION != apache.REFERENCE, reason="other releases of Kafka have other schemas"
@@ -119,7 +121,7 @@ def ours(struct: type, within: Range) -> list[Any]:
     out = []
     for field in fields_of(struct):
         where = common((field.since, field.until), within)
-        if where == NOWHERE:
+        if where == NOWHERE or field.tag >= OWN_TAGS_FROM:
             continue
         nullable = field.nullable and not field.never_null
         tagged = common((field.tag_since, FOREVER), where) if field.tag >= 0 else NOWHERE

@@ -361,12 +361,16 @@ def _replica_sizes(
     found: describe_log_dirs.DescribeLogDirsResult,
 ) -> dict[TopicPartition, ReplicaSize]:
     return {
-        TopicPartition(topic.name, each.partition_index): ReplicaSize(
-            each.partition_size, each.offset_lag, each.is_future_key
-        )
+        TopicPartition(topic.name, each.partition_index): _replica_size(each)
         for topic in found.topics
         for each in topic.partitions
     }
+
+
+def _replica_size(found: describe_log_dirs.DescribeLogDirsPartition) -> ReplicaSize:
+    replica = ReplicaSize(found.partition_size, found.offset_lag, found.is_future_key)
+    replica.repair_state, replica.compaction_error = found.repair_state, found.compaction_error
+    return replica
 
 
 def _quorum_replica(state: describe_quorum.ReplicaState) -> QuorumReplica:

@@ -149,7 +149,13 @@ class ConfigOperation(IntEnum):
     SUBTRACT = 3
 
 
-class ReplicaSize(NamedTuple):
+class _ReplicaSizeFields(NamedTuple):
+    size_bytes: int
+    offset_lag: int
+    is_future: bool
+
+
+class ReplicaSize(_ReplicaSizeFields):
     """The size of a replica in a log directory.
 
     Attributes:
@@ -157,11 +163,14 @@ class ReplicaSize(NamedTuple):
         offset_lag: The number of offsets by which the replica trails the high watermark. A future
             replica is compared with the current replica instead.
         is_future: Whether this is a copy that is being moved into the directory.
+        repair_state: Empty unless a minikafka broker has found the replica damaged. It is then
+            `waiting`, `copying`, `no_space` or `no_copy`. This is not an element of the tuple.
+        compaction_error: Why a minikafka broker has stopped compacting the replica, or empty.
+            This is not an element of the tuple.
     """
 
-    size_bytes: int
-    offset_lag: int
-    is_future: bool
+    repair_state: str = ""
+    compaction_error: str = ""
 
 
 class LogDirDescription(NamedTuple):

@@ -17,6 +17,7 @@ _DOCTOR_TIMEOUT_S: Final = 2.5
 _OUTAGE_CODES: Final = (
     "no-answer",
     "no-controller",
+    "no-intact-copy",
     "no-leader",
     "only-replica-away",
     "under-min-isr",

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.damage import judge_damage
 from minikafka.doctor.judging.wording import command, named, partition_names, set_config, some
 from minikafka.doctor.observations import ClusterState
 from minikafka.operations.health import is_read_only, is_static, voters_with_new_disk
@@ -46,6 +47,7 @@ def judge_replication(state: ClusterState) -> Iterator[Finding]:
     causes other problems is yielded before them.
     """
     yield from _nodes(state)
+    yield from judge_damage(state)
     yield from _internal_topics(state)
     yield from _offline(state)
     yield from _in_sync(state)
@@ -286,14 +288,18 @@ def _in_sync(state: ClusterState) -> Iterator[Finding]:
             "under-min-isr",
             f"The ISR is smaller than {MIN_ISR} in {named('partition', names)}. Writes with "
             "acks=all fail with NOT_ENOUGH_REPLICAS.",
-            f"Restart the missing brokers. Run {command('cluster', 'health')} to list the "
-            "partitions.",
+            "Restart the missing brokers, or wait for the repair of any damaged replicas. Run "
+            f"{command('cluster', 'health')} to list the partitions.",
             names,
         )
     short = set(health.under_replicated) - refusing - {*health.offline, *health.reassigning}
-    if short:
-        partitions = [_partition(state, topic_partition) for topic_partition in short]
-        missing = sorted({id_ for each in partitions for id_ in {*each.replicas} - {*each.isr}})
+    behind = {
+        (id_, each)
+        for each in short
+        for id_ in {*_partition(state, each).replicas} - {*_partition(state, each).isr}
+    } - {key for key, replica in health.faulty_replicas.items() if replica.repair_state}
+    if behind:
+        missing, short = sorted({id_ for id_, _ in behind}), {each for _, each in behind}
         yield Finding(
             "under-replicated",
             f"The replicas on {named('broker', missing)} are out of sync in "

@@ -19,7 +19,7 @@ from minikafka.runtime.system import descriptor_limits, disk_space, is_mounted_r
 from minikafka.runtime.users import current_user_id, describe_user, user_id_of
 from minikafka.server.log.directories.partition_directories import STRAY_SUFFIX
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
-from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
 from minikafka.server.raft_core.election_state import FILE_NAME as QUORUM_STATE
 from minikafka.server.raft_runtime.committed import CONFLICT_FILE
 from minikafka.server.raft_runtime.storage import METADATA_LOG
@@ -170,7 +170,7 @@ def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Pat
     A running node may delete files and directories during the scan.
     """
     partition_count = segment_count = entry_count = 0
-    strays = []
+    strays, marks = [], []
     for entry in sorted(path.iterdir()):
         with suppress(FileNotFoundError, PermissionError):
             if entry.name.endswith(STRAY_SUFFIX):
@@ -187,8 +187,13 @@ def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Pat
                 segment_count += sum(name.endswith(LOG_SUFFIX) for name in names)
                 written = [entry / name for name in names if name.endswith((LOG_SUFFIX, "index"))]
                 forbidden += _forbidden(written, user, os.R_OK | os.W_OK)
+                if entry.name.rpartition("-")[2].isdigit():  # The log is not deleted or a copy.
+                    marks += [entry / name for name in names if name.endswith(DAMAGE_SUFFIX)]
     return found._replace(
-        partition_count=partition_count, segment_count=segment_count, strays=strays
+        partition_count=partition_count,
+        segment_count=segment_count,
+        strays=strays,
+        damage_files=sorted(str(each) for each in marks if each.with_suffix(LOG_SUFFIX).exists()),
     )
 
 

@@ -21,6 +21,7 @@ from minikafka.protocol.types import (
     Struct,
     ignorable,
     since,
+    tag,
 )
 
 
@@ -62,3 +63,6 @@ class DescribeLogDirsPartition(Struct):
     # True if this log is created by AlterReplicaLogDirsRequest and will replace the current log of
     # the replica in the future.
     is_future_key: Bool = False
+    # Only minikafka has these two fields, and sends them only for a replica with a fault (ADR 79).
+    repair_state: Annotated[String, tag(7900, 2), ignorable] = ""
+    compaction_error: Annotated[String, tag(7901, 2), ignorable] = ""

@@ -35,7 +35,7 @@ def load_node(
         node_id=settings.node_id,
         directory_id=storage.metadata_directory_id,
         cluster_id=storage.cluster_id,
-        voter_set_history=_replay_log(settings, log, replay),
+        voter_set_history=replay_log(settings, log, replay),
         election_state=log.read_election_state(),
         log=log,
         timeouts=Timeouts(
@@ -59,7 +59,7 @@ def load_node(
     )
 
 
-def _replay_log(settings: BrokerSettings, log: RaftLog, replay: MetadataReplay) -> VoterSetHistory:
+def replay_log(settings: BrokerSettings, log: RaftLog, replay: MetadataReplay) -> VoterSetHistory:
     """Load the newest metadata snapshot and the metadata log at startup, and return the changes of
     the voter set that they contain.
 

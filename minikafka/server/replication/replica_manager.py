@@ -110,6 +110,8 @@ class ReplicaManager:
         self.fetcher_manager = ReplicaFetcherManager(settings)
         self.repairs = ReplicaRepairs(self, image)
         self.log_checker = LogChecker(settings, self, self.log_manager)
+        # The log cleaner records here why it has given up on a log.
+        self.uncleanable: dict[PartitionLog, str] = {}
         for directory in directories:
             directory.on_damage = lambda key: self.repairs.check(self._by_name.get(key))
 

@@ -163,3 +163,37 @@ tests:
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, directory: /d, severity: critical }
             exp_annotations: { summary: "The disk of /d on n1 does not respond." }
+  - interval: 1m
+    input_series:
+      - { series: 'minikafka_damaged_replicas{kafka_cluster="a",instance="n1",state="no_copy"}', values: 1x15 }
+      - { series: 'minikafka_replica_repairs_total{kafka_cluster="a",instance="n3"}', values: 0x5 1x9 }
+      - { series: 'minikafka_damaged_replicas{kafka_cluster="b",instance="n2",state="no_copy"}', values: 0x15 }
+      - { series: 'minikafka_replica_repairs_total{kafka_cluster="b",instance="n2"}', values: 4x15 }
+    alert_rule_test:
+      - alertname: KafkaReplicaDamaged
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
+            exp_annotations: { summary: "n1 has a damaged replica, or has repaired one in the last hour. Check its disk." }
+          - exp_labels: { kafka_cluster: a, instance: n3, severity: warning }
+            exp_annotations: { summary: "n3 has a damaged replica, or has repaired one in the last hour. Check its disk." }
+  - interval: 1m
+    input_series:
+      - { series: 'minikafka_damaged_replicas{kafka_cluster="a",instance="n1",state="no_copy"}', values: 1x15 }
+      - { series: 'minikafka_damaged_replicas{kafka_cluster="b",instance="n2",state="copying"}', values: 1x15 }
+    alert_rule_test:
+      - alertname: KafkaRepairImpossible
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, state: no_copy, severity: critical }
+            exp_annotations: { summary: "n1 cannot repair a damaged replica (no_copy). Run minikafka doctor." }
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_log_logcleanermanager_uncleanable_partitions_count{kafka_cluster="a",instance="n1"}', values: 2x15 }
+      - { series: 'kafka_log_logcleanermanager_uncleanable_partitions_count{kafka_cluster="b",instance="n2"}', values: 0x15 }
+    alert_rule_test:
+      - alertname: KafkaCompactionFailed
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
+            exp_annotations: { summary: "Logs on n1 that are no longer compacted: 2. Run minikafka doctor." }

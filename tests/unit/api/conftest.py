@@ -61,6 +61,7 @@ from minikafka.server.replication.leader.follower_fetches import FollowerFetches
 from minikafka.server.replication.leader.isr_manager import IsrManager
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
+from minikafka.server.replication.repair.replica_repairs import DamagedReplica
 from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
 from minikafka.server.replication.storage.log_manager import LogManager
 from minikafka.server.security.node import NodeSecurity
@@ -189,6 +190,8 @@ class Replicas:
         self.disk = LocalDisk()
         self.partitions: dict[tuple[str, int], Partition] = {}
         self.failed: list[tuple[Partition, OSError]] = []
+        self.repairs: list[DamagedReplica] = []
+        self.uncleanable: dict[PartitionLog, str] = {}
         wall_clock = WallClock()
         self.log_manager = LogManager(
             settings=settings, directories=[], wall_clock=wall_clock, random=random.Random(5)

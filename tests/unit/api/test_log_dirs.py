@@ -23,6 +23,8 @@ from minikafka.records.builder import build_batch
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.formats.checkpoints import MetaProperties
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.repair.replica_repairs import DamagedReplica
 from minikafka.server.settings.dynamic import settings_in_effect
 
 DIRECTORY_ID = UUID(int=4711)
@@ -96,6 +98,22 @@ async def test_directories_are_described_with_their_partitions(
         two_directories.paths[1],
         [],
     )
+
+
+@pytest.mark.parametrize("version", range(1, 6))
+async def test_faults_are_described_in_the_versions_with_tags(
+    two_directories: Any, version: int
+) -> None:
+    replicas = two_directories.replicas
+    log = replicas.log_manager.online_directories[0].logs["orders", 1]
+    replicas.repairs.append(DamagedReplica(Partition(1, "orders", DIRECTORY_ID, 1, log)))
+    replicas.uncleanable[log] = "no codec"
+    answer = await two_directories.ask(DescribeLogDirsRequest(topics=None), version)
+    described = answer.results[0].topics[0].partitions
+    assert [(each.repair_state, each.compaction_error) for each in described] == [
+        ("", ""),
+        ("waiting", "no codec") if version > 1 else ("", ""),
+    ]
 
 
 async def test_only_requested_partitions_are_described(two_directories: Any) -> None:

@@ -130,6 +130,39 @@ def test_cluster_faults_are_reported(code: str, state: ClusterState) -> None:
     assert judged(state) == [code]
 
 
+def damaged(states: dict[int, str], isr: tuple[int, ...] = (1, 2, 3)) -> list[Finding]:
+    """Return the findings for a partition whose leader is broker 2, given its repair states."""
+    faulty, log_dirs = {}, {}
+    for broker_id, name in states.items():
+        replica = faulty[broker_id, PARTITION] = ReplicaSize(1, 0, False)
+        replica.repair_state = name
+        disk = LogDirDescription(f"/data {broker_id}", ErrorCode.NONE, -1, -1, {PARTITION: replica})
+        log_dirs[broker_id] = [disk]
+    partition = PartitionInfo(0, 2, 0, (1, 2, 3), isr, ())
+    health = {
+        "topics": {"orders": TopicDescription("orders", ZERO_UUID, False, {0: partition})},
+        "faulty_replicas": faulty,
+        "under_replicated": [PARTITION] * (len(isr) < 3),
+    }
+    return list(judge_replication(cluster(health=health, log_dirs=log_dirs)))
+
+
+@pytest.mark.parametrize("name", ["waiting", "copying", "no_space", "of_a_later_version"])
+def test_repairable_replica_is_the_only_finding_and_has_no_lossy_advice(name: str) -> None:
+    (finding,) = damaged({1: name}, isr=(2, 3))
+    assert (finding.code, finding.subjects) == ("replica-damaged", ("orders-0",))
+    assert "storage repair" not in finding.remedy
+    assert ("Free as much space" in finding.remedy) == (name == "no_space")
+    assert codes(damaged({1: name}, isr=(2,))) == ["replica-damaged", "under-replicated"]
+
+
+def test_lossy_repair_is_advised_for_one_node_once_no_replica_expects_a_copy() -> None:
+    assert codes(damaged({1: "no_copy", 2: "waiting"})) == ["replica-damaged"] * 2
+    (finding,) = damaged(dict.fromkeys((1, 2, 3), "no_copy"))
+    assert finding.code == "no-intact-copy"
+    assert "stop broker 2, run `minikafka storage repair '/data 2/orders-0'`" in finding.remedy
+
+
 def test_a_voter_with_a_new_disk_is_reported_at_once() -> None:
     def replica(node_id: int, disk: int, fetch_ms: int) -> QuorumReplica:
         found = QuorumReplica(node_id, 9, fetch_ms, fetch_ms)

@@ -75,10 +75,11 @@ def _unknown_checks(health: Health, survey: Survey) -> set[str]:
         # The metadata shows a failure only after a controller has noticed and recorded it.
         unknown = {key for _, key, _ in (*_faults(health), *_notes(health))}
         return unknown if "quorum" in errors else unknown - {"reassigning"}
+    directories = ("failedLogDirs", "fullLogDirs", "nearlyFullLogDirs")
     affected = {
         "quorum": ("laggingVoters", "reassigning"),
         "reassignments": ("reassigning",),
-        "broker": ("failedLogDirs", "fullLogDirs", "nearlyFullLogDirs"),
+        "broker": (*directories, "damagedReplicas", "failedCompactions"),
         "configs of ": ("underMinIsr",),
     }
     return {
@@ -90,11 +91,15 @@ def _unknown_checks(health: Health, survey: Survey) -> set[str]:
 
 
 def _faults(health: Health) -> list[_Check]:
+    faulty = {(id_, partition_name(p)): each for (id_, p), each in health.faulty_replicas.items()}
+    damaged = sorted(key for key, each in faulty.items() if each.repair_state)
     return [
         ("brokers down", "fencedBrokers", health.fenced_brokers),
         ("lagging voters", "laggingVoters", health.lagging_voters),
         ("failed log directories", "failedLogDirs", health.failed_log_dirs),
         ("full log directories", "fullLogDirs", list(health.full_log_dirs)),
+        ("damaged replicas", "damagedReplicas", damaged),
+        ("failed compactions", "failedCompactions", sorted(faulty.keys() - damaged)),
         ("without a leader", "offline", health.offline),
         ("under min ISR", "underMinIsr", health.under_min_isr),
         ("under-replicated", "underReplicated", health.under_replicated),

@@ -97,6 +97,8 @@ def _describe(
 ) -> Steps[DescribeLogDirsResult | None]:
     """Describe one log directory. Return None if reading its disk space fails."""
     topics: dict[str, DescribeLogDirsTopic] = {}
+    replicas = context.services.replicas
+    repair_states = {each.partition.log: each.state_name for each in replicas.repairs}
     for (topic, index), log in directory.logs.copy().items():
         if wanted is not None and (topic, index) not in wanted:
             continue
@@ -106,10 +108,12 @@ def _describe(
                 partition_index=index,
                 partition_size=log.segments.size_bytes,
                 offset_lag=_offset_lag(context, topic, index),
+                repair_state=repair_states.get(log, ""),
+                compaction_error=replicas.uncleanable.get(log, ""),
             )
         )
         yield
-    for future in context.services.replicas.alter_log_dirs:
+    for future in replicas.alter_log_dirs:
         partition, copied = future.partition, future.log
         key = partition.topic, partition.index
         if future.directory is directory and (wanted is None or key in wanted):
@@ -126,14 +130,13 @@ def _describe(
         total_bytes, usable_bytes = directory.space()
     except OSError:
         return None
-    services = context.services
-    may_cordon = services.image.metadata_version >= FEATURE_4_3_IV0
+    may_cordon = context.services.image.metadata_version >= FEATURE_4_3_IV0
     return DescribeLogDirsResult(
         log_dir=_absolute(directory.path),
         topics=list(topics.values()),
         total_bytes=total_bytes,
         usable_bytes=usable_bytes,
-        is_cordoned=may_cordon and services.replicas.log_manager.is_cordoned(directory),
+        is_cordoned=may_cordon and replicas.log_manager.is_cordoned(directory),
     )
 
 

@@ -48,6 +48,24 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A log directory of {{ $labels.instance }} has failed."
+      - alert: KafkaReplicaDamaged
+        expr: sum by (kafka_cluster, instance) (minikafka_damaged_replicas) > 0
+          or sum by (kafka_cluster, instance) (increase(minikafka_replica_repairs_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has a damaged replica, or has repaired one in the last hour. Check its disk."
+      - alert: KafkaRepairImpossible
+        expr: minikafka_damaged_replicas{state=~"no_copy|no_space"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot repair a damaged replica ({{ $labels.state }}). Run minikafka doctor."
+      - alert: KafkaCompactionFailed
+        expr: kafka_log_logcleanermanager_uncleanable_partitions_count > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Logs on {{ $labels.instance }} that are no longer compacted: {{ $value }}. Run minikafka doctor."
       - alert: KafkaDiskStalled
         expr: minikafka_log_directory_stalled > 0
         labels: { severity: critical }

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.runtime.slices import Steps
 from minikafka.server.metrics.exposition import label
+from minikafka.server.replication.repair.replica_repairs import RepairState
 
 if TYPE_CHECKING:
     from minikafka.runtime.disk import Disk
@@ -68,6 +69,7 @@ def write_replicas(out: Exposition, services: BrokerServices) -> Steps[None]:
             family.add(value, labels)
             counts[name] += value
     _write_counts(out, services, counts)
+    _write_damage(out, services)
 
 
 def _write_counts(out: Exposition, services: BrokerServices, counts: Counter[str]) -> None:
@@ -96,6 +98,28 @@ def _write_counts(out: Exposition, services: BrokerServices, counts: Counter[str
     out.gauge(
         "kafka_log_logmanager_offlinelogdirectorycount", "Number of offline log directories."
     ).add(len(services.settings.log_dirs) - len(online))
+
+
+def _write_damage(out: Exposition, services: BrokerServices) -> None:
+    replicas = services.replicas
+    states = Counter(each.state_name for each in replicas.repairs)
+    damaged = out.gauge("minikafka_damaged_replicas", "Number of damaged replicas by repair state.")
+    for name in (state.name.lower() for state in RepairState):
+        damaged.add(states[name], label("state", name))
+    out.counter(
+        "minikafka_replica_repairs_total", "Number of damaged replicas that were copied again."
+    ).add(replicas.repairs.repaired_count)
+    out.counter(
+        "minikafka_log_checked_bytes_total", "Number of bytes verified by the background check."
+    ).add(replicas.log_checker.checked_bytes)
+    uncleanable = out.gauge(
+        "kafka_log_logcleanermanager_uncleanable_partitions_count",
+        "Number of logs that are not compacted because of an error or damage.",
+    )
+    logs = (each.partition.log for each in replicas.repairs)
+    skipped = {*replicas.uncleanable, *(e for e in logs if "compact" in e.settings.cleanup_policy)}
+    for directory in replicas.log_manager.online_directories:
+        uncleanable.add(sum(map(directory.holds, skipped)), label("logDirectory", directory.path))
 
 
 def write_directories(out: Exposition, settings: BrokerSettings, disk: Disk) -> None:

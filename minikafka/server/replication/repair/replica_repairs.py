@@ -84,6 +84,11 @@ class DamagedReplica:
         # Maps each broker whose log is damaged too to its broker epoch and the time of the attempt.
         self.damaged_sources: dict[int, tuple[int, int]] = {}
 
+    @property
+    def state_name(self) -> str:
+        """The state as DescribeLogDirs and the metrics report it, such as `no_copy`."""
+        return (self.state or RepairState.WAITING).name.lower()
+
 
 class ReplicaRepairs:
     """The damaged replicas of one broker. `repaired_count` counts the finished repairs."""

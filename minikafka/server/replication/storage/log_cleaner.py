@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import math
 from functools import partial
 from typing import NamedTuple
 
@@ -42,6 +41,7 @@ from minikafka.server.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.cleaner")
 
+_REASON_MAX = 500
 PARTITIONS_PER_STEP = 100
 EARLY_ROLL_BYTES = 1 << 20
 """The size from which the cleaner seals the active segment of an internal topic to compact it.
@@ -82,8 +82,8 @@ class LogCleaner:
         self._scope = scope
         self._task: asyncio.Task[None] | None = None
         self._backoff: AgeTimer | None = None
-        # This maps each log that failed to compact to the time of its next attempt. A log is
-        # forgotten when it is closed or its policy changes.
+        # This maps each log that had an I/O error to the time of its next attempt. Here and in
+        # `replicas.uncleanable`, a log is forgotten when it is closed or its policy changes.
         self._retry_ms: dict[PartitionLog, float] = {}
 
     def reconfigure(self, settings: BrokerSettings) -> None:
@@ -150,6 +150,9 @@ class LogCleaner:
         self._retry_ms = {
             log: ms for log, ms in self._retry_ms.items() if log in logs and ms > now_ms
         }
+        uncleanable = self._replicas.uncleanable
+        for log in uncleanable.keys() - logs:
+            del uncleanable[log]
         for number, partition in enumerate(partitions, 1):
             if not number % PARTITIONS_PER_STEP and pace.is_over(0):
                 await pace.rest()
@@ -157,7 +160,7 @@ class LogCleaner:
             if "compact" not in log.settings.cleanup_policy or log in self._retry_ms:
                 continue
             directory = self._replicas.log_manager.directory_of(log.topic, log.partition)
-            if directory is None or partition.retired or log.damage:
+            if directory is None or partition.retired or log.damage or log in uncleanable:
                 continue
             try:
                 loading = log.reader.consistently(partial(_load_for_check, directory, log))
@@ -230,7 +233,7 @@ class LogCleaner:
             if directory.holds(log):
                 self._replicas.directory_failed(directory, error)
         else:
-            self._retry_ms[log] = math.inf
+            self._replicas.uncleanable[log] = f"{type(error).__name__}: {error}"[:_REASON_MAX]
             is_known = isinstance(error, CorruptLogError | MissingExtraError | OversizedRecordError)
             logger.error(
                 "%s: compaction failed and is disabled for this log until a restart: %s",

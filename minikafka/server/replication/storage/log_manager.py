@@ -151,7 +151,9 @@ class LogManager:
                 assigned = image.partition(*key)
                 if assigned is not None and assigned.replicas == [self._node_id]:
                     self._unreplicated.add(key)
-                topic_id = self._topic_id(image, found, was_clean=directory.was_clean)
+                topic_id = checked_topic_id(
+                    image, found, self._node_id, was_clean=directory.was_clean
+                )
                 stray: LogDirectory | None = None
                 if not self._is_assigned(image, *key, topic_id):
                     stray = directory
@@ -165,28 +167,6 @@ class LogManager:
                     if topic_id is not None:
                         stray.checkpoints.forget(key)
         return strays
-
-    def _topic_id(
-        self, image: MetadataImage, found: FoundPartition, *, was_clean: bool
-    ) -> UUID | None:
-        """Return the topic id of a log, or None if the id is lost or damaged. The log then counts
-        as missing, and is replicated again.
-
-        Raises `LogDirectoryError` instead if there is no other replica and no crash to blame.
-        """
-        fault, known = found.fault, image.topics.get(found.topic)
-        if known is not None and found.topic_id is not None:
-            different_bits = (known.topic_id.int ^ found.topic_id.int).bit_count()
-            if 0 < different_bits <= _FLIPPED_BITS_MAX:
-                fault = f"the topic id should be {uuid_text(known.topic_id)}"
-        if not fault:
-            return found.topic_id
-        file = f"{found.path}/{PARTITION_METADATA}"
-        if was_clean and (found.topic, found.partition) in self._unreplicated:
-            raise LogDirectoryError(file, fault)
-        # After a power failure, this is normal for a log that was never flushed.
-        _LOG.warning("%s: this file is damaged: %s", file, fault)
-        return None
 
     def finish_loading(self, image: MetadataImage, configs: TopicConfigs) -> None:
         """Delete the logs whose replicas were removed during `load`, and find the missing logs and
@@ -410,3 +390,27 @@ class LogManager:
             )
         for each in self.online_directories:  # A missing log or a failed move also has entries.
             each.checkpoints.forget((topic, index))
+
+
+def checked_topic_id(
+    image: MetadataImage, found: FoundPartition, node_id: int, *, was_clean: bool
+) -> UUID | None:
+    """Return the topic id of a log, or None if the id is lost or damaged. The log then counts
+    as missing, and is replicated again.
+
+    Raises `LogDirectoryError` instead if there is no other replica and no crash to blame.
+    """
+    fault, known = found.fault, image.topics.get(found.topic)
+    if known is not None and found.topic_id is not None:
+        different_bits = (known.topic_id.int ^ found.topic_id.int).bit_count()
+        if 0 < different_bits <= _FLIPPED_BITS_MAX:
+            fault = f"the topic id should be {uuid_text(known.topic_id)}"
+    if not fault:
+        return found.topic_id
+    file = f"{found.path}/{PARTITION_METADATA}"
+    assigned = image.partition(found.topic, found.partition)
+    if was_clean and assigned is not None and assigned.replicas == [node_id]:
+        raise LogDirectoryError(file, fault)
+    # After a power failure, this is normal for a log that was never flushed.
+    _LOG.warning("%s: this file is damaged: %s", file, fault)
+    return None

@@ -1,0 +1,98 @@
+"""Diagnoses damaged replicas, failed compactions and the damaged files of a stopped node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
+
+from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.wording import command, named, partition_names, some
+from minikafka.doctor.observations import ClusterState, Host
+from minikafka.operations.topics import partition_name
+
+if TYPE_CHECKING:
+    from minikafka_client import TopicPartition
+
+_REMEDIES: Final = {
+    "no_space": "Free as much space on that broker's disk as the replica has, above the reserve. "
+    "The broker then copies the partition again.",
+    "": "The broker copies the partition again as soon as an intact replica leads it, so start any "
+    "broker that is down. Check the disk (`dmesg`, `smartctl`), because it may be failing.",
+}
+
+
+def judge_damage(state: ClusterState) -> Iterator[Finding]:
+    """Yield findings for the replicas that brokers report as damaged or no longer compacted."""
+    faulty = state.health.faulty_replicas
+    damaged: dict[TopicPartition, dict[int, str]] = {}
+    uncompacted: dict[int, list[TopicPartition]] = {}
+    for (broker_id, topic_partition), replica in sorted(faulty.items()):
+        if replica.repair_state:
+            damaged.setdefault(topic_partition, {})[broker_id] = replica.repair_state
+        else:
+            uncompacted.setdefault(broker_id, []).append(topic_partition)
+    # Partitions with the same broker and the same advice share a finding.
+    hopeless: dict[int, list[TopicPartition]] = {}
+    repairable: dict[tuple[int, str], list[TopicPartition]] = {}
+    for topic_partition, states in damaged.items():
+        if set(states.values()) == {"no_copy"}:
+            broker_id = _broker_to_repair(state, topic_partition, list(states))
+            hopeless.setdefault(broker_id, []).append(topic_partition)
+            continue
+        for broker_id, name in states.items():
+            remedy = _REMEDIES.get(name, _REMEDIES[""])
+            repairable.setdefault((broker_id, remedy), []).append(topic_partition)
+    for broker_id, partitions in hopeless.items():
+        yield _no_intact_copy(state, broker_id, partitions)
+    for (broker_id, remedy), partitions in repairable.items():
+        names = partition_names(partitions)
+        problem = f"The log of {named('partition', names)} is damaged on broker {broker_id}."
+        yield Finding("replica-damaged", problem, remedy, names)
+    for broker_id, partitions in uncompacted.items():
+        names = partition_names(partitions)
+        yield Finding(
+            "compaction-failed",
+            f"Broker {broker_id} has stopped compacting {named('partition', names)}. The error in "
+            f"{names[0]} was {faulty[broker_id, partitions[0]].compaction_error.rstrip('.')}.",
+            "Remove the cause, and then restart the broker. Until then, these logs keep growing.",
+            names,
+        )
+
+
+def _broker_to_repair(state: ClusterState, damaged: TopicPartition, brokers: list[int]) -> int:
+    """Choose the leader if possible, because the other replicas may be behind it."""
+    topic = state.health.topics.get(damaged.topic)
+    partition = topic.partitions.get(damaged.partition) if topic else None
+    return partition.leader if partition and partition.leader in brokers else brokers[0]
+
+
+def _no_intact_copy(state: ClusterState, broker: int, partitions: list[TopicPartition]) -> Finding:
+    names = partition_names(partitions)
+    paths = [
+        f"{directory.path}/{partition_name(each)}"
+        for directory in state.log_dirs.get(broker, ())
+        for each in partitions
+        if each in directory.replicas
+    ]
+    return Finding(
+        "no-intact-copy",
+        f"The log of {named('partition', names)} is damaged on broker {broker}, and no in-sync "
+        "replica has an intact copy. Consumers cannot read past the damage.",
+        "First start any broker that is down and has a replica, or restore a backup. Otherwise, "
+        f"give up the damaged records: stop broker {broker}, run "
+        f"{command('storage', 'repair', *paths)} on its machine, and start it again. Do this on "
+        "that one node only. Any other damaged replicas then copy its log.",
+        names,
+    )
+
+
+def judge_known_damage(host: Host) -> Iterator[Finding]:
+    """Yield a finding if a stopped node has left `.damaged` files."""
+    if paths := tuple(path for each in host.directories for path in each.damage_files):
+        yield Finding(
+            "segments-damaged",
+            f"The node has found damage in its logs, and describes it in {some(paths)}.",
+            "Start the node, which copies these partitions again if another replica is intact. "
+            "Then run the doctor again. Do not delete these files.",
+            paths,
+        )

@@ -1,0 +1,86 @@
+"""Finds the damaged files that keep a stopped node from starting, with the node's own code.
+
+Opening the metadata log recovers it, so the doctor opens a temporary copy.
+"""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+from collections.abc import Iterator
+from contextlib import closing
+from tempfile import TemporaryDirectory
+
+from minikafka.doctor.findings import Finding, Report
+from minikafka.doctor.observations import Host
+from minikafka.protocol.errors import ProtocolError
+from minikafka.runtime.clock import WallClock
+from minikafka.runtime.disk import Disk
+from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.directories.partition_directories import scan_partitions
+from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
+from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN, encode_partition_metadata
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.raft_core.election_state import FILE_NAME as QUORUM_STATE
+from minikafka.server.raft_runtime.loading import replay_log
+from minikafka.server.raft_runtime.log import RaftLog
+from minikafka.server.raft_runtime.replay import MetadataReplay
+from minikafka.server.raft_runtime.storage import METADATA_LOG, StorageError
+from minikafka.server.replication.storage.log_manager import checked_topic_id
+from minikafka.server.settings.broker import BrokerSettings
+
+
+def try_start(settings: BrokerSettings, host: Host) -> Report:
+    """Read a stopped node's metadata and partition directories as its next start would."""
+    original = f"{host.directories[0].path}/{METADATA_LOG}"
+    try:
+        with closing(LocalDisk()) as disk, TemporaryDirectory() as temporary:
+            if not disk.exists(original):
+                return Report()
+            copy = shutil.copytree(original, f"{temporary}/{METADATA_LOG}")
+            try:
+                with closing(RaftLog(settings, disk, copy, WallClock())) as log:
+                    replay_log(settings, log, replay := MetadataReplay(None))
+                    replay.commit(log.log_end_offset)
+                    log.read_election_state()
+            except (StorageError, CorruptLogError, ProtocolError) as error:
+                return Report.of([_unusable_metadata(str(error).replace(copy, original), original)])
+            return Report.of(_unusable_partitions(settings, host, disk, replay.image))
+    except OSError as error:
+        return Report(unseen=(f"the files that the node reads at startup: {error}.",))
+
+
+def _refusal(reason: str, remedy: str, path: str) -> Finding:
+    return Finding("file-damaged", f"The node cannot start: {reason.rstrip('.')}.", remedy, (path,))
+
+
+def _unusable_metadata(reason: str, directory: str) -> Finding:
+    if reason.startswith(path := f"{directory}/{QUORUM_STATE}"):
+        remedy = (
+            "The file holds the node's last vote. If the node is the only voter, or the other "
+            f"voters have a leader, run `rm {shlex.quote(path)}` and start the node."
+        )
+        return _refusal(reason, remedy, path)
+    return _refusal(
+        reason, 'See "A corrupt metadata log" in docs/operating/durability.md.', directory
+    )
+
+
+def _unusable_partitions(
+    settings: BrokerSettings, host: Host, disk: Disk, image: MetadataImage
+) -> Iterator[Finding]:
+    for path in (each.path for each in host.directories if each.meta and settings.is_broker):
+        was_clean = disk.exists(f"{path}/{CLEAN_SHUTDOWN}")
+        try:
+            partitions = scan_partitions(disk, path)[0]
+        except LogDirectoryError as error:
+            yield _refusal(str(error), "Move it away, and start the node.", error.path)
+            continue
+        for found in partitions:
+            try:
+                checked_topic_id(image, found, settings.node_id, was_clean=was_clean)
+            except LogDirectoryError as error:
+                text = encode_partition_metadata(image.topics[found.topic].topic_id).decode()
+                write = shlex.join(["printf", text.replace("\n", "\\n")])
+                remedy = f"Rewrite the file with `{write} > {shlex.quote(error.path)}`."
+                yield _refusal(str(error), remedy, error.path)

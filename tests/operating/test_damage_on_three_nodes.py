@@ -1,0 +1,67 @@
+"""Follows the doctor's advice on three nodes with damaged replicas, and restores one node."""
+
+import shutil
+from functools import partial
+from pathlib import Path
+
+from harness.advice import (
+    EAGER_CHECK,
+    RECORD_COUNT,
+    fill,
+    flip_bit,
+    follow_advice,
+    readable_offsets,
+)
+from harness.cluster import RunningCluster
+from harness.examinations import codes, examine, found, until_found
+
+from minikafka_client import Admin, NewTopic
+
+FIRST = f"orders-0/{0:020d}.log"
+
+
+async def test_lossy_repair_of_one_node_heals_the_others(tmp_path: Path) -> None:
+    with RunningCluster(tmp_path, settings=EAGER_CHECK) as cluster:
+        await fill(cluster.bootstrap, 3)
+        for node in cluster.nodes:
+            node.pause()
+        for node in cluster.nodes:
+            flip_bit(node.log_dir / FIRST, 150_000)
+        for node in cluster.nodes:
+            node.resume()
+        consult = partial(examine, cluster.bootstrap)
+        report = await until_found(consult, "no-intact-copy")
+        assert codes(report) == ["no-intact-copy"]
+        finding = found(report, "no-intact-copy")
+        (chosen,) = (each for each in cluster.nodes if str(each.log_dir) in finding.remedy)
+        chosen.stop()
+        follow_advice(finding)
+        cluster.start()
+        await until_found(consult)
+        assert await readable_offsets(cluster.bootstrap) == [0, *range(2, RECORD_COUNT)]
+        for node in cluster.others(chosen):
+            assert "repaired this replica" in node.output_file.read_text()
+
+
+async def test_restored_node_catches_up_if_it_starts_last(tmp_path: Path) -> None:
+    settings = {"controlled.shutdown.enable": "false"}
+    with RunningCluster(tmp_path, settings=settings) as cluster:
+        restored, *intact = cluster.nodes
+        restored.stop()
+        backup = shutil.copytree(restored.log_dir, tmp_path / "backup")
+        cluster.start()
+        await fill(cluster.bootstrap, 3)
+        intact[0].stop()
+        async with Admin(intact[1].bootstrap) as admin:
+            await admin.create_topic(NewTopic("later", 1, 1))
+        restored.stop()
+        intact[1].stop()
+        shutil.rmtree(restored.log_dir)
+        shutil.copytree(backup, restored.log_dir)
+
+        for node in intact:
+            node.spawn()
+        cluster.wait_unfenced(among=intact)
+        cluster.start()
+        await until_found(partial(examine, cluster.bootstrap))
+        assert await readable_offsets(cluster.bootstrap) == list(range(RECORD_COUNT))
