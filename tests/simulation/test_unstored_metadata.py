@@ -106,6 +106,23 @@ def test_operator_frees_brokers_that_have_no_byte_left(way):
     run(scenario, topology="1+3")
 
 
+@pytest.mark.parametrize("topology", ["1", "3"])
+def test_deletion_needs_only_the_documented_space_on_a_majority_of_the_voters(topology):
+    async def scenario(cluster, producer, admin):
+        await admin.create_topic(NewTopic("bulk", 1, len(cluster.nodes)))
+        for _ in range(2):
+            await producer.send("bulk", bytes(900_000))
+        for node in cluster.nodes.values():
+            leave_free(node, 0)
+        await asyncio.sleep(5)
+        for node in list(cluster.nodes.values())[:2]:
+            leave_free(node, 200_000)
+        await admin.delete_topic("bulk")
+        assert await longest_wait_s(producer, rounds=1) < 10
+
+    run(scenario, topology=topology)
+
+
 def test_records_that_are_read_ahead_are_not_acknowledged_or_kept():
     async def scenario(cluster, producer, admin):
         leader = cluster.nodes[active := active_controller(cluster)]
