@@ -80,7 +80,7 @@ class World:
 
 
 def run(scenario, settings=(), configs=(), topology="1+3"):
-    """Write `VALUES` to a partition that has a replica on each broker, and run `scenario(world)`."""
+    """Write `VALUES` to a partition with a replica on each broker, and run `scenario`."""
 
     async def client():
         brokers = sorted(cluster.metadata.image.brokers)
