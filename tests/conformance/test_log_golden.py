@@ -226,6 +226,7 @@ def test_a_dense_index_is_rebuilt_byte_by_byte(data: Path) -> None:
     again.append_replicated(kept[f"{60:020d}.log"], WALL_MS)
     again.close()
     del kept["partition.metadata"]
+    kept[".segments-0-2"] = b""
     # Kafka became leader again before it stopped, and recorded an epoch that has no batches. The
     # rebuilt checkpoint lacks that epoch.
     assert kept[LEADER_EPOCHS] == b"0\n2\n0 0\n2 85\n"
@@ -319,7 +320,7 @@ async def test_directory_is_unchanged_by_opening_and_closing(data: Path) -> None
     assert {key: log.log_end_offset for key, log in directory.logs.items()} == watermarks
     await directory.close(clean=True, broker_epoch=117, high_watermarks=watermarks)
     added = set(files_below(data)) - set(files_below(GOLDEN / "data"))
-    assert added == {".lock"}
+    assert {name for name in added if "/.segments-" not in name} == {".lock"}
     for name in NAMES:
         for path in sorted((GOLDEN / "data" / name).iterdir()):
             if path.suffix == ".snapshot" and not (data / name / path.name).exists():

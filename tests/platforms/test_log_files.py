@@ -26,9 +26,10 @@ from minikafka.records.builder import build_batch
 TOPIC_RESOURCE = 2
 LARGE_VALUE = bytes(range(256)) * 3000
 WRITTEN_ON_LINUX = {
-    "log-start-offset-checkpoint": 0xE36B7D86,
-    "recovery-point-offset-checkpoint": 0x28B09947,
+    "log-start-offset-checkpoint": 0xCB0B7208,
+    "recovery-point-offset-checkpoint": 0xD2181910,
     "replication-offset-checkpoint": 0x28B09947,
+    "t-0/.segments-0-2": 0,
     "t-0/00000000000000000000.index": 0xE354E73B,
     "t-0/00000000000000000000.log": 0x9A0D7E63,
     "t-0/00000000000000000000.timeindex": 0xE0238B92,

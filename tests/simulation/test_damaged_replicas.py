@@ -7,7 +7,7 @@ import pytest
 from simulation.damage_world import COUNT, NO_CHECK, VALUES, run
 
 from minikafka.server.metadata.directory_ids import DAMAGED
-from minikafka.server.replication.repair.replica_repairs import RepairState
+from minikafka.server.replication.repair.damaged_replica import RepairState
 from minikafka.sim.combined.storage_faults import PLENTY_BYTES, WITHIN_RESERVE_BYTES, leave_free
 from minikafka_client import Admin, CorruptData, ResourceType, TopicPartition
 
@@ -86,18 +86,28 @@ def test_three_damaged_replicas_keep_their_data_and_accept_writes(caplog):
         for number, node_id in enumerate(brokers):
             world.flip(node_id, number)
         before = {each: world.nodes[each].durable_batches("t-0") for each in brokers}
-        await world.until(
-            lambda: all(states(world, each) == [RepairState.NO_COPY] for each in brokers), 60
-        )
+        await world.until(lambda: "minikafka storage repair /data/t-0" in caplog.text, 90)
         epoch = world.partition.partition_epoch
-        await asyncio.sleep(60)
+        await asyncio.sleep(15)
         assert (len(world.partition.isr), world.partition.partition_epoch) == (3, epoch)
         await world.write([b"later"])
         assert await world.read(COUNT - 1, COUNT + 1) == [VALUES[-1], b"later"]
         assert all(world.nodes[n].durable_batches("t-0").startswith(before[n]) for n in brokers)
 
     run(scenario, EARLY_CHECK)
-    assert "minikafka storage repair /data/t-0" in caplog.text
+
+
+def test_repair_makes_the_leader_notice_damage_in_data_that_it_wrote_itself(caplog):
+    async def scenario(world, first, second, _):
+        await world.stop(second)
+        world.rewrite(second, world.segment(second, -1), zero_tail)
+        world.flip(first, 0)
+        await world.start(second)
+        await world.until(lambda: world.replicas(first).repairs.repaired_count)
+        await world.assert_all_intact()
+
+    run(scenario, NO_CHECK, {"internal.segment.bytes": "1000000"})
+    assert "storage repair" not in caplog.text
 
 
 def remove_files(world, node_id, path):
@@ -216,7 +226,7 @@ def test_damaged_start_offset_deletes_nothing(change):
         await world.start(second, third)
         await world.cluster.recover()
         assert await world.read(10) == VALUES[10:]
-        assert [world.log(each).log_start_offset for each in (second, third)] == [10, 10]
+        assert [world.log(each).log_start_offset for each in (first, second, third)] == 3 * [10]
 
     run(scenario)
 

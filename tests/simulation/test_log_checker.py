@@ -63,3 +63,17 @@ def test_check_keeps_its_rate_and_resumes_after_a_restart():
         assert world.log(only).damage.startswith(world.segment(only, 2))
 
     run(scenario, SLOW_CHECK, topology="1")
+
+
+def test_check_clears_the_damage_of_a_segment_that_was_restored():
+    async def scenario(world, only):
+        world.flip(only, 1)
+        await world.until(lambda: world.log(only).damage, 40)
+        await world.stop(only)
+        world.flip(only, 1)
+        await world.start(only)
+        assert world.log(only).damage
+        await world.until(lambda: not list(world.replicas(only).repairs), 40)
+        assert not any(path.endswith(".damaged") for path in world.nodes[only].copy_files())
+
+    run(scenario, topology="1")

@@ -167,7 +167,14 @@ class PartitionLog:
         )
         loaded = yield from load(disk, directory_path, options)
         segments = LogSegments(
-            disk, directory_path, loaded.segments, loaded.gaps, settings, random, wall_ms
+            disk,
+            directory_path,
+            loaded.segments,
+            loaded.gaps,
+            loaded.inventory,
+            settings,
+            random,
+            wall_ms,
         )
         log = cls(disk, directory_path, topic, partition, segments, loaded)
         log.may_have_gaps = was_compacted

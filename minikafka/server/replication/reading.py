@@ -254,6 +254,7 @@ class PartitionReader:
                     params.min_bytes,
                     with_aborted,
                     skips_empty=params.replica_id == CONSUMER,
+                    for_follower=params.replica_id != CONSUMER,
                 )
                 found = read_or_pause(log, request, fetch.pending)
                 if isinstance(found, NoBatches):

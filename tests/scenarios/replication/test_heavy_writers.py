@@ -7,7 +7,7 @@ import pytest
 from harness.replicated import run_scenario
 from scenarios.replication.replication_scenarios import NONE, start_cluster
 
-from minikafka.server.replication.follower import fetcher
+from minikafka.server.replication.follower import fetcher, partition_fetch_state
 from minikafka.sim.file import SimFile
 
 
@@ -33,7 +33,7 @@ def test_only_the_writer_that_outruns_the_disk_waits(slow_node, monkeypatch):
 
 
 def test_follower_appends_a_large_response_in_several_iterations(monkeypatch):
-    monkeypatch.setattr(fetcher, "_BATCHES_PER_STEP", 4)
+    monkeypatch.setattr(partition_fetch_state, "_BATCHES_PER_APPEND", 4)
     monkeypatch.setattr(fetcher, "is_slice_over", lambda began_ns: True)
 
     async def scenario(world):

@@ -433,6 +433,7 @@ async def test_compaction_leaves_only_regular_segment_files(bench: Bench) -> Non
     await bench.log.segments.purge(NOW_MS + 10 * DAY_MS)
     bench.log.close()
     assert bench.names() == [
+        ".segments-0-2",
         "00000000000000000000.index",
         "00000000000000000000.log",
         "00000000000000000000.timeindex",

@@ -326,6 +326,7 @@ def test_leftovers_of_deletions_and_orphans_are_removed(directory: Path) -> None
         "00000000000000000000.timeindex",
         "00000000000000000015.snapshot",
         "00000000000000000046-0000000001.checkpoint",
+        ".segments-0-1",
         "leader-epoch-checkpoint",
         "quorum-state",
     }

@@ -1,6 +1,7 @@
 """A log tells lost records from a torn tail and from the gaps that compaction leaves (ADR 79)."""
 
 import uuid
+from errno import ENOSPC
 
 import pytest
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, settings
@@ -8,8 +9,13 @@ from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, settin
 from minikafka.records.batch import assign_offsets
 from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.directories.partition_directories import (
+    finish_replacements,
+    renamed_directory_name,
+)
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS, MetaProperties
+from minikafka.sim.device import Fault
 from minikafka.sim.disk import SimDisk
 
 SIZE = len(batch())
@@ -51,6 +57,11 @@ class Node:
 
     def rewrite(self, path, change):
         self.disk.replace(path, change(self.disk.read_bytes(path)))
+
+    def remove_segment(self, base_offset):
+        for name in self.disk.listdir("/d/t-0"):
+            if name.startswith(f"{base_offset:020}"):
+                self.disk.unlink(f"/d/t-0/{name}")
 
     def start(self, **options):
         self.directory = LogDirectory.open(self.disk, "/d", node_id=1)
@@ -105,9 +116,7 @@ async def test_gaps_of_another_broker_are_accepted_once_and_later_ones_are_damag
     node.disk.replace(f"/d/{RECOVERY_POINTS}", b"0\n1\nt 0 13\n")
     node.start()
     await node.stop(clean=True)
-    for name in node.disk.listdir("/d/t-0"):
-        if name.startswith(f"{11:020}"):
-            node.disk.unlink(f"/d/t-0/{name}")
+    node.remove_segment(11)
     node.start()
     assert [node.can_read(offset) for offset in (1, 10, 11, 12)] == [True, True, False, True]
     assert node.log.damage.endswith("offsets 11 to 11 are missing")
@@ -152,7 +161,8 @@ async def test_aborted_records_stay_aborted_if_recovery_cannot_read_their_marker
 
 @pytest.mark.parametrize("clean", [True, False])
 @pytest.mark.parametrize(
-    ("lost_bytes", "is_only_copy", "end_offset"), [(1, True, 2), (1, False, 3), (SIZE + 1, True, 3)]
+    ("lost_bytes", "is_only_copy", "end_offset"),
+    [(1, True, 2), (1, False, 3), (SIZE + 1, True, 3), (2 * SIZE - 30, True, 3)],
 )
 async def test_only_a_lone_replica_cuts_a_flushed_batch_and_only_its_last(
     node, clean, lost_bytes, is_only_copy, end_offset
@@ -171,3 +181,74 @@ async def test_garbage_after_the_flushed_records_is_cut(node):
     node.rewrite(segment(0), lambda data: data + b"garbage")
     node.start()
     assert (node.log.log_end_offset, node.log.damage) == (2, "")
+
+
+@pytest.mark.parametrize("clean", [True, False])
+@pytest.mark.parametrize(("count", "missing"), [(1, 0), (3, 0), (3, 1), (3, 2)])
+async def test_segment_that_is_missing_with_all_its_files_is_noticed_at_once(
+    node, clean, count, missing
+):
+    for offset in range(count):
+        node.log.roll(NOW_MS)
+        node.replicate(offset)
+    await node.checkpoint()
+    await node.stop(clean=clean)
+    node.remove_segment(missing)
+    node.start()
+    assert node.log.damage.endswith(f"offsets {missing} to {missing} are missing")
+    assert (node.log.log_start_offset, node.log.log_end_offset) == (0, count)
+
+
+async def test_retention_without_space_is_not_taken_for_a_loss_after_a_crash(node):
+    node.replicate(0)
+    node.log.roll(NOW_MS)
+    node.replicate(1)
+    await node.checkpoint()
+    node.device.faults += [Fault(each, "/", ENOSPC, 0, None) for each in ("create", "rename")]
+    node.log.advance_log_start(1)
+    assert node.log.delete_old_segments(NOW_MS, 2) == 1
+    node.device.heal()
+    await node.stop(clean=False)
+    node.start()
+    assert (node.log.log_start_offset, node.log.damage) == (1, "")
+
+
+async def test_torn_write_after_a_truncation_inside_a_gap_is_not_damage(node):
+    node.log.may_have_gaps = True
+    node.replicate(0, 7, 20)
+    await node.directory.truncate_log("t", 0, 15)
+    await node.checkpoint()
+    node.replicate(20)
+    await node.stop(clean=False)
+    node.rewrite(segment(0), lambda data: data[:-1])
+    node.start()
+    assert (node.log.log_end_offset, node.log.damage) == (8, "")
+
+
+async def test_damage_does_not_make_a_segment_expire_with_its_older_successor(node):
+    node.options["settings"] = node.log.settings = settings(retention_ms=1_000_000)
+    for timestamp in (NOW_MS, NOW_MS - 2_000_000, NOW_MS):
+        node.log.roll(NOW_MS)
+        append(node.log, batch(timestamp=timestamp))
+    await node.stop(clean=True)
+    node.device.flip(segment(0), SIZE - 1)
+    node.start()
+    assert not node.can_read(0)
+    assert node.log.delete_old_segments(NOW_MS, 3) == 0
+
+
+async def test_wrong_offset_in_the_last_batch_of_a_compacted_log_is_damage(node):
+    node.options["settings"] = node.log.settings = settings(cleanup_policy=("compact",))
+    node.replicate(0, 1, 2)
+    await node.stop(clean=True)
+    node.device.flip(segment(0), 2 * SIZE + 5)
+    node.start()
+    assert (node.log.log_end_offset, node.can_read(2), bool(node.log.damage)) == (3, False, True)
+
+
+def test_interrupted_replacement_restores_a_long_topic_name():
+    disk, topic = SimDisk().mount(), 249 * "x"
+    for suffix in ("-future", "-delete"):
+        disk.mkdir(f"/d/{renamed_directory_name(topic, 0, uuid.UUID(int=9), suffix)}", parents=True)
+    finish_replacements(disk, "/d", [(topic, 0), (topic, 1)])
+    assert disk.exists(f"/d/{topic}-0")

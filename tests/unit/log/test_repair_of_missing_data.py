@@ -66,7 +66,7 @@ def started(folder: Path) -> Iterator[PartitionLog]:
         clean=clean,
         producer_expiration_ms=EXPIRATION_MS,
         recovery_point=checkpoints.offsets_of(("t", 0)).recovery_point,
-        expected=checkpoints.expectations(("t", 0), was_clean=clean, is_only_copy=False),
+        expected=checkpoints.expectations(("t", 0), is_only_copy=False),
     )
     log = run_to_completion(opening)
     try:

@@ -162,7 +162,8 @@ async def test_records_after_a_truncation_are_not_flushed_committed_or_compacted
     async for node in after_each_failure(failure, change):
         assert node.log.may_have_gaps
         assert node.log.log_end_offset == 70 or max(node.saved()) <= 20
-    assert node.saved() == [20, 3, 20, 20]
+    # A power failure can also keep the deletion of the old segments, and lose the new one.
+    assert node.saved() == ([3, 3, 3, 0] if node.log.log_end_offset == 3 else [20, 3, 20, 20])
 
 
 async def test_periodic_checkpoints_do_not_starve_or_undo_a_truncation():

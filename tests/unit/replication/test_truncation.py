@@ -66,6 +66,7 @@ async def test_follower_that_is_elected_during_a_truncation_keeps_its_records(
 async def test_retried_truncation_lowers_the_saved_recovery_point(
     simulated, sim_disk, context, partition
 ):
+    partition.high_watermark = 2
     sim_disk.fail("create", error=ENOSPC)
     with pytest.raises(OSError, match="space"):
         await truncate(context, PartitionFetchState(partition), 2)

@@ -119,7 +119,7 @@ def _examine(disk: Disk, log_directory: str, names: set[str]) -> Iterator[_Found
     for name, partition in partitions.items():
         if names & {"", name}:
             key = partition.topic, partition.partition
-            expected = checkpoints.expectations(key, was_clean=was_clean, is_only_copy=False)
+            expected = checkpoints.expectations(key, is_only_copy=False)
             log = LogRepair(disk, partition.path, ends.get(key), expected)
             yield partition, log, log.find_losses()
 

@@ -46,6 +46,7 @@ from minikafka.server.log.formats.checkpoints import (
 )
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX
 from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import grace_period
 from minikafka.server.log.segments.segment import Segment
@@ -180,7 +181,7 @@ class LogDirectory:
         """
         self._remove_marker()
         disk, path = self.disk, self.path
-        finish_replacements(disk, path)
+        finish_replacements(disk, path, self.checkpoints.recovery_points.offsets)
         found, deleted, future = scan_partitions(disk, path)
         self._deleted |= dict.fromkeys(deleted, grace_period(wall_ms, 0))
         self.future_paths = {renamed_partition(path): path for path in future}
@@ -234,6 +235,11 @@ class LogDirectory:
         assert key not in self.logs, f"the log of {topic}-{partition} is already open"
         self._remove_marker()
         saved = self.checkpoints.offsets_of(key)
+        if self.checkpoints.has_lost_starts and not saved.log_start_offset:
+            # Deleted records must stay deleted. The first leader epoch begins at the log start.
+            epochs = read_leader_epochs(self.disk, self.log_path(topic, partition))
+            for _, start_offset in epochs.entries()[:1] if epochs else ():
+                saved = saved._replace(log_start_offset=min(start_offset, saved.recovery_point))
         log = yield from PartitionLog.open_in_steps(
             self.disk,
             self.log_path(topic, partition),
@@ -246,9 +252,7 @@ class LogDirectory:
             recovery_point=saved.recovery_point,
             log_start_offset=saved.log_start_offset,
             was_compacted=key in self.checkpoints.with_gaps,
-            expected=self.checkpoints.expectations(
-                key, was_clean=self.was_clean, is_only_copy=is_only_copy
-            ),
+            expected=self.checkpoints.expectations(key, is_only_copy=is_only_copy),
             random=random,
         )
         try:
@@ -257,6 +261,8 @@ class LogDirectory:
                 with tolerating_shortage():
                     yield from log.segments.gaps.add_existing(log.segments.all)
                     self.checkpoints.unexamined.discard(key)
+            if log.log_end_offset:
+                log.segments.record_inventory()
             self.checkpoints.reconcile(log)
         except BaseException:
             log.close(clean=False)

@@ -48,6 +48,7 @@ class LogOffsets(NamedTuple):
 class DirectoryCheckpoints:
     """The four offset checkpoint files of one log directory. `logs` holds its open logs.
 
+    `has_lost_starts` is true if the start offsets were missing or damaged at startup.
     `unexamined` holds the logs that may have unrecorded gaps. The methods that write a file raise
     `OSError` if the disk fails.
     """
@@ -62,9 +63,10 @@ class DirectoryCheckpoints:
         self._files = (self.recovery_points, self._log_starts, self._high_watermarks, self._cleaner)
         self.unexamined: set[TopicPartition] = set()
         starts = self._log_starts
-        if starts.is_verified is False or (
-            starts.offsets and not starts.is_verified and self.recovery_points.is_verified
-        ):
+        self.has_lost_starts = starts.is_verified is False or (
+            bool(self.recovery_points.is_verified) and not starts.is_verified
+        )
+        if self.has_lost_starts and starts.offsets:
             # A start offset that is too high would delete records, here and on the followers.
             _LOG.error("%s: ignoring this damaged checkpoint (wrong checksum)", starts.path)
             starts.offsets = {}
@@ -75,15 +77,11 @@ class DirectoryCheckpoints:
     def offsets_of(self, key: TopicPartition) -> LogOffsets:
         return LogOffsets(*[file.offsets.get(key, 0) for file in self._files])
 
-    def expectations(
-        self, key: TopicPartition, *, was_clean: bool, is_only_copy: bool
-    ) -> Expectations | None:
+    def expectations(self, key: TopicPartition, *, is_only_copy: bool) -> Expectations | None:
         """Return what a log that is about to be opened must contain, or None if that is unknown."""
         if not self.recovery_points.is_verified:
             return None
-        saved = self.offsets_of(key)
-        start = saved.log_start_offset if was_clean and self._log_starts.is_verified else None
-        return Expectations(saved.recovery_point, start, is_only_copy)
+        return Expectations(self.offsets_of(key).recovery_point, is_only_copy)
 
     @property
     def high_watermarks(self) -> Mapping[TopicPartition, int]:

@@ -247,7 +247,9 @@ def _reopen(
     path = directory.log_path(topic, partition)
     loaded = load_moved(disk, path, future.leader_epochs, producers, future.log_end_offset)
     settings = replaced.settings
-    segments = LogSegments(disk, path, loaded.segments, loaded.gaps, settings, None, wall_ms)
+    segments = LogSegments(
+        disk, path, loaded.segments, loaded.gaps, loaded.inventory, settings, None, wall_ms
+    )
     log = PartitionLog(disk, path, topic, partition, segments, loaded)
     log.log_start_offset = future.log_start_offset
     # Closing the copy may have left out its snapshot.

@@ -7,12 +7,14 @@
 """
 
 import logging
+from collections.abc import Iterable
 from contextlib import suppress
 from errno import EIO
 from typing import NamedTuple
 from uuid import UUID
 
 from minikafka.protocol.topic_names import METADATA_TOPIC
+from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk
 from minikafka.server.log.errors import LogDirectoryError, UnusableNameError, is_shortage
 from minikafka.server.log.formats.checkpoints import (
@@ -112,17 +114,22 @@ def remove_partition_directory(disk: Disk, path: str) -> None:
     disk.rmdir(path)
 
 
-def finish_replacements(disk: Disk, log_directory: str) -> None:
+def finish_replacements(disk: Disk, log_directory: str, known: Iterable[TopicPartition]) -> None:
     """Give its final name to each complete copy whose damaged log was already renamed.
 
-    The old log then has the same unique id as the copy (see `future_log.replace_damaged_log`).
+    The old log then has the same unique id as the copy (see `future_log.replace_damaged_log`). If
+    the copy's name is shortened, the full one is among the `known` partitions.
     """
     names = set(disk.listdir(log_directory))
     for name in sorted(each for each in names if each.endswith(FUTURE_SUFFIX)):
-        stem = name.removesuffix(FUTURE_SUFFIX)
-        final = stem.rpartition(".")[0]
-        if final not in names and names & {stem + DELETE_SUFFIX, stem + STRAY_SUFFIX}:
-            disk.rename(f"{log_directory}/{name}", f"{log_directory}/{final}")
+        stem, (topic, index) = name.removesuffix(FUTURE_SUFFIX), renamed_partition(name)
+        finals = {f"{topic}-{index}"}
+        if len(name) == _NAME_LENGTH_MAX:
+            finals = {
+                f"{full}-{at}" for full, at in known if at == index and full.startswith(topic)
+            }
+        if len(finals - names) == 1 and names & {stem + DELETE_SUFFIX, stem + STRAY_SUFFIX}:
+            disk.rename(f"{log_directory}/{name}", f"{log_directory}/{min(finals - names)}")
             disk.fsync_dir_now(log_directory)
 
 

@@ -1,19 +1,21 @@
 """Reads a whole log from the storage device in order to find damage before a reader does."""
 
+import errno
 from collections.abc import AsyncGenerator
 
 from minikafka.records.batch import ATTRIBUTES_AT, compute_crc
 from minikafka.records.crc import crc32c
 from minikafka.runtime.slices import Steps, in_slices
-from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.formats.batches import NoBatchError
 from minikafka.server.log.formats.blocks import BLOCK_BYTES, Block, decode_block
-from minikafka.server.log.formats.segment_files import LOG_SUFFIX
+from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.reading.integrity import WRONG_CRC
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.segments.indexing import find_offset
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.log.segments.segment import Segment
+
+_UNREADABLE = (errno.EIO, errno.ENOENT, errno.EBADMSG, getattr(errno, "EUCLEAN", errno.EIO))
 
 
 async def check_segment(
@@ -22,7 +24,7 @@ async def check_segment(
     """Verify the batches from `offset` to the end of their segment, and yield each intact block.
 
     Stop early if segments are truncated, deleted or replaced. Raises `CorruptLogError` at damage,
-    which includes unreadable data, `KafkaError` if the log is closed, and `OSError` at a shortage.
+    which includes unreadable data, `KafkaError` if the log is closed, and `OSError` otherwise.
     """
     version, segment = segments.version, segments.from_offset(offset)[0]
     position, next_offset, size = 0, segment.base_offset, segment.size
@@ -32,7 +34,7 @@ async def check_segment(
         try:
             block = await _read_block(segment, position, size)
         except (NoBatchError, OSError) as error:
-            if isinstance(error, OSError) and is_shortage(error):
+            if isinstance(error, OSError) and error.errno not in _UNREADABLE:
                 raise
             if segments.version != version:
                 return
@@ -46,6 +48,12 @@ async def check_segment(
     following = segments.after(segment) if segments.version == version else None
     if following is not None and position == segment.size and next_offset < following.base_offset:
         await in_slices(reader.consistently(lambda: _check_end(segments, segment)))
+
+
+def clear_damage(segment: Segment) -> None:
+    """Forget the damage of a segment that has passed a check, for example after a restore."""
+    segment.files.remove((DAMAGE_SUFFIX,))
+    segment.damage = ""
 
 
 def _locate(segments: LogSegments, offset: int) -> Steps[int]:

@@ -132,7 +132,7 @@ class LogReader:
             end_offset = yield from self._end_of_read(segment, position + size, request.max_offset)
             aborted = yield from self._aborted(offset, end_offset)
         yield from segment.warm(position, size)
-        if is_sealed or position < segment.verified.preexisting_bytes:
+        if is_sealed or request.for_follower or position < segment.verified.preexisting_bytes:
             size = yield from self.verifier.intact_size(segment, position, size)
             yield from verify_if_read_again(segment, position, first_size)
         is_passed = is_sealed and position + size == segment.size

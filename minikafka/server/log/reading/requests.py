@@ -18,7 +18,7 @@ class ReadRequest(NamedTuple):
 
     `with_aborted` also asks for the aborted transactions. If `offset_count` is positive, the caller
     needs only the batches with that many offsets. `skips_empty` starts the read at a batch that has
-    records, if there is one.
+    records, if there is one. `for_follower` is true if another broker will check the CRCs.
     """
 
     offset: int
@@ -29,6 +29,7 @@ class ReadRequest(NamedTuple):
     with_aborted: bool = False
     offset_count: int = 0
     skips_empty: bool = False
+    for_follower: bool = False
 
     def admits(self, first_size: int) -> bool:
         """Return whether the result may begin with a batch of `first_size` bytes."""

@@ -95,8 +95,7 @@ def _read_from_batches(
                     _take(found, previous, log_end_offset)
                 previous = header
                 yield
-        except CorruptLogError as fault:
-            _LOG.error("%s", fault)
+        except CorruptLogError:  # The segment has reported it.
             reached = 0 if previous is None else previous.base_offset
             for epoch, start_offset in known.entries():
                 if epoch > found.latest and reached <= start_offset < end_offset:
@@ -173,7 +172,6 @@ def _batch_reaching(segments: Sequence[Segment], offset: int) -> Steps[BatchHead
             position, size, _, _ = yield from find_offset(segment, offset)
             if size:
                 return next(segment.headers(position))[1]
-        except CorruptLogError as fault:
-            _LOG.error("%s", fault)
+        except CorruptLogError:  # The segment has reported it.
             return None
     return None

@@ -8,6 +8,7 @@ from minikafka.server.log.producers.snapshots import ProducerSnapshots
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.recovery.losses import Expectations
 from minikafka.server.log.segments.gaps import Gaps
+from minikafka.server.log.segments.inventory import Inventory
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.settings.topic import TopicSettings
 
@@ -45,6 +46,7 @@ class LoadedLog:
         self,
         segments: list[Segment],
         gaps: Gaps,
+        inventory: Inventory,
         leader_epochs: LeaderEpochs,
         producers: ProducerStates,
         snapshots: ProducerSnapshots,
@@ -52,6 +54,7 @@ class LoadedLog:
     ) -> None:
         self.segments = segments
         self.gaps = gaps
+        self.inventory = inventory
         self.leader_epochs = leader_epochs
         self.producers = producers
         self.snapshots = snapshots

@@ -18,6 +18,7 @@ rebuilt from the start of the log, instead of being treated as empty.
 """
 
 import logging
+from contextlib import suppress
 from itertools import pairwise
 
 from minikafka.runtime.disk import Disk, FileStatus
@@ -49,6 +50,7 @@ from minikafka.server.log.segments.discovery import (
 )
 from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps, report_loss
 from minikafka.server.log.segments.indexing import load_indexes, load_offset_index
+from minikafka.server.log.segments.inventory import Inventory, find_listed
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
@@ -80,6 +82,7 @@ def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
     loaded = LoadedLog(
         segments,
         Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=expected is not None),
+        Inventory(disk, directory, find_listed(names)),
         epochs or LeaderEpochs(),
         ProducerStates(options.producer_expiration_ms),
         ProducerSnapshots(disk, directory, offsets_of(names, SNAPSHOT_SUFFIX)),
@@ -96,7 +99,7 @@ def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
         options = yield from _find_end(loaded, options)
     if not options.clean:
         yield from recover(loaded, options, CutFiles(disk, directory, wall_ms))
-    _mark_damaged_segments(loaded, names, log_start_offset)
+    yield from _mark_damaged_segments(loaded, names, log_start_offset)
     yield from _replace_lost_transaction_indexes(loaded, names)
     loaded.snapshots.delete_above(loaded.log_end_offset)
     if options.clean:
@@ -133,17 +136,21 @@ def load_moved(
     segments = attach_segments(disk, directory, names)
     run_to_completion(read_checksums(segments, names))
     gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=True)
-    return LoadedLog(segments, gaps, epochs, producers, snapshots, end_offset)
+    inventory = Inventory(disk, directory, find_listed(names))
+    return LoadedLog(segments, gaps, inventory, epochs, producers, snapshots, end_offset)
 
 
 def _mark_damaged_segments(
     loaded: LoadedLog, names: dict[str, FileStatus], log_start_offset: int
-) -> None:
-    """Mark the segments whose damage is known without reading them."""
+) -> Steps[None]:
+    """Mark the segments that are empty, precede a missing one, or were found damaged before."""
+    listed = loaded.inventory.listed
+    may_lack_segments = listed is not None and listed.segment_count > len(loaded.segments)
     for segment, following in pairwise(loaded.segments):
-        first, end = segment.base_offset, following.base_offset
-        if not segment.size and end > log_start_offset and loaded.gaps.is_loss(first, end):
-            report_loss(segment, first, end)
+        if following.base_offset > log_start_offset and (may_lack_segments or not segment.size):
+            with suppress(CorruptLogError):
+                yield from loaded.gaps.check_end(segment, following.base_offset)
+            segment.forget_indexes()
     read_known_damage(loaded.segments, names)
 
 
@@ -173,25 +180,29 @@ def _replace_lost_transaction_indexes(
 
 def _find_end(loaded: LoadedLog, options: LoadOptions) -> Steps[LoadOptions]:
     """Set the log end offset. If the log needs recovery instead, return the options for that."""
-    active, expected = loaded.segments[-1], options.expected
-    flushed_end = options.flushed_end
-    active.damage = "unknown"  # This suppresses the report, because recovery may remove the damage.
+    active, expected, flushed_end = loaded.segments[-1], options.expected, options.flushed_end
     try:
-        loaded.log_end_offset = yield from _end_offset(active, options.may_have_gaps)
-    except CorruptLogError as error:
-        fault, is_complete = error, (yield from has_batch_before(active, flushed_end))
-        active.damage = ""
+        with active.unreported():  # Recovery may remove the damage.
+            end = loaded.log_end_offset = yield from _end_offset(active, options.may_have_gaps)
+    except CorruptLogError as fault:
+        with active.unreported():
+            is_complete = yield from has_batch_before(active, flushed_end)
         if expected is None or is_complete or expected.is_torn_write(active, fault.offset):
             _LOG.error("%s: the log is damaged despite a clean shutdown; recovering it", fault)
             return options._replace(clean=False, recovery_point=active.base_offset)
         active.corrupt(NoBatchError(fault.offset, fault.reason))
     else:
-        active.damage = ""
-        if loaded.log_end_offset > flushed_end:
-            loaded.gaps.is_complete = False  # These files have been put here since the shutdown.
-        if not loaded.gaps.is_loss(loaded.log_end_offset, flushed_end):
+        if loaded.gaps.is_loss(end, flushed_end):
+            report_loss(active, end, flushed_end)
+        elif end <= flushed_end:
             return options
-        report_loss(active, loaded.log_end_offset, flushed_end)
+        elif loaded.snapshots.offsets[-1:] == [flushed_end] and not (
+            yield from has_batch_before(active, flushed_end)
+        ):
+            active.corrupt(NoBatchError(active.size, f"the log should end at offset {flushed_end}"))
+        else:
+            loaded.gaps.is_complete = False  # These files have been put here since the shutdown.
+            return options
     loaded.continue_at(flushed_end, options.wall_ms)
     return options
 

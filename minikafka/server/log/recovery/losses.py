@@ -15,19 +15,18 @@ from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.segments.damage_scan import WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.discovery import offsets_of
 from minikafka.server.log.segments.indexing import find_offset
+from minikafka.server.log.segments.inventory import find_listed
 from minikafka.server.log.segments.segment import Segment
 
 
 class Expectations(NamedTuple):
-    """What a log must contain according to checkpoints whose checksums are correct.
+    """What a log must contain according to a recovery point whose checksum is correct.
 
-    All records below `flushed_end` were flushed. `start_offset` is the exact log start offset, or
-    None if retention may have deleted more since the checkpoint. `is_only_copy` is true if the
-    partition has no other replica.
+    All records below `flushed_end` were flushed. `is_only_copy` is true if the partition has no
+    other replica.
     """
 
     flushed_end: int
-    start_offset: int | None
     is_only_copy: bool = False
 
     def is_torn_write(self, segment: Segment, position: int) -> bool:
@@ -38,19 +37,18 @@ class Expectations(NamedTuple):
         """
         file = segment.open_file()
         data = file.pread(HEADER_BYTES, position)
-        if not self.is_only_copy or len(data) < HEADER_BYTES:
-            return self.is_only_copy and bool(data)
-        header = read_header(data)
-        return position + header.size_bytes > file.size and header.next_offset == self.flushed_end
+        header = read_header(data.ljust(HEADER_BYTES, b"\0"))
+        is_cut = 0 < file.size - position < max(header.size_bytes, HEADER_BYTES)
+        return self.is_only_copy and is_cut and header.next_offset == self.flushed_end
 
 
 def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> list[str]:
     """Return the names of the missing `.log` files that have left a trace."""
     logs = set(offsets_of(names, LOG_SUFFIX))
     missing = {at for at in offsets_of(names, INDEX_SUFFIX) if at < expected.flushed_end} - logs
-    start, end = expected.start_offset, expected.flushed_end
-    if start is not None and start < min(logs | missing, default=end) <= end:
-        missing.add(start)
+    listed, end = find_listed(names), expected.flushed_end
+    if listed is not None and listed.first_offset < min(logs | missing, default=end) <= end:
+        missing.add(listed.first_offset)
     return [f"{base_offset:020d}{LOG_SUFFIX}" for base_offset in sorted(missing)]
 
 

@@ -116,11 +116,9 @@ class SegmentRecovery:
     def _has_lost_flushed(
         self, segment: Segment, end: int, fault: str | None, *, is_last: bool
     ) -> bool:
-        if self._expected is None or end >= self._flushed_end:
+        if self._expected is None or not self._loaded.gaps.is_loss(end, self._flushed_end):
             return False
-        if fault is None:
-            return self._loaded.gaps.is_loss(end, self._flushed_end)
-        return not (is_last and self._expected.is_torn_write(segment, segment.size))
+        return not (fault and is_last and self._expected.is_torn_write(segment, segment.size))
 
     def _skip(self, start: int, end: int) -> int:
         """Pass over the lost offsets [start, end), and return `end`.

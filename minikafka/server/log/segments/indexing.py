@@ -61,19 +61,20 @@ def load_indexes(segment: Segment) -> Steps[None]:
 def load_timestamps(segment: Segment) -> Steps[None]:
     """Load the first and the largest timestamp, without keeping indexes that were not loaded.
 
-    The largest timestamp of a damaged segment is an upper estimate, so that retention and appends
+    The largest timestamp of a damaged segment is an estimate, so that retention and appends
     can continue.
     """
     if segment.indexes.has_timestamps:
         return
-    had_indexes = segment.indexes.offsets is not None
+    had_indexes, has_files = segment.indexes.offsets is not None, segment.indexes.is_written
     first, largest = NO_TIMESTAMP, TimeEntry(NO_TIMESTAMP, segment.base_offset)
     with suppress(CorruptLogError):
         first, largest = yield from _read_timestamps(segment)
     if segment.damage:
-        indexed = (yield from load_time_index(segment)).last()[0]
-        modified_ms = segment.files.disk.stat(segment.files.path(LOG_SUFFIX)).modified_ms
-        largest = largest._replace(timestamp=max(largest.timestamp, indexed, modified_ms))
+        estimate_ms = (yield from load_time_index(segment)).last()[0]
+        if not has_files:  # A rebuilt index does not cover the batches after the damage.
+            estimate_ms = segment.files.disk.stat(segment.files.path(LOG_SUFFIX)).modified_ms
+        largest = largest._replace(timestamp=max(largest.timestamp, estimate_ms))
     if not segment.indexes.has_timestamps:  # An append or a rebuild may have been faster.
         segment.indexes.set_timestamps(first, largest)
     if not had_indexes:

@@ -19,6 +19,7 @@ from minikafka.server.log.formats.transaction_index import TRANSACTION_FILES
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import find_offset, largest_below, load_indexes
+from minikafka.server.log.segments.inventory import Inventory
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.segment import ROLL_TIME_UNKNOWN, Segment
 from minikafka.server.settings.topic import TopicSettings
@@ -52,6 +53,7 @@ class LogSegments:
     __slots__ = (
         "_directory",
         "_disk",
+        "_inventory",
         "_known_position",
         "_on_damage",
         "_random",
@@ -80,6 +82,7 @@ class LogSegments:
         directory: str,
         segments: list[Segment],
         gaps: Gaps,
+        inventory: Inventory,
         settings: TopicSettings,
         random: Random | None,
         wall_ms: int,
@@ -93,6 +96,7 @@ class LogSegments:
         self.on_files_deleted: Callable[[], None] | None = None
         self._on_damage: Callable[[Segment], None] | None = None
         self.gaps = gaps
+        self._inventory = inventory
         self.pending = PendingOperations()
         self.truncation_count = self.version = 0
         self.wall_ms = wall_ms
@@ -124,6 +128,9 @@ class LogSegments:
         self._known_position = _NO_POSITION
         # This caches the indexes in `all` of the sealed segments that have aborted transactions.
         self._with_aborted: list[int] | None = None
+
+    def record_inventory(self) -> None:
+        self._inventory.record(self.base_offsets[0], len(self.all))
 
     def report_damage_to(self, on_damage: Callable[[Segment], None]) -> None:
         """Call `on_damage` for each segment that is damaged, now or later."""
@@ -254,6 +261,7 @@ class LogSegments:
     def add(self, base_offset: int) -> None:
         """Create a new active segment at `base_offset`."""
         segment = Segment(self._disk, self._directory, base_offset, 0, self.wall_ms)
+        self._inventory.record(self.base_offsets[0], len(self.all) + 1)
         self._create_file(segment)
         self._use([*self.all, segment])
 
@@ -276,6 +284,7 @@ class LogSegments:
         last.truncate(offset, position, largest_below(last, offset, position))
         self.truncation_count += 1
         # Delete the last segment first, so that a crash cannot leave a gap.
+        self.pending.add(self.record_inventory)
         self._delete(dropped[::-1])
         self.pending.add(last.transaction_index.truncate_file)
         self.pending.add(last.truncate_file)
@@ -289,6 +298,7 @@ class LogSegments:
         files that describe the old ones.
         """
         self.truncation_count += 1
+        self.pending.add(self._inventory.remove)
         self._delete(self.all)
         self._use([Segment(self._disk, self._directory, base_offset, 0, self.wall_ms)])
         self.pending.add(remove_derived_files)
@@ -297,6 +307,7 @@ class LogSegments:
     def delete_oldest(self, count: int) -> None:
         """Delete the `count` oldest segments, which must not include the active segment."""
         dropped, kept = self.all[:count], self.all[count:]
+        self.pending.add(self.record_inventory)
         self._delete(dropped)
         self._use(kept)
 
@@ -333,6 +344,7 @@ class LogSegments:
         cleaned.files = SegmentFiles(
             self._disk, self._directory, old[0].base_offset, CLEANED_SUFFIX
         )
+        self.pending.add(self.record_inventory)
         self._delete(old)
         self.pending.add(partial(_remove_suffix, segment))
         self._use([*self.all[:at], segment, *self.all[at + len(old) :]])

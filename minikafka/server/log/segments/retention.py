@@ -74,8 +74,8 @@ def deletable_counts(
             if not is_leader and end > log_start_offset:
                 return False
             newest_ms = max(largest_timestamp(disk, segment), segment.written_ms)
-            if segment.damage and segment is not segments[-1]:
-                # The age of a damaged segment is an estimate, but it is older than the next one.
+            if segment.damage and not segment.size and segment is not segments[-1]:
+                # The file of a lost segment may be new, but its records preceded the next one's.
                 following = segments[segments.index(segment) + 1]
                 newest_ms = min(newest_ms, largest_timestamp(disk, following))
             return wall_ms - newest_ms > settings.retention_ms

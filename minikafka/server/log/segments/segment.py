@@ -9,6 +9,7 @@ truncated, deleted or closed, the caller must abandon the steps, as `LogReader.c
 
 import logging
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from minikafka.protocol.topic_names import METADATA_TOPIC
 from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
@@ -201,6 +202,15 @@ class Segment:
             if self.on_damage is not None:
                 self.on_damage(self)
         return CorruptLogError(path, fault.position, fault.reason)
+
+    @contextmanager
+    def unreported(self) -> Iterator[None]:
+        """Let a `with` block look at a segment that is not in use yet, without marking it."""
+        known, self.damage = self.damage, "unreported"
+        try:
+            yield
+        finally:
+            self.damage = known
 
     def trim(self) -> None:
         """Free the space that was preallocated for the `.log` file."""

@@ -193,6 +193,7 @@ class LogAppender:
         if self._unflushed.is_directory_new and log.recovery_point <= log.log_start_offset:
             # Records that survive a power failure are unusable without `partition.metadata`.
             self._unflushed.request_flush()
+        self._segments.record_inventory()  # An empty log has nothing to lose, so it has none yet.
         if epoch >= 0:
             epochs.assign(epoch, offset)
             if epochs.latest_start == offset:

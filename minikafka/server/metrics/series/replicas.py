@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.runtime.slices import Steps
 from minikafka.server.metrics.exposition import label
-from minikafka.server.replication.repair.replica_repairs import RepairState
+from minikafka.server.replication.repair.damaged_replica import RepairState
 
 if TYPE_CHECKING:
     from minikafka.runtime.disk import Disk

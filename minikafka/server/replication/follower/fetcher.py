@@ -54,7 +54,6 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.replicas")
 
 _OUT_OF_RANGE = int(ErrorCode.OFFSET_OUT_OF_RANGE)
-BATCHES_PER_STEP = 128
 _RETRY_MS = 20
 """The time that a follower initially waits before it retries after an error.
 
@@ -293,10 +292,7 @@ class ReplicaFetcher:
         """
         partition, records = fetch_state.partition, cast("Buffer", data.records)
         try:
-            # After a failure, the next fetch should start at the invalid batch, so that the leader
-            # notices the repeated read and verifies that batch.
-            group_size = 1 if fetch_state.failures else BATCHES_PER_STEP
-            for batches in in_groups(records, group_size) if records else ():
+            for batches in in_groups(records, fetch_state.batches_per_append) if records else ():
                 if is_slice_over(self._slice_began_ns):
                     await let_loop_poll()
                     self._slice_began_ns = slice_clock_ns()

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
 PartitionKey = tuple[int, int]
 """A (topic id, partition index) pair. The id is an int, which hashes faster than a UUID."""
 _BATCHES = 4
+_BATCHES_PER_APPEND = 128
 _MAX_WANTED_BYTES = 4 << 20
 
 
@@ -72,6 +73,15 @@ class PartitionFetchState:
             and not partition.is_leader
             and partition.leader_epoch == self.leader_epoch
         )
+
+    @property
+    def batches_per_append(self) -> int:
+        """How many fetched batches to append at a time.
+
+        After a failure, the next fetch should start at the invalid batch, because a leader verifies
+        a batch that is fetched repeatedly.
+        """
+        return 1 if self.failures else _BATCHES_PER_APPEND
 
     def expect_batches_of(self, size_bytes: int) -> None:
         """Raise the partition's fetch size limit so that four batches of `size_bytes` fit into a

@@ -84,11 +84,13 @@ async def _save_committed(
         if paths is None:
             return
         await disk.sync_paths(paths)
-        outcome = f"they are saved in {', '.join(paths) or 'no file'}"
+        outcome = f"they are saved in {', '.join(paths)}" if paths else "none of them was left"
     except (OSError, CorruptLogError) as error:
         if isinstance(error, OSError) and not is_shortage(error):
             raise
         outcome = f"they could not all be saved: {error}"
+    if log.may_have_gaps or "compact" in log.settings.cleanup_policy:
+        outcome += "; nothing is lost if the leader has removed them by compaction"
     logger.error(
         "%s: leader %d lacks the committed records at offsets %d to %d, so this replica removes "
         "them too; %s",

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, cast
 
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.records.batch import in_groups
+from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.tasks import let_loop_poll
 from minikafka.server.disk_reserve import Writer
 from minikafka.server.log.directories.future_log import append_copied
-from minikafka.server.replication.follower.fetcher import BATCHES_PER_STEP
 from minikafka.server.replication.follower.leader_endpoint import LeaderEndpoint
 from minikafka.server.replication.follower.partition_fetch_state import PartitionFetchState
 from minikafka.server.replication.follower.truncation import EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from minikafka.protocol.types import Buffer
     from minikafka.server.log.partition_log import PartitionLog
     from minikafka.server.replication.follower.fetcher_context import FetcherContext
+
+_INVALID_RESPONSES_MAX = 4
 
 
 class LeaderCopy:
@@ -79,20 +81,27 @@ class LeaderCopy:
         if response.error_code:
             raise KafkaError(error_code(response.error_code))
         for data in (each for topic in response.responses for each in topic.partitions):
-            if (
-                data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
-            ):  # Retention has overtaken the copy.
+            if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+                # The leader's retention has overtaken the copy.
                 self._future.truncate_fully_and_start_at(await self._offset(EARLIEST_TIMESTAMP))
             elif data.error_code:
                 raise KafkaError(error_code(data.error_code))
+            elif data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0:
+                raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH, "the leader's log has changed")
             elif data.records:
-                await self._append(data)
+                try:
+                    await self._append(data)
+                except CorruptRecordError:
+                    # The leader notices its damage when the same batch is fetched repeatedly.
+                    self._fetch_state.failures += 1
+                    if self._fetch_state.failures > _INVALID_RESPONSES_MAX:
+                        raise
 
     async def _append(self, data: PartitionData) -> None:
         context, partition, future = self._context, self._partition, self._future
         records = cast("Buffer", data.records)
         partition.space.claim(len(records), Writer.BACKGROUND)
-        for batches in in_groups(records, BATCHES_PER_STEP):
+        for batches in in_groups(records, self._fetch_state.batches_per_append):
             append_copied(future, batches, context.wall_clock.now_ms())
             await let_loop_poll()
         future.advance_log_start(min(data.log_start_offset, future.log_end_offset))

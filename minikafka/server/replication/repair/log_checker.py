@@ -15,12 +15,14 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.server.log.directories.offset_checkpoint import OffsetCheckpoint
-from minikafka.server.log.reading.checking import check_segment
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.reading.checking import check_segment, clear_damage
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from minikafka.runtime.tasks import Scope
+    from minikafka.server.log.partition_log import PartitionLog
     from minikafka.server.replication.partition import Partition
     from minikafka.server.replication.storage.log_manager import LogManager
     from minikafka.server.settings.broker import BrokerSettings
@@ -83,28 +85,42 @@ class LogChecker:
             await asyncio.sleep(self._settings.log_retention_check_interval_ms / 1000)
 
     async def _check(self, partition: Partition, offset: int) -> None:
-        """Check a replica from `offset` up to its current end, or up to its first damage."""
+        """Check a replica from `offset` up to its current end."""
         end_offset = partition.log.log_end_offset
         await self._pace(0)
-        while not partition.retired and not partition.log.damage:
-            log = partition.log
-            offset = max(offset, log.log_start_offset)
-            if offset >= min(end_offset, log.log_end_offset):
+        while not partition.retired:
+            offset = max(offset, partition.log.log_start_offset)
+            if offset >= min(end_offset, partition.log.log_end_offset):
                 return
-            version, segment = log.segments.version, log.segments.from_offset(offset)[0]
-            segment_end = log.segments.end_offset(segment, log.log_end_offset)
             try:
-                async with aclosing(check_segment(log.segments, log.reader, offset)) as blocks:
-                    async for block in blocks:
-                        offset, size = block.headers[-1][1].next_offset, block.end - block.start
-                        self._position = _key(partition), offset
-                        self.checked_bytes += size
-                        await self._pace(max(size, len(block.headers) * _BATCH_COST_BYTES))
-            except (KafkaError, OSError) as error:  # The log reports damage itself.
+                offset = await self._check_segment(partition.log, offset)
+            except (KafkaError, OSError) as error:
                 _LOG.debug("%s: the background check has stopped: %s", partition.name, error)
                 return
-            if log.segments.version == version:
-                offset = max(offset, segment_end)
+
+    async def _check_segment(self, log: PartitionLog, offset: int) -> int:
+        """Check the rest of the segment that contains `offset`, and return where to continue."""
+        segments = log.segments
+        version, segment = segments.version, segments.from_offset(offset)[0]
+        end_offset = segments.end_offset(segment, log.log_end_offset)
+        # Only a check of all readable records can show that earlier damage is gone.
+        may_clear = segment.damage and offset <= max(segment.base_offset, log.log_start_offset)
+        try:
+            async with aclosing(check_segment(segments, log.reader, offset)) as blocks:
+                async for block in blocks:
+                    offset, size = block.headers[-1][1].next_offset, block.end - block.start
+                    self._position = (log.topic, log.partition), offset
+                    self.checked_bytes += size
+                    await self._pace(max(size, len(block.headers) * _BATCH_COST_BYTES))
+        except CorruptLogError:  # The log has reported it.
+            await self._pace(0)
+            return max(offset, end_offset)
+        if segments.version != version:
+            return offset
+        if may_clear:
+            clear_damage(segment)
+            _LOG.warning("%s: the damage in segment %d is gone", log.directory, segment.base_offset)
+        return max(offset, end_offset)
 
     async def _pace(self, cost_bytes: int) -> None:
         rate = self._settings.minikafka_log_check_bytes_per_second

@@ -13,21 +13,18 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import suppress
-from enum import Enum
+from errno import ENOSPC
 from shlex import quote
 from typing import TYPE_CHECKING, Protocol
 
 from minikafka.channel.errors import ChannelError
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.entropy import random_uuid
-from minikafka.server.disk_reserve import SpaceLevel, Writer
+from minikafka.server.disk_reserve import Writer
 from minikafka.server.log.directories.future_log import create_future_log, replace_damaged_log
 from minikafka.server.log.errors import is_shortage
-from minikafka.server.metadata.directory_ids import DAMAGED
-from minikafka.server.metadata.intact_replicas import better_replicas
-from minikafka.server.metadata.record_versions import has_directories
 from minikafka.server.replication.loop_time import loop_time_ms
-from minikafka.server.replication.partition import NO_LEADER
+from minikafka.server.replication.repair.damaged_replica import DamagedReplica, RepairState
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -43,11 +40,6 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.replicas")
 
 _RETRY_S = 1.0
-_HANDOVER_MS = 5_000
-_DAMAGED_SOURCE_MS = 3_600_000
-"""How long a broker whose log is damaged too is not asked for a copy again, unless it restarts."""
-_NO_COPY_MS = 30_000
-"""How long a replica waits for another one to get in sync before it reports that there is none."""
 
 
 class Replicas(Protocol):
@@ -61,33 +53,6 @@ class Replicas(Protocol):
     def log_replaced(
         self, partition: Partition, log: PartitionLog, directory: LogDirectory
     ) -> None: ...
-
-
-class RepairState(Enum):
-    """Why a damaged replica has not been repaired yet. Each value completes a log message."""
-
-    WAITING = "it will be copied again from another replica"
-    COPYING = "it is being copied again from the leader"
-    NO_SPACE = "its disk has no space for a new copy; free some space"
-    NO_COPY = "no other in-sync replica has an intact copy"
-
-
-class DamagedReplica:
-    """A replica whose log is damaged. `state` is None until the first attempt at a repair."""
-
-    def __init__(self, partition: Partition) -> None:
-        self.partition = partition
-        self.state: RepairState | None = None
-        self.had_source_ms = loop_time_ms()
-        # The leader's log may be larger than this one, which only a failed copy reveals.
-        self.needed_bytes = 0
-        # Maps each broker whose log is damaged too to its broker epoch and the time of the attempt.
-        self.damaged_sources: dict[int, tuple[int, int]] = {}
-
-    @property
-    def state_name(self) -> str:
-        """The state as DescribeLogDirs and the metrics report it, such as `no_copy`."""
-        return (self.state or RepairState.WAITING).name.lower()
 
 
 class ReplicaRepairs:
@@ -121,21 +86,24 @@ class ReplicaRepairs:
     def check(self, partition: Partition | None) -> None:
         """Start repairing a replica if it is being served and its log is damaged."""
         if partition is not None and partition not in self._damaged and partition.log.damage:
-            self._damaged[partition] = DamagedReplica(partition)
+            self._damaged[partition] = DamagedReplica(partition, loop_time_ms())
+            self._replicas.on_misplaced(partition.topic, partition.index)
             self._wake()
 
     def metadata_changed(self) -> None:
-        if self._damaged:
-            self._wake()
+        for partition in self._damaged:
+            self._replicas.on_misplaced(partition.topic, partition.index)
+        if self._copying is not None:
+            partition, leader_epoch, limit = self._copying
+            is_outdated = partition.retired or partition.leader_epoch != leader_epoch
+            if is_outdated and not limit.expired():
+                limit.reschedule(0)
+        self._wake()
 
     def should_step_aside(self, partition: Partition) -> bool:
         """Return whether a replica is damaged, and must therefore leave the ISR and not lead."""
         damaged = self._damaged.get(partition)
-        if damaged is None or not has_directories(self._image.metadata_version):
-            return False
-        if partition.leader == NO_LEADER and partition.log.settings.unclean_leader_election_enable:
-            return False
-        return bool(self._sources(damaged))
+        return damaged is not None and damaged.should_step_aside(self._image, loop_time_ms())
 
     def error_for_client(self, partition: Partition, error: KafkaError) -> KafkaError:
         """Replace the `error` of a read with a retriable one if another replica will take over."""
@@ -143,34 +111,7 @@ class ReplicaRepairs:
             return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
         return error
 
-    def _sources(self, damaged: DamagedReplica) -> list[int]:
-        """Return the brokers that may have an intact copy of a damaged replica's records."""
-        partition, image, now_ms = damaged.partition, self._image, loop_time_ms()
-        damaged.damaged_sources = {
-            broker_id: (epoch, tried_ms)
-            for broker_id, (epoch, tried_ms) in damaged.damaged_sources.items()
-            if epoch == self._epoch_of(broker_id) and now_ms - tried_ms < _DAMAGED_SOURCE_MS
-        }
-        _, leader_tried_ms = damaged.damaged_sources.get(partition.leader, (0, now_ms))
-        if now_ms - leader_tried_ms > _HANDOVER_MS:
-            return []  # The leader is damaged too, and has found no replica to hand over to.
-        found = image.partition(partition.topic, partition.index)
-        better = [] if found is None else better_replicas(image, found, partition.node_id)
-        return [each for each in better if each not in damaged.damaged_sources]
-
-    def _epoch_of(self, broker_id: int) -> int:
-        broker = self._image.brokers.get(broker_id)
-        return -1 if broker is None else broker.epoch
-
     def _wake(self) -> None:
-        for partition in self._damaged:
-            self._replicas.on_misplaced(partition.topic, partition.index)
-        if self._copying is not None:
-            partition, leader_epoch, limit = self._copying
-            if (
-                partition.retired or partition.leader_epoch != leader_epoch
-            ) and not limit.expired():
-                limit.reschedule(0)
         self._changed.set()
         if self._damaged and self._context is not None and self._task is None:
             self._task = self._context.scope.spawn(self._run(self._context), "repair replicas")
@@ -192,65 +133,53 @@ class ReplicaRepairs:
     async def _advance(self, damaged: DamagedReplica, context: FetcherContext) -> None:
         partition = damaged.partition
         if not partition.retired and partition.log.damage:
-            if sources := self._sources(damaged):
-                damaged.had_source_ms = loop_time_ms()
-            if partition.leader in sources and self._has_stepped_aside(partition):
+            state = damaged.next_state(self._image, loop_time_ms())
+            if state is RepairState.COPYING:
                 await self._repair(damaged, context)
-            elif (
-                len(partition.replicas) > 1 and loop_time_ms() - damaged.had_source_ms < _NO_COPY_MS
-            ):
-                self._enter(damaged, RepairState.WAITING)
             else:
-                self._enter(damaged, RepairState.NO_COPY)
+                self._enter(damaged, state)
         if partition.retired or not partition.log.damage:  # Retention also removes damage.
             del self._damaged[partition]
         self._replicas.on_misplaced(partition.topic, partition.index)
 
-    def _has_stepped_aside(self, partition: Partition) -> bool:
-        """Return whether a copy can begin without making the leader wait for this replica."""
-        found = self._image.partition(partition.topic, partition.index)
-        is_recorded = found is not None and found.directory_of(partition.node_id) == DAMAGED
-        return is_recorded or not has_directories(self._image.metadata_version)
-
-    def _enter(self, damaged: DamagedReplica, state: RepairState) -> None:
+    def _enter(self, damaged: DamagedReplica, state: RepairState, details: str = "") -> None:
+        """Change a replica's state, and log that unless it only alternates between two attempts."""
         previous, damaged.state = damaged.state, state
-        partition, advice = damaged.partition, ""
-        if state is previous or {state, previous} == {RepairState.WAITING, RepairState.COPYING}:
+        partition = damaged.partition
+        if state is previous or (previous and state in (RepairState.WAITING, RepairState.COPYING)):
             return
         if state is RepairState.NO_COPY:
             command = f"minikafka storage repair {quote(partition.log.directory)}"
-            advice = (
+            details = (
                 ". If no other replica can come back, you can skip the damaged records for good: "
                 f"stop the node and run: {command}"
             )
-        _LOG.error("%s: this replica is damaged, and %s%s", partition.name, state.value, advice)
+        _LOG.error("%s: this replica is damaged, and %s%s", partition.name, state.value, details)
 
     async def _repair(self, damaged: DamagedReplica, context: FetcherContext) -> None:
         """Make one attempt to replace a damaged log with a copy from the current leader."""
         partition, source = damaged.partition, damaged.partition.leader
         directory = context.log_manager.directory_of(partition.topic, partition.index)
         assert directory is not None, "a replica that is being served must have a log directory"
-        self._replicas.alter_log_dirs.cancel(partition.topic, partition.index)
         try:
             needed_bytes = max(partition.log.segments.size_bytes, damaged.needed_bytes)
             partition.space.claim(needed_bytes, Writer.BACKGROUND)
-            self._enter(damaged, RepairState.COPYING)
-            with self._replicas.fetcher_manager.suspended(partition):
-                await self._copy(damaged, directory, context)
+            await self._copy(damaged, directory, context)
+            return
         except TimeoutError:
             _LOG.info("%s: the copy from broker %d was interrupted", partition.name, source)
         except OSError as error:
             if is_shortage(error):
-                self._enter(damaged, RepairState.NO_SPACE)
+                self._enter(damaged, RepairState.NO_SPACE, f" ({error.strerror})")
                 return
             self._replicas.directory_failed(directory, error)
         except (ChannelError, KafkaError) as error:
             is_damaged = isinstance(error, KafkaError) and error.code is ErrorCode.CORRUPT_MESSAGE
             if is_damaged:
-                damaged.damaged_sources[source] = self._epoch_of(source), loop_time_ms()
+                damaged.source_is_damaged(self._image, source, loop_time_ms())
             level = logging.ERROR if is_damaged else logging.INFO
             _LOG.log(level, "%s: cannot copy from broker %d: %s", partition.name, source, error)
-        damaged.state, damaged.had_source_ms = RepairState.WAITING, loop_time_ms()
+        self._enter(damaged, RepairState.WAITING)
 
     async def _copy(
         self, damaged: DamagedReplica, directory: LogDirectory, context: FetcherContext
@@ -267,17 +196,20 @@ class ReplicaRepairs:
         def extend_limit() -> None:
             if partition.retired or partition.leader_epoch != epoch or partition.log is not old:
                 raise TimeoutError
+            self._enter(damaged, RepairState.COPYING)
             if not limit.expired():
                 limit.reschedule(asyncio.get_running_loop().time() + patience_s)
 
         try:
-            async with asyncio.timeout(patience_s) as limit:
-                self._copying = partition, epoch, limit
-                await LeaderCopy(context, partition, future).run(extend_limit)
-                extend_limit()
-            self._replace(partition, directory, future, clock.now_ms())
-        except BaseException:
-            if partition.space.level >= SpaceLevel.LOW:
+            self._cancel_move(partition)
+            with self._replicas.fetcher_manager.suspended(partition):
+                async with asyncio.timeout(patience_s) as limit:
+                    self._copying = partition, epoch, limit
+                    await LeaderCopy(context, partition, future).run(extend_limit)
+                    extend_limit()
+                self._replace(partition, directory, future, clock.now_ms())
+        except BaseException as error:
+            if isinstance(error, OSError) and error.errno == ENOSPC:
                 damaged.needed_bytes = future.segments.size_bytes * 3 // 2
             future.close(clean=False)
             if directory in context.log_manager.online_directories:
@@ -286,11 +218,16 @@ class ReplicaRepairs:
         finally:
             self._copying = None
 
+    def _cancel_move(self, partition: Partition) -> None:
+        if self._replicas.alter_log_dirs.copy_of(partition.log):
+            _LOG.error("cancelled the move of %s because its log is damaged", partition.name)
+            self._replicas.alter_log_dirs.cancel(partition.topic, partition.index)
+
     def _replace(
         self, partition: Partition, directory: LogDirectory, future: PartitionLog, wall_ms: int
     ) -> None:
         old = partition.log
-        self._replicas.alter_log_dirs.cancel(partition.topic, partition.index)
+        self._cancel_move(partition)
         # The leader may have lost records in an unclean election. If it is Kafka, it also serves a
         # log with a missing segment as if that had been compacted.
         may_lack_records = future.log_end_offset < partition.high_watermark or (

@@ -102,7 +102,8 @@ class Maintenance:
         )
         self._every_async(BACKLOG_CHECK_MS, self.limit_backlog, "snapshot busy logs")
         self._every_async(PURGE_CHECK_MS, self._purge, "remove deleted files")
-        self._scope.spawn(self._in_each_directory(_add_checksums, name := "add checksums"), name)
+        name = "add checksums to the checkpoints"
+        self._scope.spawn(self._in_each_directory(_add_checksums, name), name)
 
     def stop(self) -> None:
         """Interrupt any retention, snapshot or producer expiry task that is in progress, because

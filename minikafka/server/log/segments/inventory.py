@@ -1,0 +1,64 @@
+"""Records which segments a log has, so that the next start notices a missing one (ADR 79).
+
+    .segments-1200-7    the first segment starts at offset 1200, and there are 7 segments
+
+The file is empty, and is renamed before the segments change. It is therefore as durable as their
+names, and needs no space and no flush. A log without the file makes no claim.
+"""
+
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import NamedTuple
+
+from minikafka.runtime.disk import Disk
+from minikafka.server.log.errors import is_shortage
+
+_NAME = re.compile(r"\.segments-(\d+)-(\d+)")
+
+
+class Listed(NamedTuple):
+    first_offset: int
+    segment_count: int
+
+
+def find_listed(names: Iterable[str]) -> Listed | None:
+    """Return what the inventory among the file `names` of a log says, if there is one."""
+    found = next(filter(None, map(_NAME.fullmatch, names)), None)
+    return None if found is None else Listed(int(found[1]), int(found[2]))
+
+
+class Inventory:
+    """The inventory file of one log. `listed` is what it says, or None if it does not exist."""
+
+    __slots__ = ("_directory", "_disk", "listed")
+
+    def __init__(self, disk: Disk, directory: str, listed: Listed | None) -> None:
+        self._disk = disk
+        self._directory = directory
+        self.listed = listed
+
+    def record(self, first_offset: int, segment_count: int) -> None:
+        """Update the file. At a shortage, remove it instead, because it must not be wrong."""
+        listed = Listed(first_offset, segment_count)
+        if listed == self.listed:
+            return
+        try:
+            if self.listed is None:
+                self._disk.open(self._path(listed)).close()
+            else:
+                self._disk.rename(self._path(self.listed), self._path(listed))
+            self.listed = listed
+        except OSError as error:
+            if not (is_shortage(error) or isinstance(error, FileNotFoundError)):
+                raise
+            self.remove()
+
+    def remove(self) -> None:
+        if self.listed is not None:
+            with suppress(FileNotFoundError):
+                self._disk.unlink(self._path(self.listed))
+            self.listed = None
+
+    def _path(self, listed: Listed) -> str:
+        return f"{self._directory}/.segments-{listed.first_offset}-{listed.segment_count}"
