@@ -31,12 +31,22 @@ def test_check_finds_damage_on_a_follower_without_using_the_page_cache():
 
 def test_unreadable_segment_is_repaired_and_its_directory_stays_online():
     async def scenario(world, _, follower, __):
-        fault = Fault("pread", world.segment(follower, 1), errno.EIO, 0, 1)
+        fault = Fault("pread", world.segment(follower, 1), errno.EIO, 0, 2)
         world.nodes[follower].disk.faults.append(fault)
         await world.until(lambda: world.replicas(follower).repairs.repaired_count, 40)
         await world.assert_all_intact()
 
     run(scenario)
+
+
+def test_passing_read_error_is_not_damage():
+    async def scenario(world, only):
+        fault = Fault("pread", world.segment(only, 1), errno.EIO, 0, 1)
+        world.nodes[only].disk.faults.append(fault)
+        await asyncio.sleep(40)
+        assert (fault.times, world.log(only).damage) == (0, "")
+
+    run(scenario, topology="1")
 
 
 def test_check_can_be_turned_off():

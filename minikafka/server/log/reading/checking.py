@@ -65,9 +65,16 @@ def _check_end(segments: LogSegments, segment: Segment) -> Steps[None]:
         yield from segments.gaps.check_end(segment, following.base_offset)
 
 
-async def _read_block(segment: Segment, position: int, end: int) -> Block:
+async def _read(segment: Segment, position: int, size: int) -> bytes:
     disk, path = segment.files.disk, segment.files.path(LOG_SUFFIX)
-    data = await disk.read_uncached(path, position, min(BLOCK_BYTES, end - position))
+    try:
+        return await disk.read_uncached(path, position, size)
+    except OSError:  # A log without another replica would stay damaged after a passing error.
+        return await disk.read_uncached(path, position, size)
+
+
+async def _read_block(segment: Segment, position: int, end: int) -> Block:
+    data = await _read(segment, position, min(BLOCK_BYTES, end - position))
     block = decode_block(data, position, end, end)
     header = block.headers[0][1]
     if header.size_bytes <= len(data):
@@ -75,7 +82,7 @@ async def _read_block(segment: Segment, position: int, end: int) -> Block:
     else:  # A damaged length can span the whole segment, so a large batch is read in pieces.
         crcs = [crc32c(data[ATTRIBUTES_AT:])]
         for start in range(position + len(data), block.end, BLOCK_BYTES):
-            piece = await disk.read_uncached(path, start, min(BLOCK_BYTES, block.end - start))
+            piece = await _read(segment, start, min(BLOCK_BYTES, block.end - start))
             crcs[0] = crc32c(piece, crcs[0])
     for (at, header), crc in zip(block.headers, crcs, strict=True):
         if crc != header.crc:
