@@ -16,6 +16,7 @@ from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeInd
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX
 from minikafka.server.log.segments.rebuilding import rebuild_indexes
 from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
 
 _SEARCH_STEP_BYTES = 8192
 _SEARCH_READ_BYTES = _SEARCH_STEP_BYTES + 4096
@@ -85,7 +86,10 @@ def _read_timestamps(segment: Segment) -> Steps[tuple[int, TimeEntry]]:
     largest = yield from time_entry(segment, TimeIndex.last)
     first = (yield from segment.header_at(0)).max_timestamp if segment.size else NO_TIMESTAMP
     # If the time index is empty, scan the headers. Kafka uses the file's age instead.
-    position = 0 if largest.timestamp < 0 else segment.size
+    position = 0
+    if largest.timestamp >= 0:  # The last batches reveal a time index that has lost its end.
+        yield from find_offset(segment, last := segment.base_offset + MAX_RELATIVE_OFFSET)
+        position = yield from indexed_position(segment, last)
     while position < segment.size and not segment.indexes.has_timestamps:
         yield
         block = yield from segment.read_block(position)
