@@ -87,6 +87,7 @@ class RaftNode:
         listener_name: str = "CONTROLLER",
         fetch_sizes: FetchSizes | None = None,
         auto_join: bool = False,
+        lost_position: tuple[int, int] = (0, 0),
     ) -> None:
         self._quorum = QuorumState(
             node_id=node_id,
@@ -99,6 +100,7 @@ class RaftNode:
             random=random,
             own_endpoints=own_endpoints,
             fetch_sizes=fetch_sizes,
+            lost_position=lost_position,
         )
         self._leader = Leader(self._quorum)
         self._follower = Follower(self._quorum, bootstrap_ids)

@@ -86,6 +86,7 @@ class QuorumState:
         next_offset: The log end offset after the current step's writes.
         flushed_offset: The offset up to which the log is on disk.
         can_write: False while a full disk keeps the node from voting and storing records.
+        lost_position: The (epoch, end offset) that the log had reached before it was damaged.
         endpoints: Leader addresses learned from messages, for leaders outside the voter set.
     """
 
@@ -102,6 +103,7 @@ class QuorumState:
         random: Random,
         own_endpoints: Sequence[VoterEndpoint] = (),
         fetch_sizes: FetchSizes | None = None,
+        lost_position: tuple[int, int] = (0, 0),
     ) -> None:
         self.node_id = node_id
         self.directory_id = directory_id
@@ -114,6 +116,7 @@ class QuorumState:
         self.fetch_sizes = fetch_sizes or FetchSizes()
         self.now_ms = 0
         self.can_write = True
+        self.lost_position = lost_position
         self.next_offset = log.log_end_offset
         self.flushed_offset = -1  # The previous process may not have flushed its writes.
         self.high_watermark = UNKNOWN_OFFSET
@@ -160,8 +163,19 @@ class QuorumState:
     @property
     def can_become_candidate(self) -> bool:
         """Whether this node may start an election when there is no leader."""
-        history = self.voter_set_history
-        return self.can_write and history.may_still_be_voter(self.key, self.high_watermark)
+        return (
+            self.can_write
+            and self.is_up_to_date(self.log.last_epoch, self.log.log_end_offset)
+            and self.voter_set_history.may_still_be_voter(self.key, self.high_watermark)
+        )
+
+    def is_up_to_date(self, last_epoch: int, end_offset: int) -> bool:
+        """Return whether a log has all that this node's log has (Raft §5.4.1) or has lost.
+
+        A damaged voter and an outdated one could otherwise elect a leader without those records.
+        """
+        own = self.log.last_epoch, self.log.log_end_offset
+        return (last_epoch, end_offset) >= max(own, self.lost_position)
 
     @property
     def epoch(self) -> int:

@@ -78,11 +78,4 @@ class VoteHandler:
         return True
 
     def _is_log_up_to_date(self, requested: VoteRequestPartitionData) -> bool:
-        """Return whether the candidate's log is at least as up to date as this node's (Raft
-        §5.4.1).
-        """
-        log = self._quorum.log
-        return (requested.last_offset_epoch, requested.last_offset) >= (
-            log.last_epoch,
-            log.log_end_offset,
-        )
+        return self._quorum.is_up_to_date(requested.last_offset_epoch, requested.last_offset)

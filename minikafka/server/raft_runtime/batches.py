@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.protocol.metadata_records import decode_record
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.raft_core.voters import VoterSet
     from minikafka.server.settings.broker import BrokerSettings
+
+_LOG = logging.getLogger("minikafka.quorum")
 
 _READ_BYTES = 1 << 20
 
@@ -172,10 +175,8 @@ def newest_snapshot(disk: Disk, directory: str) -> tuple[int, int, Snapshot] | N
         path = f"{directory}/{snapshot_name(end_offset, epoch)}"
         try:
             return end_offset, epoch, Snapshot.decode(disk.read_bytes(path))
-        except ValueError:
-            # The snapshot is incomplete. The previous snapshot and the log contain the same
-            # records.
-            continue
+        except ValueError as fault:
+            _LOG.warning("%s: ignoring this damaged snapshot: %s", path, fault)
     return None
 
 

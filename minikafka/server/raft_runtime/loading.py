@@ -38,6 +38,7 @@ def load_node(
         voter_set_history=replay_log(settings, log, replay),
         election_state=log.read_election_state(),
         log=log,
+        lost_position=log.lost_position,
         timeouts=Timeouts(
             election_timeout_ms=settings.controller_quorum_election_timeout_ms,
             fetch_timeout_ms=settings.controller_quorum_fetch_timeout_ms,

@@ -58,7 +58,8 @@ class RaftLog:
 
     `initial_snapshot` is the newest snapshot at the time the log was opened, until it is loaded.
     `committed` tracks the offset below which records must never be discarded. `space`
-    releases the disk's ballast when a write needs it.
+    releases the disk's ballast when a write needs it. `lost_position` is the (epoch, end offset)
+    that the log is known to have reached before it lost records, and is otherwise (0, 0).
     """
 
     def __init__(
@@ -83,9 +84,28 @@ class RaftLog:
         # This is the (end offset, epoch) of the snapshot that ends where the log begins. It
         # provides the epoch that precedes the first batch.
         self._base_snapshot: tuple[int, int] | None = None
+        committed = read_committed(disk, directory)
+        reached = committed.epoch, committed.end_offset
+        has_peers = not is_sole_voter(settings)
+        in_snapshot = 0 if self.initial_snapshot is None else self.initial_snapshot[0]
+        if has_peers and in_snapshot < self.log_start_offset:
+            # The records are useless without the earlier ones, so the leader must send a snapshot.
+            reached = max(reached, (self.last_epoch, self.log_end_offset))
+            self.log.truncate_fully_and_start_at(in_snapshot)
         if self.initial_snapshot is not None:
             self._continue_from_snapshot(*self.initial_snapshot[:2])
         self.committed = CommittedOffset(disk, directory, self.log)
+        self.lost_position = (0, 0)
+        if has_peers and reached > (self.last_epoch, self.log_end_offset):
+            self.lost_position = reached
+            _LOG.warning(
+                "%s: this node has lost the metadata at offsets %d to %d, and votes only for a "
+                "node that has it. If no voter has it, delete the file %s and restart this node",
+                directory,
+                self.log_end_offset,
+                reached[1] - 1,
+                COMMITTED_FILE,
+            )
 
     def _open(self, settings: BrokerSettings) -> PartitionLog:
         """Open the metadata log, and truncate it at any corruption after the newest snapshot. The
