@@ -73,6 +73,7 @@ class SimDevice:
             `stall` to block the process for that time.
         flush_s: The mean duration of an fsync. Each fsync takes 0.5 to 1.5 times as long.
         cache: The page cache, which adds to the duration of reads of evicted data.
+        unreadable: The files in which every read fails with EIO.
         stalls: The periods in which the device does not respond at all.
         loss: What a power loss does to unsynced writes.
         on_crash: Called when a scheduled crash is due, with True for a power loss and False for a
@@ -99,6 +100,7 @@ class SimDevice:
         self.capacity = _DEFAULT_CAPACITY
         self.used = 0
         self.faults: list[Fault] = []
+        self.unreadable: set[FileNode] = set()
         self.stalls = DiskStalls()
         self.has_failed_fsync = False
         self.locks: set[int] = set()
@@ -191,6 +193,7 @@ class SimDevice:
     def heal(self) -> None:
         """Remove all injected errors. Data that was lost because of them stays lost."""
         self.faults.clear()
+        self.unreadable.clear()
 
     @contextmanager
     def without_faults(self) -> Iterator[None]:
@@ -258,6 +261,8 @@ class SimDevice:
             for notify in self.before_change:
                 notify(operation, path)
             self._crash_if("before")
+        elif self.unreadable and operation == "pread" and self.names.find(path) in self.unreadable:
+            raise os_error(errno.EIO, path)
         for fault in self.faults:
             if fault.matches(operation, path):
                 self.has_failed_fsync |= operation.startswith("fsync")

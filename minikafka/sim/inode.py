@@ -39,15 +39,17 @@ class FileNode:
 
     `data` is the visible content, `durable` is the content on disk, and `dirty` contains the pages
     that have not been flushed. `low` is the smallest size of the file since the last fsync began,
-    so nothing below `low` has been truncated.
+    so nothing below `low` has been truncated. `originals` maps the position of each damaged byte to
+    the value that was written there.
 
     After a failed fsync, its pages are neither dirty nor durable, as with a real kernel. A second,
     successful fsync does not save them.
     """
 
-    __slots__ = ("data", "dirty", "durable", "flushes", "low", "modified_ms", "number")
+    __slots__ = ("data", "dirty", "durable", "flushes", "low", "modified_ms", "number", "originals")
 
     def __init__(self, number: int, modified_ms: int) -> None:
+        self.originals: dict[int, int] = {}
         self.number = number
         self.modified_ms = modified_ms
         self.data = bytearray()
@@ -69,6 +71,7 @@ class FileNode:
 
     def truncate(self, size: int) -> None:
         del self.data[size:]
+        self.originals = {at: byte for at, byte in self.originals.items() if at < size}
         self.low = min(self.low, size)
         self.dirty = {page for page in self.dirty if page * PAGE < size}
 
@@ -141,9 +144,23 @@ class FileNode:
 
     def flip(self, position: int, mask: int) -> None:
         """Flip bits of one byte, both in the page cache and in the file's durable content."""
-        for image in (self.data, self.durable):
-            if position < len(image):
-                image[position] ^= mask
+        self.overwrite(position, bytes(byte ^ mask for byte in self.data[position : position + 1]))
+
+    def overwrite(self, position: int, content: bytes) -> None:
+        """Damage existing bytes, both in the page cache and in the file's durable content."""
+        for at, byte in enumerate(content[: max(0, len(self.data) - position)], position):
+            self.originals.setdefault(at, self.data[at])
+            self.data[at] = byte
+            if at < len(self.durable):
+                self.durable[at] = byte
+
+    def undamaged(self, position: int = 0) -> bytes:
+        """Return the visible content from `position` on, as it was before any `overwrite`."""
+        data = self.data[position:]
+        for at, byte in self.originals.items():
+            if position <= at < len(self.data):
+                data[at - position] = byte
+        return bytes(data)
 
     def _lowest(self) -> int:
         return min([self.low, *(flush.low for flush in self.flushes)])

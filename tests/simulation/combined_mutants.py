@@ -13,28 +13,33 @@ from simulation.mutant import Mutant, Plant
 from minikafka.server.controller_core.replicas import alter_partition
 from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
 from minikafka.server.log.compaction.compaction_pass import Compaction
+from minikafka.server.log.directories import offset_checkpoint
 from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.reading.log_reader import LogReader
+from minikafka.server.log.segments.gaps import Gaps
 from minikafka.server.log.segments.indexing import load_offset_index
 from minikafka.server.log.segments.log_segments import LogSegments
 from minikafka.server.replication.leader import isr_manager
+from minikafka.server.replication.repair.log_checker import LogChecker
+from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
 from minikafka.sim.cluster.metadata_changes import ONLINE
 from minikafka.sim.combined.audit import (
     COMPACTED,
     LAST_VALUE,
-    NO_FALSE_ALARM,
     NOT_DELETED,
     STAYS_DELETED,
 )
 from minikafka.sim.combined.catalog import PARTS
 from minikafka.sim.combined.ledger import NONE_SKIPPED, ONCE, ONLY_COMMITTED
 from minikafka.sim.combined.workload import run_combined
+from minikafka.sim.combined.world import NO_FALSE_ALARM
 from minikafka_client.consumer.committer import OffsetCommitter
 
 LOST = (NONE_SKIPPED, NOT_DELETED, "but records up to offset")
+UNREPAIRED = "is still damaged"
 WRONG_PRODUCERS = (ONLY_COMMITTED, "producer state", "has an open transaction")
 
 
@@ -159,6 +164,47 @@ def never_compact_after_move(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(LogCleaner, "_dirty_span", unless_moved)
 
 
+def skip_missing_segments(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(Gaps, "is_loss", lambda *_: False)
+
+
+def leave_gaps_unrecorded(patch: pytest.MonkeyPatch) -> None:
+    """Take the offsets that a compacted leader has skipped for lost records."""
+    patch.setattr(Gaps, "add", lambda *_: None)
+
+
+def never_check_logs(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(LogChecker, "start", lambda *_: None)
+
+
+def never_step_aside(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(ReplicaRepairs, "should_step_aside", lambda *_: False)
+
+
+def expect_unflushed_records(patch: pytest.MonkeyPatch) -> None:
+    """Take a torn tail below the checkpointed high watermark for damage."""
+    expectations = DirectoryCheckpoints.expectations
+
+    def expect_more(self: Any, key: Any, **facts: Any) -> Any:
+        found = expectations(self, key, **facts)
+        return found and found._replace(flushed_end=self.high_watermarks.get(key, 0))
+
+    patch.setattr(DirectoryCheckpoints, "expectations", expect_more)
+
+
+def trust_start_offsets(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(offset_checkpoint, "verify_checksum", lambda data: True)
+
+
+def expire_on_followers(patch: pytest.MonkeyPatch) -> None:
+    apply = PartitionLog.apply_retention
+
+    def apply_as_leader(self: PartitionLog, *args: Any, **named: Any) -> Any:
+        return apply(self, *args, **named | {"is_leader": True})
+
+    patch.setattr(PartitionLog, "apply_retention", apply_as_leader)
+
+
 MUTANTS: dict[str, Mutant] = {
     "moved log never compacted": mutant(
         never_compact_after_move, "compaction, move log", "is due for compaction"
@@ -203,5 +249,27 @@ MUTANTS: dict[str, Mutant] = {
         check_ownership_only_before_sending,
         "copier, consumer protocol, short sessions, aimed outage",
         ONCE,
+    ),
+    "missing segment skipped": mutant(
+        skip_missing_segments, "auditor, damage segments", *LOST, UNREPAIRED, topology="1+3"
+    ),
+    "legitimate gap not recorded": mutant(
+        leave_gaps_unrecorded, "compaction, lose replicas", NO_FALSE_ALARM, topology="1+3"
+    ),
+    "logs never checked": mutant(never_check_logs, "damage segments", UNREPAIRED, topology="1+3"),
+    "damaged replica keeps its roles": mutant(
+        never_step_aside, "damage segments", UNREPAIRED, topology="1+3"
+    ),
+    "torn tail taken for damage": mutant(
+        expect_unflushed_records, "checkpoints, power", NO_FALSE_ALARM, topology="1+3"
+    ),
+    "damaged start offset trusted": mutant(
+        trust_start_offsets,
+        "checkpoints, delete records, damage checkpoints",
+        NOT_DELETED,
+        topology="1+3",
+    ),
+    "follower expires records by its own clock": mutant(
+        expire_on_followers, "auditor, retention, follower clock", NOT_DELETED, topology="1+3"
     ),
 }

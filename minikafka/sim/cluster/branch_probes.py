@@ -5,7 +5,7 @@ its event from the object's state before the call and from the call's result or 
 """
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -35,7 +35,7 @@ from minikafka.server.replication.storage.log_manager import LogManager
 from minikafka_client.consumer.nearest import NearestReplicas
 
 
-class _Probe(NamedTuple):
+class Probe(NamedTuple):
     """A rule that detects a rare event in a broker, such as a refused pre-vote, from the calls of
     one method. `branch` is the name of the event.
 
@@ -63,46 +63,46 @@ def _is_something(outcome: Any) -> bool:
 
 
 _PROBES: Final = (
-    _Probe("pre-vote refused", VoteHandler, "_would_grant_vote", ends=lambda granted: not granted),
-    _Probe("metadata snapshot written", RaftLog, "snapshot_written"),
-    _Probe("metadata snapshot installed", RaftLog, "install_snapshot"),
-    _Probe(
+    Probe("pre-vote refused", VoteHandler, "_would_grant_vote", ends=lambda granted: not granted),
+    Probe("metadata snapshot written", RaftLog, "snapshot_written"),
+    Probe("metadata snapshot installed", RaftLog, "install_snapshot"),
+    Probe(
         "controller deposed with decisions pending",
         RaftManager,
         "_fail_waiting",
         begins=lambda host: len(host._waiting) > 0,
     ),
-    _Probe("broker found gone by its connections", BrokerLiveness, "_refused"),
-    _Probe("diverging epoch told", reading, "diverging_epoch", ends=_is_something),
-    _Probe(
+    Probe("broker found gone by its connections", BrokerLiveness, "_refused"),
+    Probe("diverging epoch told", reading, "diverging_epoch", ends=_is_something),
+    Probe(
         "not enough replicas",
         Partition,
         "append",
         ends=_refused_with(ErrorCode.NOT_ENOUGH_REPLICAS),
     ),
-    _Probe(
+    Probe(
         "out of range", LogReader, "check_range", ends=_refused_with(ErrorCode.OFFSET_OUT_OF_RANGE)
     ),
-    _Probe("duplicate answered from the window", ProducerStates, "check", ends=_is_something),
-    _Probe("coordinator loading", CoordinatorContext, "write", begins=_is_loading),
-    _Probe("torn log cut at the start", Segment, "truncate_file"),
-    _Probe(
+    Probe("duplicate answered from the window", ProducerStates, "check", ends=_is_something),
+    Probe("coordinator loading", CoordinatorContext, "write", begins=_is_loading),
+    Probe("torn log cut at the start", Segment, "truncate_file"),
+    Probe(
         "log snapshot taken",
         snapshotter.Snapshotter,
         "take",
         begins=lambda owner: snapshots.is_resumable(owner._segments.active),
     ),
-    _Probe(
+    Probe(
         "producer snapshot written in steps",
         snapshots.ProducerSnapshots,
         "finish",
         begins=lambda owner: owner.has_unfinished,
     ),
-    _Probe("recovery resumed at a snapshot", segment_recovery, "restore_transaction_index"),
-    _Probe("producer state rebuilt for a truncation", partition_log, "rebuild_producers"),
-    _Probe("fetch waited for cold or unverified data", PendingRead, "result"),
-    _Probe("disk full", FullDirectories, "add"),
-    _Probe("consumer sent to a follower", NearestReplicas, "advise"),
+    Probe("recovery resumed at a snapshot", segment_recovery, "restore_transaction_index"),
+    Probe("producer state rebuilt for a truncation", partition_log, "rebuild_producers"),
+    Probe("fetch waited for cold or unverified data", PendingRead, "result"),
+    Probe("disk full", FullDirectories, "add"),
+    Probe("consumer sent to a follower", NearestReplicas, "advise"),
 )
 
 
@@ -145,10 +145,12 @@ def _slowly(start: Callable[..., Steps[Any]], *args: Any, **named: Any) -> Steps
 
 
 @contextmanager
-def count_branches(reach: Callable[[str], None]) -> Iterator[None]:
-    """Call `reach` with the name of each event of `_PROBES` that occurs in the `with` block."""
+def count_branches(
+    reach: Callable[[str], None], probes: Sequence[Probe] = _PROBES
+) -> Iterator[None]:
+    """Call `reach` with the name of each event of `probes` that occurs in the `with` block."""
 
-    def call(probe: _Probe, method: Any, owner: Any, *args: Any, **named: Any) -> Any:
+    def call(probe: Probe, method: Any, owner: Any, *args: Any, **named: Any) -> Any:
         may_be = probe.begins(owner)
         try:
             outcome = method(owner, *args, **named)
@@ -161,6 +163,6 @@ def count_branches(reach: Callable[[str], None]) -> Iterator[None]:
         return outcome
 
     with ExitStack() as stack:
-        for probe in _PROBES:
+        for probe in probes:
             stack.enter_context(wrap(probe.owner, probe.method, partial(call, probe)))
         yield

@@ -1,4 +1,7 @@
-"""Reads logs on a simulated disk without using the broker's log classes."""
+"""Reads logs on a simulated disk without using the broker's log classes.
+
+Flipped bits and zeroed pages are invisible here, so the checkers see what the broker has written.
+"""
 
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -134,9 +137,11 @@ def has_durable_topic_id(disk: SimDisk, directory: str) -> bool:
 
 
 def _batches(node: FileNode, position: int) -> Iterator[Batch]:
-    """Yield the batches from `position` up to the first torn batch, as log recovery does."""
-    data = node.data
-    view = bytes(data[position:])
+    return intact_batches(node.undamaged(position))
+
+
+def intact_batches(view: bytes) -> Iterator[Batch]:
+    """Yield the batches up to the first torn one, as log recovery does."""
     try:
         for at, header in walk(view):
             batch = view[at : at + header.size_bytes]

@@ -2,6 +2,6 @@
 
 `catalog` lists what a seed can draw, and `workload` draws it. The parts share a `World`: clients
 (`writers`, `readers`), operators' actions (`operations`) and disk faults (`storage_faults`,
-`windows`). `ledger` knows every committed record and judges every read, including those with which
-`audit` examines all replicas.
+`damage`, `windows`). `ledger` knows every committed record and judges every read, including those
+with which `audit` examines all replicas.
 """

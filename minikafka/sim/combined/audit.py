@@ -13,14 +13,14 @@ from typing import Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
-from minikafka.records.batch import walk
+from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.record import decode_records
 from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, watch_log_messages
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.watcher import directories_of, partitions_of, replicas_of
 from minikafka.sim.combined.ledger import COPIES, Entry
-from minikafka.sim.combined.world import INTACT, World
+from minikafka.sim.combined.world import INTACT, NO_FALSE_ALARM, World
 from minikafka.sim.runner import Part, Patches
 from minikafka.sim.transactions.client import Call, ProtocolClient
 from minikafka_client.aborted_transactions import AbortedTransactions
@@ -29,7 +29,6 @@ STAYS_DELETED: Final = "deleted records stay deleted"
 NOT_DELETED: Final = "only retention and DeleteRecords delete records"
 LAST_VALUE: Final = "each key has its last value"
 COMPACTED: Final = "no key repeats below the cleaner offset"
-NO_FALSE_ALARM: Final = "no damage is reported unless a file was damaged"
 _DAMAGE: Final = re.compile(
     "rebuilding the|corrupt|not match the log|invalid rec|damaged", re.IGNORECASE
 )
@@ -59,7 +58,10 @@ class _Replica:
         try:
             data = (await client.call_at(self._node_id, call)).responses[0].partitions[0]
         except KafkaError as error:
-            if error.code in (ErrorCode.CORRUPT_MESSAGE, ErrorCode.UNKNOWN_SERVER_ERROR):
+            is_corrupt = (
+                error.code is ErrorCode.CORRUPT_MESSAGE and self._node_id not in world.harmed
+            )
+            if is_corrupt or error.code is ErrorCode.UNKNOWN_SERVER_ERROR:
                 world.findings.violate(INTACT, f"{reader} got {error!r}")
             raise
         first = end = offset
@@ -69,6 +71,7 @@ class _Replica:
         aborted, records = AbortedTransactions(data.aborted_transactions or ()), []
         for at, header in walk(data.records or b""):
             batch, end = memoryview(data.records)[at : at + header.size_bytes], header.next_offset
+            world.findings.require(has_valid_crc(batch), INTACT, f"{reader} got a corrupt batch")
             if not aborted.covers(header, batch) and not header.is_control:
                 records += [each for each in decode_records(batch) if each.offset >= first]
         entries = [entry for each in records if (entry := world.ledger.read(reader, each))]

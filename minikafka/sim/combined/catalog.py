@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from minikafka.sim.combined import (
     audit,
+    damage,
     lasting_faults,
     operations,
     readers,
@@ -18,7 +19,7 @@ from minikafka.sim.combined import (
 from minikafka.sim.combined.lasting_faults import afterwards, on_one_node
 from minikafka.sim.combined.pauses import ShortSlices, SlowMoves
 from minikafka.sim.combined.storage_faults import aim, coordinator_write, log_change, shortage
-from minikafka.sim.combined.world import Action, ClientMain, Clients, Settings, World
+from minikafka.sim.combined.world import POWER_LOSSES, Action, ClientMain, Clients, Settings, World
 from minikafka.sim.node import LOG_DIR
 from minikafka.sim.rights import scenario as rights
 from minikafka.sim.runner import Part
@@ -76,6 +77,7 @@ SETTINGS: Final[Settings] = {
     "auto.create.topics.enable": "false",
     "log.initial.task.delay.ms": 100,
     "log.retention.check.interval.ms": (300, 1_500),
+    "minikafka.log.check.bytes.per.second": (1 << 20, 1 << 20, 4 << 20),
     "log.cleaner.backoff.ms": (200, 700, 2_000),
     "log.cleaner.min.cleanable.ratio": (0.05, 0.3, 0.5),
     "log.segment.delete.delay.ms": (0, 500, 60_000),
@@ -184,7 +186,7 @@ PARTS: Final = {
     ),
 }
 
-_POWER_LOSSES: Final = ("power", "power at an operation", "failing fsync")
+_DAMAGED_SEGMENTS: Final = ("damage segments", "damage two replicas", "interrupted repair")
 FAULTS: Final = {
     # Operators' actions
     "change policy": FaultSpec(operations.change_policy, weight=2),
@@ -199,7 +201,8 @@ FAULTS: Final = {
     "reserved name": FaultSpec(windows.use_reserved_name, ("windows",), weight=5, at_most=1),
     # Processes
     **dict.fromkeys(("kill", "kill at an operation", "clean stop", "pause"), FaultSpec()),
-    **dict.fromkeys((*_POWER_LOSSES, "wall jump"), FaultSpec(weight=1.5, at_most=2)),
+    **dict.fromkeys((*POWER_LOSSES, "wall jump"), FaultSpec(weight=1.5, at_most=2)),
+    "follower clock": FaultSpec(damage.advance_follower_clock, (PEERS, "retention"), 3, at_most=1),
     "kill all": FaultSpec(needs=(PEERS,), at_most=1),
     "power all": FaultSpec(needs=(PEERS, "fsync"), weight=2, at_most=1),
     "long outage": FaultSpec(storage_faults.long_outage, weight=1.5, at_most=2),
@@ -224,6 +227,10 @@ FAULTS: Final = {
     "rot derived files": FaultSpec(storage_faults.rot_derived_files, weight=1.5),
     "lower index entries": FaultSpec(storage_faults.lower_index_entries, at_most=2),
     "lose replicas": FaultSpec(storage_faults.lose_replicas, (PEERS,), weight=1.5, at_most=2),
+    "damage segments": FaultSpec(damage.damage_one_broker, (PEERS,), weight=3),
+    "damage two replicas": FaultSpec(damage.damage_two_brokers, (PEERS,), weight=2, at_most=1),
+    "interrupted repair": FaultSpec(damage.interrupt_repair, (PEERS,), weight=2, at_most=2),
+    "damage checkpoints": FaultSpec(damage.damage_checkpoints, (PEERS,), weight=3),
     # Faults that do not end
     "lasting full disk": FaultSpec(on_one_node(lasting_faults.full), (PEERS,), 2, at_most=1),
     "lasting stall": FaultSpec(on_one_node(lasting_faults.stalled), (PEERS,), 0.5, at_most=1),
@@ -233,24 +240,24 @@ FAULTS: Final = {
 
 EXCLUSIONS: Final = {
     "a single node loses unflushed records with its power": [
-        Exclusion(_POWER_LOSSES, unless=("fsync", PEERS))
+        Exclusion(POWER_LOSSES, unless=("fsync", PEERS))
     ],
     "a replica that is away for longer than delete.retention.ms misses tombstones and markers": [
         Exclusion(("tombstones expire",), given=(PEERS,))
     ],
-    "recovery does not notice a hole that a power failure leaves in a compacted log": [
-        Exclusion(_POWER_LOSSES, given=(compacting,), unless=("fsync",))
-        for compacting in ("compaction", "change policy", "internal segments")
+    "a broker notices lost records only if its recovery points or indexes tell of them": [
+        Exclusion(("damage checkpoints", "delete derived files"), given=(damaging,))
+        for damaging in _DAMAGED_SEGMENTS
     ],
     "a transactional id that has expired gets a new producer id": [
         Exclusion(("raw transactions",), given=("producers expire",))
     ],
     "a clock that is set back postpones the timeout of an abandoned transaction": [
-        Exclusion(("wall jump",), given=("raw transactions",))
+        Exclusion(("wall jump", "follower clock"), given=("raw transactions",))
     ],
-    "a node with a wrong clock expires records and producers early": [
-        Exclusion(("wall jump",), given=(expiring,))
-        for expiring in ("retention", "producers expire")
+    "a wrong clock expires records early on a leader, and producers on any node": [
+        Exclusion(("wall jump",), given=("retention",)),
+        Exclusion(("wall jump", "follower clock"), given=("producers expire",)),
     ],
 }
 """The known limits of the product, each with the combinations that would run into it."""

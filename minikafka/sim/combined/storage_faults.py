@@ -13,6 +13,7 @@ from typing import Final
 from minikafka.server.log.formats.indexes import OFFSET_ENTRY_BYTES
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.topologies import format_data_directory
+from minikafka.sim.cluster.watcher import directories_of
 from minikafka.sim.combined.world import World
 from minikafka.sim.device import Fault
 from minikafka.sim.inode import FileNode
@@ -42,10 +43,23 @@ Strike = Callable[[World, BrokerNode, str, Random], None]
 """Starts a fault in one log directory of a node."""
 
 
+def _has_failed_repair(node: BrokerNode) -> bool:
+    """Return whether a log directory is offline, and holds an unfinished copy of a log."""
+    online = [each.path for each in directories_of(node.broker)] if node.broker else DATA_DIRS
+    return any(
+        name.endswith("-future")
+        for path in DATA_DIRS
+        if path not in online and node.is_serving
+        for name in node.disk.names.directory(path).names
+    )
+
+
 def _fail_for(world: World, node: BrokerNode, for_s: float, fault: Fault) -> None:
     def end() -> None:
         node.disk.faults[:] = [each for each in node.disk.faults if each is not fault]
-        if fault.error == errno.EIO and fault.times == 0:
+        # If a repair can neither finish its two renames nor undo the first, the directory fails.
+        is_stranded = fault.operation == "rename" and _has_failed_repair(node)
+        if is_stranded or (fault.error == errno.EIO and fault.times == 0):
             node.stop()  # Only a restart brings a failed directory back.
 
     what = f"{errno.errorcode[fault.error]} from {fault.operation} in {fault.path}*"
@@ -90,8 +104,10 @@ async def failed_data_disk(world: World, random: Random) -> None:
 # -- faults in the middle of rare changes ---------------------------------------------------------
 
 
-async def aim(rarity: Rarity, strike: Strike, world: World, random: Random) -> None:
-    """Wait up to two seconds for a rare change, and strike inside it.
+async def aim(
+    rarity: Rarity, strike: Strike, world: World, random: Random, within_s: float = 2
+) -> None:
+    """Wait for a rare change, and strike inside it.
 
     A fault at a random time would almost never fall between the disk calls of such a change.
     """
@@ -110,7 +126,7 @@ async def aim(rarity: Rarity, strike: Strike, world: World, random: Random) -> N
     for node, watcher in watchers.items():
         node.disk.before_change.append(watcher)
     with suppress(TimeoutError):
-        async with asyncio.timeout(2):
+        async with asyncio.timeout(within_s):
             await struck.wait()
     for node, watcher in watchers.items():
         node.disk.before_change.remove(watcher)
@@ -161,9 +177,11 @@ def outage(world: World, node: BrokerNode, path: str, random: Random) -> None:
 
 
 @asynccontextmanager
-async def _stopped_broker(world: World, random: Random, for_s: float = 0.001) -> AsyncIterator[int]:
+async def stopped_broker(
+    world: World, random: Random, for_s: float = 0.001, node_id: int = 0
+) -> AsyncIterator[int]:
     """Stop or kill a broker, and yield its id after `for_s`. It starts again after the block."""
-    node = world.cluster.nodes[node_id := pick(random, world.brokers)]
+    node = world.cluster.nodes[node_id := node_id or pick(random, world.brokers)]
     world.cluster.fault_injector.kept_down[node] += 1
     is_graceful = random() < 0.5 and node.is_serving
     world.log_event(f"{node.machine.name} is {'stopped' if is_graceful else 'killed'}")
@@ -180,30 +198,30 @@ async def _stopped_broker(world: World, random: Random, for_s: float = 0.001) ->
 
 
 async def long_outage(world: World, random: Random) -> None:
-    async with _stopped_broker(world, random, 0.5 + 2.5 * random()) as node_id:
+    async with stopped_broker(world, random, 0.5 + 2.5 * random()) as node_id:
         world.log_event(f"the outage of broker {node_id} ends")
 
 
-def _files(node: BrokerNode, suffixes: str | tuple[str, ...]) -> list[str]:
+def files_of(node: BrokerNode, suffixes: str | tuple[str, ...]) -> list[str]:
     return [path for each in DATA_DIRS for path in node.copy_files(each) if path.endswith(suffixes)]
 
 
 async def delete_derived_files(world: World, random: Random) -> None:
     """Delete all files of one kind that a broker can rebuild from its segments."""
-    async with _stopped_broker(world, random) as node_id:
+    async with stopped_broker(world, random) as node_id:
         node, suffixes = world.cluster.nodes[node_id], pick(random, _DERIVED_FILES)
         world.log_event(f"{node.machine.name} loses its files {suffixes}")
         world.is_damaged, mount = True, node.disk.mount()
-        for path in _files(node, suffixes):
+        for path in files_of(node, suffixes):
             mount.unlink(path)
             mount.fsync_dir_now(path.rpartition("/")[0])
 
 
 async def rot_derived_files(world: World, random: Random) -> None:
     """Flip a bit in a few or many indexes or producer snapshots."""
-    async with _stopped_broker(world, random) as node_id:
+    async with stopped_broker(world, random) as node_id:
         node = world.cluster.nodes[node_id]
-        paths = _files(node, pick(random, (".index", ".txnindex", ".txncrc", ".snapshot")))
+        paths = files_of(node, pick(random, (".index", ".txnindex", ".txncrc", ".snapshot")))
         for path in sorted(paths, key=lambda _: random())[: pick(random, (2, 20))]:
             data = node.disk.names.file(path).data
             if not any(data):
@@ -219,9 +237,9 @@ async def rot_derived_files(world: World, random: Random) -> None:
 
 async def lower_index_entries(world: World, random: Random) -> None:
     """Clear the highest bit of one offset in each offset index, which a random flip rarely does."""
-    async with _stopped_broker(world, random) as node_id:
+    async with stopped_broker(world, random) as node_id:
         node, world.is_damaged = world.cluster.nodes[node_id], True
-        for path in _files(node, ".index"):
+        for path in files_of(node, ".index"):
             data = node.disk.names.file(path).data
             if last_bytes := [at for at in range(3, len(data), OFFSET_ENTRY_BYTES) if data[at]]:
                 position = pick(random, last_bytes)
@@ -230,8 +248,8 @@ async def lower_index_entries(world: World, random: Random) -> None:
 
 async def lose_replicas(world: World, random: Random) -> None:
     """Remove one partition's directory, or replace data disks with empty ones."""
-    async with _stopped_broker(world, random, pick(random, (0.001, 0.1, 1.0))) as node_id:
-        if not _is_dispensable(world, node_id):
+    async with stopped_broker(world, random, pick(random, (0.001, 0.1, 1.0))) as node_id:
+        if not _is_dispensable(world, node_id) or not world.try_to_harm([node_id]):
             return
         cluster, node = world.cluster, world.cluster.nodes[node_id]
         (topic, index), _ = world.any_partition(random)

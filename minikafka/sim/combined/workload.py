@@ -14,7 +14,7 @@ from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters, between, pick
 from minikafka.sim.cluster.schedule import TARGETS, Fault
 from minikafka.sim.cluster.topologies import TOPOLOGIES
-from minikafka.sim.combined import catalog, windows
+from minikafka.sim.combined import catalog, damage, windows
 from minikafka.sim.combined.audit import Audit
 from minikafka.sim.combined.catalog import EXCLUSIONS, FAULTS, PARTS, PEERS, QUORUM
 from minikafka.sim.combined.world import ENDED_EARLY, World, choose_values
@@ -25,6 +25,7 @@ from minikafka.sim.transactions import parameters as transactions
 
 BRANCHES: Final = (
     *windows.BRANCHES,
+    *damage.BRANCHES,
     "fault inside a rare change",
     "follower cut its log",
     "partitions added",
@@ -143,7 +144,8 @@ def _make_parts(names: set[str], cluster: SimCluster) -> list[Part]:
     for kind, fault in FAULTS.items():
         if fault.action is not None:
             world.add_action(kind, fault.action)
-    return [world, *(spec.make(world) for spec in specs if spec.make), Audit(world)]
+    drawn = [spec.make(world) for spec in specs if spec.make]
+    return [world, *drawn, damage.Repairs(world), Audit(world)]
 
 
 def _plan(loop: SimLoop, options: Options) -> Plan:

@@ -5,6 +5,7 @@ from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
+from itertools import combinations
 from typing import Any, Final
 
 from minikafka.server.metadata.image import PartitionImage
@@ -16,11 +17,13 @@ from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.combined.ledger import COPIES, MAIN, SECOND, Entry, Ledger, Log
 from minikafka.sim.runner import Part
 from minikafka_client import Admin, NewTopic
-from minikafka_client.errors import ClientError, CorruptData
+from minikafka_client.errors import BrokerError, ClientError, CorruptData
 from minikafka_client.fetched import TopicPartition
 
 ENDED_EARLY: Final = "run ended by a loss that Kafka allows"
 INTACT: Final = "an intact log can be read"
+NO_FALSE_ALARM: Final = "no damage is reported unless a file was damaged"
+POWER_LOSSES: Final = ("power", "power at an operation", "failing fsync")
 TIMEOUTS: Final[dict[str, Any]] = {
     "request_timeout_ms": 1_000,
     "close_timeout_ms": 1_000,
@@ -54,6 +57,7 @@ class World(Part):
         final_faults: The faults that run one at a time, after the recovery from all others.
         is_calm: Whether the faults are over.
         is_damaged: Whether a fault has damaged or deleted a file.
+        harmed: The brokers whose logs a fault may have damaged or removed.
     """
 
     def __init__(self, cluster: SimCluster, parts: Collection[str], configs: Settings) -> None:
@@ -71,6 +75,7 @@ class World(Part):
         self.preparations: list[Callable[[World], Awaitable[None]]] = []
         self.final_faults: list[Callable[[], Awaitable[None]]] = []
         self.is_calm = self.is_damaged = False
+        self.harmed: set[int] = set()
         self._configs = configs
         self._counts: Counter[str] = Counter()
         for node_id in self.brokers:
@@ -147,6 +152,19 @@ class World(Part):
         topic, index, partition = pick(random, found)
         return TopicPartition(topic.name, index), partition
 
+    def try_to_harm(self, brokers: Collection[int]) -> bool:
+        """Add `brokers` to `harmed` and return True, unless that could leave no good copy."""
+        # Each of these can take records from one more replica.
+        limit = 1 if any(each in self.parts for each in ("reassign", *POWER_LOSSES)) else 2
+        if is_allowed := len(self.harmed.union(brokers)) <= limit:
+            self.harmed.update(brokers)
+        return is_allowed
+
+    def choose_victims(self, random: Random, count: int) -> list[int]:
+        """Return `count` brokers that a fault may harm, or none."""
+        shuffled = sorted(self.brokers, key=lambda _: random())
+        return next(map(list, filter(self.try_to_harm, combinations(shuffled, count))), [])
+
     def log_of(self, where: TopicPartition) -> Log:
         topic, index = where
         return self.ledger.log((self.image.topics[topic].topic_id, index), f"{topic}-{index}")
@@ -172,7 +190,8 @@ class World(Part):
 
     def _end_if_records_are_at_risk(self, key: TopicIdPartition, offset: int) -> None:
         """End the run, because transactions and groups promise nothing once records are lost."""
-        if offset < self.cluster.partitions.log(key).end_offset and "fsync" not in self.parts:
+        is_possible = "fsync" not in self.parts or self.harmed
+        if offset < self.cluster.partitions.log(key).end_offset and is_possible:
             self.findings.reach(ENDED_EARLY)
             self.loop.interrupt()
 
@@ -215,6 +234,8 @@ class Clients(Part):
                 return await self._main(world, name, random)
             except ClientError as error:
                 world.log_event(f"{name} failed: {error!r}")
-                if isinstance(error, CorruptData):
+                # A damaged leader reports the damage while no other replica can take over.
+                is_reported = isinstance(error, BrokerError) and world.harmed
+                if isinstance(error, CorruptData) and not is_reported:
                     world.findings.violate(INTACT, f"{name} got {error!r}")
                 await asyncio.sleep(_RETRY_DELAY_S)
