@@ -6,6 +6,7 @@ Each topic is named after the damage that one node's copy of it suffers.
 import os
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from itertools import islice
 from pathlib import Path
 
 import confluent_kafka
@@ -54,16 +55,17 @@ def damage(node: RunningBroker, topic: str) -> None:
     apply(found[number])
 
 
-def read(bootstrap: str, topic: str) -> list[Keyed]:
-    return [Keyed(each.key, each.value) for each in ConfluentKafka().read(bootstrap, topic)]
-
-
 def consume(bootstrap: str, topic: str, offset: int) -> Iterator[confluent_kafka.Message]:
     options = {"bootstrap.servers": bootstrap, "group.id": "unused", "enable.auto.commit": False}
     with closing(confluent_kafka.Consumer(options)) as consumer:
         consumer.assign([confluent_kafka.TopicPartition(topic, 0, offset)])
         while (message := consumer.poll(READ_TIMEOUT_S)) is not None:
             yield message
+
+
+def read(bootstrap: str, topic: str) -> list[Keyed]:
+    with closing(consume(bootstrap, topic, 0)) as messages:
+        return [Keyed(each.key(), each.value()) for each in islice(messages, len(RECORDS))]
 
 
 def test_damaged_leader_is_repaired_and_no_consumer_notices(tmp_path: Path) -> None:
