@@ -5,6 +5,7 @@ only while such a broker is in its ISR.
 """
 
 import asyncio
+import re
 from collections.abc import Iterator
 from itertools import zip_longest
 from typing import Any, Final
@@ -66,6 +67,7 @@ _CHECKPOINTS: Final = (
     "leader-epoch-checkpoint",
     CHECKPOINT,
 )
+_OFFSET: Final = re.compile(rb"^[^#\n]+ (\d+)$", re.MULTILINE)
 _STRIKES: Final = (storage_faults.crash, storage_faults.full_disk, storage_faults.disk_error)
 
 
@@ -157,8 +159,12 @@ async def damage_checkpoints(world: World, random: Random) -> None:
     async with stopped_broker(world, random, node_id=victims[0]) as node_id:
         node, name = world.cluster.nodes[node_id], pick(random, _CHECKPOINTS)
         for path in files_of(node, name):
-            damage = pick(random, (file_damage.flip_bit, *_DAMAGES))
-            position = int(random() * len(node.disk.names.file(path).data))
+            damage = pick(random, (*(3 * [file_damage.flip_bit]), *_DAMAGES))
+            data = node.disk.names.file(path).data
+            # Only a changed digit of an offset leaves a plausible file.
+            digits = [at for found in _OFFSET.finditer(data) for at in range(*found.span(1))]
+            is_aimed = digits and damage is file_damage.flip_bit
+            position = pick(random, digits) if is_aimed else int(random() * len(data))
             world.log_event(f"{node.machine.name}: {damage.__name__} at byte {position} of {path}")
             world.is_damaged = True
             damage(node.disk, path, position)
