@@ -52,7 +52,7 @@ async def test_restored_node_catches_up_if_it_starts_last(tmp_path: Path) -> Non
         cluster.start()
         await fill(cluster.bootstrap, 3)
         intact[0].stop()
-        async with Admin(intact[1].bootstrap) as admin:
+        async with Admin(intact[1].bootstrap) as admin:  # One intact node lacks this metadata.
             await admin.create_topic(NewTopic("later", 1, 1))
         restored.stop()
         intact[1].stop()

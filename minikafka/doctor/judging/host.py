@@ -199,7 +199,8 @@ def _strays(directory: Directory) -> Iterator[Finding]:
             "copy of your topics, so keep them."
             if not directory.partition_count
             else "These partitions are unknown to the cluster's metadata. They were deleted while "
-            "the node was down, or lost when voters with empty logs formed a majority."
+            "the node was down, or lost when voters with empty logs formed a majority. A repair "
+            "also keeps a damaged log here if its new copy may lack records."
         )
         yield Finding(
             "stray-directories",

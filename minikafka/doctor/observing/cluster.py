@@ -131,14 +131,15 @@ async def _record_times(
     """Return the first and the largest record timestamp of each non-empty partition of the named
     topics. Also return the partitions whose records have all been deleted.
 
-    Internal topics and offline partitions are skipped, and at most 2,000 partitions are checked.
+    Internal topics and offline or damaged partitions are skipped. At most 2,000 are checked.
     """
     topics = {name: health.topics[name] for name in names if not health.topics[name].is_internal}
-    offline = set(health.offline)
+    damaged = (key[1] for key, each in health.faulty_replicas.items() if each.repair_state)
+    skipped = {*health.offline, *damaged}
     topic_partitions = [
         topic_partition
         for topic_partition in partitions_of(topics)
-        if topic_partition not in offline
+        if topic_partition not in skipped
     ]
     if len(topic_partitions) > _PARTITIONS_MAX:
         survey.record_gap(
