@@ -43,10 +43,10 @@ def try_start(settings: BrokerSettings, host: Host) -> Report:
                     replay_log(settings, log, replay := MetadataReplay(None))
                     replay.commit(log.log_end_offset)
                     log.read_election_state()
-            except (StorageError, CorruptLogError, ProtocolError) as error:
+            except (StorageError, CorruptLogError) as error:
                 return Report.of([_unusable_metadata(str(error).replace(copy, original), original)])
             return Report.of(_unusable_partitions(settings, host, disk, replay.image))
-    except OSError as error:
+    except (OSError, ProtocolError) as error:  # A newer version may have written the metadata.
         return Report(unseen=(f"the files that the node reads at startup: {error}.",))
 
 

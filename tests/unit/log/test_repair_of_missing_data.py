@@ -126,8 +126,6 @@ def test_log_is_intact_after_the_repair(
     was_started: bool,
 ) -> None:
     lose, lost = LOSSES[what]
-    if has_crashed and what in ("all files of the first segment", "all segments"):
-        pytest.skip("after a crash, this looks like retention")
     lose(folder)
     if has_crashed:
         (folder.parent / CLEAN_SHUTDOWN).unlink()

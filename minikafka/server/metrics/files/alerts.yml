@@ -55,8 +55,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a damaged replica, or has repaired one in the last hour. Check its disk."
       - alert: KafkaRepairImpossible
-        expr: minikafka_damaged_replicas{state=~"no_copy|no_space"} > 0
-        for: 1m
+        # The state changes briefly whenever the broker tries again.
+        expr: max_over_time(minikafka_damaged_replicas{state=~"no_copy|no_space"}[1m]) > 0
+        for: 2m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} cannot repair a damaged replica ({{ $labels.state }}). Run minikafka doctor."
