@@ -61,7 +61,7 @@ from minikafka.server.replication.leader.follower_fetches import FollowerFetches
 from minikafka.server.replication.leader.isr_manager import IsrManager
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.purgatory import Purgatory
-from minikafka.server.replication.repair.replica_repairs import DamagedReplica
+from minikafka.server.replication.repair.damaged_replica import DamagedReplica
 from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
 from minikafka.server.replication.storage.log_manager import LogManager
 from minikafka.server.security.node import NodeSecurity
