@@ -13,7 +13,7 @@ RUN python3 -m venv /opt/minikafka \
         '/src[avro,compression,console,json-schema,opentelemetry,protobuf,registry,security]' \
     && /opt/minikafka/bin/pip uninstall --yes pip \
     && cd /opt/minikafka/lib/python3*/site-packages \
-    && find aiohttp fastavro lz4 uvloop -name '*.so' -exec strip --strip-debug {} +
+    && find aiohttp fastavro uvloop -name '*.so' -exec strip --strip-debug {} +
 
 FROM ${BASE}
 # Health checks call these tools. Python's image has no bytecode for the standard library, and a

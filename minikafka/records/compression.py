@@ -1,7 +1,8 @@
 """Compresses and decompresses batch bodies in the formats that Kafka uses.
 
-gzip is part of the standard library. The other codecs need the `[compression]` extra (cramjam for
-snappy and zstd, and the lz4 package). Those modules are imported when a batch first needs them.
+gzip is part of the standard library. The other codecs need cramjam, which the `[compression]` extra
+installs. It is imported when a batch first needs it. Its input is always `bytes`, because PyPy
+never frees a memoryview that was passed to it.
 
 * gzip: The decoder reads consecutive members and ignores trailing data. The encoder writes one
   member.
@@ -17,7 +18,7 @@ Decompression never produces more than `limit_bytes` of output, whatever size th
 """
 
 import zlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from enum import IntEnum
 from struct import Struct
@@ -29,6 +30,7 @@ from minikafka.records.errors import (
     DecompressionLimitError,
     MissingExtraError,
 )
+from minikafka.records.lz4_frames import measure_frame, write_frame
 from minikafka.records.zstd_frames import largest_content
 
 
@@ -52,7 +54,7 @@ CODEC_NAMES = {
 }
 """Maps the values of the producer and topic setting `compression.type` to codecs."""
 
-CODEC_MODULES = ("cramjam", "lz4.frame")
+CODEC_MODULES = ("cramjam",)
 """The modules that the `[compression]` extra installs."""
 
 _GZIP_WINDOW_BITS = 31
@@ -64,12 +66,8 @@ _XERIAL_HEADER = _XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
 _XERIAL_BLOCK_BYTES = 32 * 1024
 _BLOCK_LENGTH = Struct(">i")
 
-_LZ4_MAGIC = b"\x04\x22\x4d\x18"
-_LZ4_HEADER_BYTES = 7
-_LZ4_INDEPENDENT_BLOCKS = 0x20
-_LZ4_RESERVED_OR_DICTIONARY = 0x03
 _LZ4_DEFAULT_LEVEL = 9
-_LZ4_HIGHEST_LEVEL = 12
+_LZ4_HC_LEVELS = range(3, 13)
 _ZSTD_DEFAULT_LEVEL = 3
 
 
@@ -89,7 +87,7 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
             return _compress_lz4(data, level)
         case Codec.ZSTD:
             level = _ZSTD_DEFAULT_LEVEL if level is None else level
-            return bytes(_cramjam("zstd").zstd.compress(data, level))
+            return bytes(_cramjam("zstd").zstd.compress(bytes(data), level))
         case _:
             raise CorruptRecordError(f"unknown compression codec id {codec}")
 
@@ -128,9 +126,9 @@ def decompress(codec: int, data: Buffer, limit_bytes: int) -> bytes:
         case Codec.SNAPPY:
             return _decompress_snappy(data, limit_bytes)
         case Codec.LZ4:
-            return _decompress_lz4(data, limit_bytes)
+            return _decompress_frames("lz4", measure_frame, data, limit_bytes)
         case Codec.ZSTD:
-            return _decompress_zstd(data, limit_bytes)
+            return _decompress_frames("zstd", _measure_zstd, data, limit_bytes) if data else b""
         case _:
             raise CorruptRecordError(f"unknown compression codec id {codec}")
 
@@ -165,7 +163,7 @@ def _compress_snappy(data: Buffer) -> bytes:
     view = memoryview(data)
     parts = [_XERIAL_HEADER]
     for start in range(0, len(view), _XERIAL_BLOCK_BYTES):
-        block = bytes(compress_block(view[start : start + _XERIAL_BLOCK_BYTES]))
+        block = bytes(compress_block(bytes(view[start : start + _XERIAL_BLOCK_BYTES])))
         parts += (_BLOCK_LENGTH.pack(len(block)), block)
     return b"".join(parts)
 
@@ -177,7 +175,7 @@ def _decompress_snappy(data: Buffer, limit_bytes: int) -> bytes:
     parts = []
     remaining_bytes = limit_bytes
     try:
-        for block in blocks:
+        for block in map(bytes, blocks):
             remaining_bytes -= module.snappy.decompress_raw_len(block)
             if remaining_bytes < 0:
                 raise DecompressionLimitError(limit_bytes)
@@ -217,54 +215,32 @@ def _xerial_blocks(view: memoryview) -> list[memoryview]:
 
 
 def _compress_lz4(data: Buffer, level: int | None) -> bytes:
-    frame = _lz4_frame()
-    # In Kafka, the default level selects the fast compressor and all other levels select LZ4 HC.
-    fast = level is None or level == _LZ4_DEFAULT_LEVEL
-    compressed: bytes = frame.compress(
-        data,
-        compression_level=0 if fast else min(level or 0, _LZ4_HIGHEST_LEVEL),
-        block_size=frame.BLOCKSIZE_MAX64KB,
-        block_linked=False,
-        store_size=False,
-    )
-    return compressed
+    compress_block = _cramjam("lz4").lz4.compress_block
+    options: dict[str, object] = {"store_size": False}
+    # In Kafka, the default level selects the fast compressor and the other levels select LZ4 HC.
+    if level is not None and level != _LZ4_DEFAULT_LEVEL and level >= _LZ4_HC_LEVELS[0]:
+        options |= {"mode": "high_compression", "compression": min(level, _LZ4_HC_LEVELS[-1])}
+    return write_frame(data, lambda block: bytes(compress_block(bytes(block), **options)))
 
 
-def _decompress_lz4(data: Buffer, limit_bytes: int) -> bytes:
-    frame = _lz4_frame()
-    if len(data) < _LZ4_HEADER_BYTES or data[:4] != _LZ4_MAGIC:
-        raise CorruptRecordError("lz4: the data does not start with a frame header")
-    flags = data[4]
-    if not flags & _LZ4_INDEPENDENT_BLOCKS or flags & _LZ4_RESERVED_OR_DICTIONARY:
-        raise CorruptRecordError(
-            "lz4: linked blocks, dictionaries and reserved flags are not supported"
-        )
-    decompressor = frame.LZ4FrameDecompressor()
-    try:
-        out: bytes = decompressor.decompress(data, max_length=limit_bytes + 1)
-    except (RuntimeError, ValueError) as error:
-        raise CorruptRecordError(f"lz4: {error}") from error
-    if len(out) > limit_bytes:
-        raise DecompressionLimitError(limit_bytes)
-    if not decompressor.eof:
-        raise CorruptRecordError("lz4: the frame is truncated")
-    return out
+def _measure_zstd(data: Buffer) -> tuple[int, int]:
+    return largest_content(data), len(data)
 
 
-def _decompress_zstd(data: Buffer, limit_bytes: int) -> bytes:
-    if not data:
-        return b""
-    module = _cramjam("zstd")
-    largest = largest_content(data)
+def _decompress_frames(
+    codec_name: str, measure: Callable[[Buffer], tuple[int, int]], data: Buffer, limit_bytes: int
+) -> bytes:
+    """Decompress into a buffer. `measure` returns its necessary size, and where the input ends."""
+    module = _cramjam(codec_name)
+    largest, end = measure(data)
     out = bytearray(min(largest, limit_bytes))
     try:
-        size = module.zstd.decompress_into(data, out)
+        size = getattr(module, codec_name).decompress_into(bytes(data[:end]), out)
     except module.DecompressionError as error:
         if largest > limit_bytes:
             raise DecompressionLimitError(limit_bytes) from error
-        raise CorruptRecordError(f"zstd: {error}") from error
-    del out[size:]
-    return bytes(out)
+        raise CorruptRecordError(f"{codec_name}: {error}") from error
+    return bytes(memoryview(out)[:size])
 
 
 def _cramjam(codec_name: str) -> Any:
@@ -273,11 +249,3 @@ def _cramjam(codec_name: str) -> Any:
     except ImportError:
         raise MissingExtraError(codec_name) from None
     return cramjam
-
-
-def _lz4_frame() -> Any:
-    try:
-        import lz4.frame
-    except ImportError:
-        raise MissingExtraError("lz4") from None
-    return lz4.frame

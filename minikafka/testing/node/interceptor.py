@@ -205,7 +205,6 @@ def _install_hint_for(code: int) -> str:
     try:
         if code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE:
             compress(Codec.SNAPPY, b"")
-            compress(Codec.LZ4, b"")
     except MissingExtraError:
         return f"; snappy, lz4 and zstd need {install_hint('compression')}"
     return ""

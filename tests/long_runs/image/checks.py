@@ -166,9 +166,7 @@ def test_node_that_is_still_starting_stops_on_sigterm(network):
 
 
 def test_every_extra_works_after_its_symbols_were_stripped(network):
-    modules = (
-        "aiohttp._http_parser, cramjam, cryptography.x509, fastavro._read, jwt, lz4.frame, uvloop"
-    )
+    modules = "aiohttp._http_parser, cramjam, cryptography.x509, fastavro._read, jwt, uvloop"
     assert (
         network.create("python", {})
         .start(["/opt/minikafka/bin/python", "-c", f"import {modules}"])

@@ -63,8 +63,7 @@ def test_batch_without_any_timestamp_is_unchanged() -> None:
 def test_base_timestamp_is_used_if_the_codec_is_not_installed(
     monkeypatch: pytest.MonkeyPatch, first: int, stored: int
 ) -> None:
-    for package in ("cramjam", "lz4", "lz4.frame"):
-        monkeypatch.setitem(sys.modules, package, None)
+    monkeypatch.setitem(sys.modules, "cramjam", None)
     for codec in (2, 3, 4):
         for left_out in (-1, 0):
             sent = batch(attributes=codec, base_timestamp=first, max_timestamp=left_out)

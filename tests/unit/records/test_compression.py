@@ -4,6 +4,7 @@ import struct
 import sys
 import zlib
 from collections.abc import Callable
+from random import Random
 
 import cramjam
 import lz4.frame
@@ -189,11 +190,26 @@ def test_snappy_block_with_a_huge_declared_size_hits_the_limit() -> None:
 @pytest.mark.parametrize("codec", [Codec.SNAPPY, Codec.LZ4, Codec.ZSTD])
 def test_a_missing_package_is_named(codec: Codec, monkeypatch: pytest.MonkeyPatch) -> None:
     framed = compress(codec, SMALL)
-    for package in ("cramjam", "lz4", "lz4.frame"):
-        monkeypatch.setitem(sys.modules, package, None)
+    monkeypatch.setitem(sys.modules, "cramjam", None)
     for attempt in (lambda: compress(codec, SMALL), lambda: decompress(codec, framed, 100)):
         with pytest.raises(MissingExtraError, match=r"\[compression\]: pip install .cramjam") as e:
             attempt()
         assert codec.name.lower() in e.value.message
         assert e.value.code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE
     assert decompress(Codec.GZIP, compress(Codec.GZIP, SMALL), 100) == SMALL
+
+
+@pytest.mark.parametrize("level", [None, 1, 3, 9, 17])
+def test_lz4_frames_are_read_by_the_reference_library(level: int | None) -> None:
+    for content in (b"", SMALL, LARGE, Random(1).randbytes(150_000)):
+        framed = compress(Codec.LZ4, content, level)
+        assert lz4.frame.decompress(framed) == content
+        assert len(framed) <= len(content) + 23  # Incompressible blocks are stored as they are.
+    is_fast = level in (None, 1, 9)
+    assert (compress(Codec.LZ4, LARGE, level) == compress(Codec.LZ4, LARGE)) == is_fast
+
+
+def test_lz4_block_with_the_highest_ratio_fits_its_buffer() -> None:
+    content = bytes(4 << 20)
+    framed = lz4_frame(content, block_size=lz4.frame.BLOCKSIZE_MAX4MB)
+    assert decompress(Codec.LZ4, framed, len(content)) == content

@@ -514,8 +514,7 @@ def test_compressed_batch_is_decompressed_if_its_header_timestamp_is_invalid(
 
 
 def test_without_the_extra_compressed_batches_are_stored(monkeypatch: pytest.MonkeyPatch) -> None:
-    for package in ("cramjam", "lz4", "lz4.frame"):
-        monkeypatch.setitem(sys.modules, package, None)
+    monkeypatch.setitem(sys.modules, "cramjam", None)
     for codec in (2, 3, 4):
         sent = batch(TWO, attributes=codec)
         stored, _ = accept(sent)
