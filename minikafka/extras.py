@@ -10,8 +10,9 @@ import sys
 from importlib.util import find_spec
 from typing import Final
 
-_COMPRESSION: Final = ("cramjam>=2.9", "lz4>=4.3")
-_SECURITY: Final = ("cryptography>=43", "pyjwt>=2.12")
+_IS_OLD_PYPY: Final = sys.implementation.name == "pypy" and sys.implementation.version < (7, 3, 20)
+_COMPRESSION: Final = ("cramjam>=2.9,<2.12" if _IS_OLD_PYPY else "cramjam>=2.9",)
+_SECURITY: Final = ("cryptography>=43,<47" if _IS_OLD_PYPY else "cryptography>=43", "pyjwt>=2.12")
 _HTTP: Final = "aiohttp>=3.10"
 
 REQUIREMENTS: Final = {

@@ -1,11 +1,25 @@
-"""Limits the memory that uncollected reference cycles occupy after allocation-heavy work."""
+"""Tunes the garbage collector, and limits the memory that uncollected reference cycles occupy."""
 
 import gc
 import sys
 from typing import Final
 
+from minikafka.runtime.pypy import IS_PYPY
+
+_YOUNG_OBJECTS: Final = 20_000
+"""The allocation threshold of the youngest generation. It can be high because reference counting
+frees a request's objects. Collecting this many objects takes 2 to 3 ms.
+"""
 _MIN_GROWTH_BLOCKS: Final = 1_500_000
 """The growth of the heap, about 100 MiB, below which a full collection is not worth its pause."""
+
+
+def resume_collector() -> None:
+    """Enable the garbage collector after startup, and exclude the objects so far from its work."""
+    if not IS_PYPY:
+        gc.freeze()
+        gc.set_threshold(_YOUNG_OBJECTS, 5, 200)  # The 5 keeps middle-generation collections short.
+    gc.enable()
 
 
 class GarbageBound:
@@ -21,6 +35,8 @@ class GarbageBound:
         self._smallest_blocks = sys.maxsize
 
     def collect_if_due(self) -> None:
+        if IS_PYPY:  # Its collector follows such a rule by itself.
+            return
         blocks = sys.getallocatedblocks()
         self._smallest_blocks = min(self._smallest_blocks, blocks)
         if blocks - self._smallest_blocks > max(self._smallest_blocks, _MIN_GROWTH_BLOCKS):

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import threading
-from _queue import SimpleQueue
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future
 from contextlib import suppress
@@ -16,7 +15,7 @@ from functools import partial
 from typing import Any, TypeVar, TypeVarTuple
 
 from minikafka.runtime.event_loop import SelectorLoop
-from minikafka.runtime.threads import ThreadFuture, Waiter, result_of, start_thread
+from minikafka.runtime.threads import SimpleQueue, ThreadFuture, Waiter, result_of, start_thread
 from minikafka.runtime.unpatched import monotonic_s, without_gevent
 
 T = TypeVar("T")

@@ -19,10 +19,14 @@ from io import FileIO
 
 from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.disk_calls import DiskCalls
+from minikafka.runtime.pypy import IS_PYPY
 from minikafka.runtime.system import pread, sendfile
 
+if IS_PYPY:
+    from minikafka.runtime.pypy import libc
+
 _IS_SUPPORTED = sys.platform == "linux"
-_NOWAIT: int = getattr(os, "RWF_NOWAIT", 0)
+_NOWAIT: int = 8 if IS_PYPY else getattr(os, "RWF_NOWAIT", 0)
 _DIRECT: int = getattr(os, "O_DIRECT", 0)
 _TRIAL_READ_MAX_BYTES = 16 << 10
 """Up to this size, trying to read a range is cheaper than mapping it for mincore(2)."""
@@ -80,7 +84,8 @@ def _read_without_waiting(fd: int, buffer: bytearray, position: int) -> int | No
     """Read cached bytes into `buffer` and return their number, or None if that is not supported."""
     if sys.platform == "linux" and _NOWAIT:
         try:
-            return os.preadv(fd, (buffer,), position, _NOWAIT)
+            preadv = libc.preadv if IS_PYPY else os.preadv
+            return preadv(fd, (buffer,), position, _NOWAIT)
         except BlockingIOError:
             return 0
         except (OSError, NotImplementedError):

@@ -3,7 +3,7 @@
 import os
 import time
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -39,14 +39,15 @@ def thread_cpu_s() -> float:
     return time.thread_time()
 
 
-def open_descriptors() -> Iterator[object]:
-    """Yield one item for each open file descriptor of this process.
+@contextmanager
+def open_descriptors() -> Iterator[Iterator[object]]:
+    """Provide an iterator with one item for each open file descriptor of this process.
 
     Raises `OSError` if the descriptors cannot be listed.
     """
     with os.scandir("/dev/fd") as entries:
         next(entries, None)  # Skip one entry, because the listing itself uses a descriptor.
-        yield from entries
+        yield entries
 
 
 def _numbers_in(name: str) -> dict[str, int]:

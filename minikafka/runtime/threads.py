@@ -8,14 +8,21 @@ from __future__ import annotations
 
 import sys
 import threading
-from _queue import Empty, SimpleQueue
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
 from math import inf
 from typing import Any, Final, TypeVar
 
+from minikafka.runtime.pypy import IS_PYPY
 from minikafka.runtime.unpatched import monotonic_s, without_gevent
+
+if IS_PYPY:
+    from queue import Empty
+    from queue import SimpleQueue as SimpleQueue
+else:
+    from _queue import Empty
+    from _queue import SimpleQueue as SimpleQueue
 
 T = TypeVar("T")
 

@@ -2,7 +2,7 @@
 
 The thread must keep running when a disk hangs, so it never touches a disk and never logs. Each disk
 publishes its calls (see `disk_calls`). The loop's stack shows only whether the loop is idle, and
-which code to name in a warning.
+which code to name in a warning. On PyPy, the thread does not read that stack (ADR 80).
 """
 
 import asyncio
@@ -22,6 +22,7 @@ from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.disk_calls import DiskCall
 from minikafka.runtime.disk_progress import DiskProgress
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.pypy import IS_PYPY
 from minikafka.runtime.stalls import SAMPLE_INTERVAL_S, Sample
 
 _LOG = logging.getLogger("minikafka.watchdog")
@@ -105,6 +106,8 @@ class ThreadWatchdog:
                 has_failed = True
 
     def _is_busy(self) -> bool:
+        if IS_PYPY:
+            return True
         with _without_garbage_collection():
             module = _module(sys._current_frames()[self._loop_thread])
         return module not in _IDLE_MODULES or bool(self._pending_calls())
@@ -138,8 +141,8 @@ class ThreadWatchdog:
     def _sample(self, elapsed_s: float, suspects: Sequence[str]) -> Sample:
         location, call = None, None
         if self._awaits_loop:
-            with _without_garbage_collection():
-                location, call = _location(self._loop_thread), self._current_loop_call()
+            location = "an unknown function" if IS_PYPY else _location(self._loop_thread)
+            call = self._current_loop_call()
         working = [
             each for each in suspects if self._progress.setdefault(each, DiskProgress(each)).check()
         ]
@@ -179,7 +182,8 @@ def _without_garbage_collection() -> Iterator[None]:
 
 def _location(thread_id: int) -> str:
     """Name the function that a thread is executing, and its nearest callers in minikafka."""
-    innermost, *callers = _stack(thread_id)
+    with _without_garbage_collection():
+        innermost, *callers = _stack(thread_id)
     own = (each for each in callers if _module(each).startswith("minikafka."))
     return ", called from ".join(
         f"{each.f_code.co_qualname} ({_module(each)}:{each.f_lineno})"

@@ -5,9 +5,12 @@
 import gc
 import sys
 
+from minikafka.runtime.pypy import IS_PYPY
 from minikafka.scripts.main import main
 
 if __name__ == "__main__":
+    if IS_PYPY:
+        sys.exit(main(sys.argv[1:]))
     # Imports take most of a call's time and create little garbage, so collect less often.
     gc.set_threshold(100_000)
     status = main(sys.argv[1:])

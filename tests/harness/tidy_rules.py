@@ -317,6 +317,41 @@ def pausing(module: Module) -> Iterator[Offence]:
                 yield Offence(work.lineno, "steps are advanced by hand: use runtime.jobs")
 
 
+def releasing(module: Module) -> Iterator[Offence]:
+    """A node's generator cleans up after a `yield` only if something is certain to close it.
+
+    `runtime` closes `Steps`, and a `with` statement ends a context manager. Any other generator
+    that is abandoned would clean up only when the garbage collector finds it.
+    """
+    if not module.path.startswith(
+        ("minikafka/server/", "minikafka/runtime/", "minikafka/channel/")
+    ):
+        return
+    for function in (node for node in module.nodes if isinstance(node, Function)):
+        header = [*function.decorator_list, *filter(None, [function.returns])]
+        if any(re.search(r"contextmanager|\bSteps\b", ast.unparse(each)) for each in header):
+            continue
+        for block in _own_nodes(function):
+            if _cleans_up(block) and any(
+                isinstance(node, ast.Yield | ast.YieldFrom) for node in _own_nodes(block)
+            ):
+                yield Offence(function.lineno, f"{function.name} yields before it has cleaned up")
+
+
+def _own_nodes(node: ast.AST) -> Iterator[ast.AST]:
+    """Yield the descendants of a node, except for those in nested functions."""
+    for child in ast.iter_child_nodes(node):
+        if not isinstance(child, Function):
+            yield child
+            yield from _own_nodes(child)
+
+
+def _cleans_up(node: ast.AST) -> bool:
+    if isinstance(node, ast.With | ast.AsyncWith):
+        return not all(ast.unparse(item).startswith("suppress(") for item in node.items)
+    return isinstance(node, ast.Try) and bool(node.finalbody)
+
+
 def exceptions(module: Module) -> Iterator[Offence]:
     """Only supervision catches what it does not know; catching to raise again is no catching."""
     for node in module.nodes:

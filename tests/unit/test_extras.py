@@ -19,7 +19,7 @@ def declared(extra: str) -> list[str]:
     for requirement in EXTRAS[extra]:
         own = re.fullmatch(r"minikafka\[(.*)\]", requirement)
         found += [r for name in own[1].split(",") for r in declared(name)] if own else [requirement]
-    return found
+    return [each for each in found if "implementation_name == 'pypy'" not in each]
 
 
 @pytest.mark.parametrize("extra", REQUIREMENTS)
@@ -36,19 +36,19 @@ def test_no_instruction_installs_minikafka_from_an_index():
     assert [path for path in files if by_name.search(path.read_text())] == []
 
 
-WITH = '--with "cramjam>=2.9" --with "lz4>=4.3"'
+WITH = '--with "cramjam>=2.9"'
 
 
 @pytest.mark.parametrize(
     ("prefix", "marker", "instruction"),
     [
-        ("project/.venv", "pyvenv.cfg", 'pip install "cramjam>=2.9" "lz4>=4.3"'),
+        ("project/.venv", "pyvenv.cfg", 'pip install "cramjam>=2.9"'),
         (
             "pipx/venvs/minikafka",
             "pipx_metadata.json",
-            'pipx inject minikafka "cramjam>=2.9" "lz4>=4.3"',
+            'pipx inject minikafka "cramjam>=2.9"',
         ),
-        ("pipx/venvs/my-app", "pipx_metadata.json", 'pipx inject my-app "cramjam>=2.9" "lz4>=4.3"'),
+        ("pipx/venvs/my-app", "pipx_metadata.json", 'pipx inject my-app "cramjam>=2.9"'),
         ("pipx/.cache/793c0b", "pipx_metadata.json", f"repeat your `pipx run` command with {WITH}"),
         (
             "uv/tools/minikafka",

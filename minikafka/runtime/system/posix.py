@@ -17,6 +17,7 @@ import resource
 import termios
 
 from minikafka.runtime.disk_space import WORKING_BYTES, DiskSpace
+from minikafka.runtime.pypy import IS_PYPY
 
 # -- files --------------------------------------------------------------------------------------
 
@@ -27,12 +28,17 @@ _NOT_SUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.EN
 _EXCLUSIVE: Final = fcntl.LOCK_EX | fcntl.LOCK_NB
 _F_OFD_SETLK: Final = 37
 """Linux's value. The module `fcntl` lacks it if Python was built with old system headers."""
+# PyPy lacks these two constants.
+_O_TMPFILE: Final = 0o20000000 | os.O_DIRECTORY
+_ST_RDONLY: Final = 1
 
 # These are aliases instead of wrappers, because every append and every read calls one of them.
 # Only one thread at a time may use them on a descriptor.
 pread = os.pread
-pwrite = os.pwrite
-pwritev = os.pwritev
+if IS_PYPY:
+    from minikafka.runtime.pypy import libc
+pwrite = libc.pwrite if IS_PYPY else os.pwrite
+pwritev = libc.pwritev if IS_PYPY else os.pwritev
 
 native_path: Final[Callable[[str], str]] = os.fspath
 """Returns the form of a path that system calls accept, however long the path is."""
@@ -141,7 +147,7 @@ def _privileged_bytes(directory: str) -> int:
     allocated, step = 0, WORKING_BYTES // 8
     if sys.platform == "linux" and os.geteuid() == 0:
         with suppress(OSError):
-            fd = os.open(directory, os.O_TMPFILE | os.O_WRONLY, 0o600)
+            fd = os.open(directory, _O_TMPFILE | os.O_WRONLY, 0o600)
             try:
                 while allocated < WORKING_BYTES:
                     os.posix_fallocate(fd, allocated, step)
@@ -152,7 +158,7 @@ def _privileged_bytes(directory: str) -> int:
 
 
 def is_mounted_read_only(path: str) -> bool:
-    return bool(os.statvfs(path).f_flag & os.ST_RDONLY)
+    return bool(os.statvfs(path).f_flag & _ST_RDONLY)
 
 
 def open_unnamed_file() -> int:
@@ -248,6 +254,14 @@ def map_memory(size: int) -> mmap.mmap:
     return mapping
 
 
+def release_pages(mapping: mmap.mmap) -> None:
+    """Return the pages of a mapping to the operating system now. Its content is lost.
+
+    Unlike closing the mapping, this is safe while views of it still exist.
+    """
+    mapping.madvise(mmap.MADV_DONTNEED)
+
+
 # -- processes ----------------------------------------------------------------------------------
 
 INTERRUPT_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
@@ -295,6 +309,8 @@ def after_fork(callback: Callable[[], object]) -> None:
 
 # -- sockets ------------------------------------------------------------------------------------
 
+MSG_MORE: Final[int] = 0x8000 if sys.platform == "linux" else 0
+"""The flag of `send` that announces more data. PyPy's module `socket` lacks it."""
 _SO_NWRITE: Final = 0x1024
 """macOS's value, which the module `socket` lacks."""
 

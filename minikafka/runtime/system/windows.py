@@ -220,6 +220,10 @@ def map_memory(size: int) -> mmap.mmap:
     return mmap.mmap(-1, size)
 
 
+def release_pages(mapping: mmap.mmap) -> None:
+    """Do nothing. Windows releases the pages with the last view of the mapping."""
+
+
 # -- processes ----------------------------------------------------------------------------------
 
 INTERRUPT_SIGNALS: Final = (signal.SIGINT, signal.SIGBREAK)
@@ -292,6 +296,8 @@ def after_fork(callback: Callable[[], object]) -> None:
 
 
 # -- sockets ------------------------------------------------------------------------------------
+
+MSG_MORE: Final[int] = 0
 
 
 def unacknowledged_bytes(sock: socket.socket) -> int:

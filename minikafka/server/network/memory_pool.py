@@ -28,7 +28,7 @@ import mmap
 from struct import Struct
 from typing import Final, Protocol
 
-from minikafka.runtime.system import map_memory
+from minikafka.runtime.system import map_memory, release_pages
 
 unpack_size = Struct(">i").unpack_from
 PREFIX_BYTES: Final = 4
@@ -183,6 +183,8 @@ class MemoryPool:
         ):
             self._spares.append(mapping)
             self._spare_bytes += len(mapping)
+        elif mapping is not None:
+            release_pages(mapping)
         self._waiting.pop(owner, None)
         if self.overdraft_owner is owner:
             self.overdraft_owner = None
@@ -200,7 +202,8 @@ class MemoryPool:
 
     def drop_spares(self) -> None:
         """Return to the operating system the freed request buffers that were kept for reuse."""
-        self._spares.clear()
+        while self._spares:
+            release_pages(self._spares.pop())
         self._spare_bytes = 0
 
     def _try_common(self, size: int) -> bool:
@@ -243,7 +246,8 @@ class MemoryPool:
             buffer.granted = size
             buffer.charged = len(mapping)
             return buffer
-        return None  # Discard the unsuitable spare. The next freed mapping will replace it.
+        release_pages(mapping)  # The next freed mapping will replace this unsuitable spare.
+        return None
 
 
 def _anonymous_mapping(size: int) -> mmap.mmap:

@@ -31,7 +31,7 @@ from typing import Final, Protocol
 
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.system import HAS_SENDFILE
+from minikafka.runtime.system import HAS_SENDFILE, MSG_MORE
 from minikafka.server.network.limits import SendPath
 
 READ_BYTES: Final = 512 << 10
@@ -51,8 +51,6 @@ _JOIN_BELOW_BYTES: Final = 32 << 10
 """Chunks below this size are joined, because copying them is cheaper than an extra write."""
 
 _REFUSALS: Final = (errno.EINVAL, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ESPIPE)
-
-_MSG_MORE: Final[int] = getattr(socket, "MSG_MORE", 0)
 
 
 Part = Buffer | FileRegion
@@ -234,7 +232,7 @@ class SendfileSender:
         else:
             size = len(part)
             offered = size - self.position
-            more = _MSG_MORE if len(self.parts) > 1 else 0
+            more = MSG_MORE if len(self.parts) > 1 else 0
             sent = self._socket.send(memoryview(part)[self.position :], more)
         self.position += sent
         if self.position == size:

@@ -5,12 +5,17 @@ import sys
 from collections.abc import Sequence
 
 from minikafka.runtime.early_sigterm import exit_on_sigterm
+from minikafka.runtime.pypy import IS_PYPY
+from minikafka.runtime.pypy.tuning import restart_with_tuning
 
 
 def main(args: Sequence[str] | None = None) -> int:
     """Run a node until it stops, and return the exit status."""
-    # Startup creates little garbage, so the collector stays off until `process` enables it.
-    gc.disable()
+    if not IS_PYPY:
+        # Startup creates little garbage, so the collector stays off until `process` enables it.
+        gc.disable()
+    elif args is None:  # The process is this command, so it can be started again.
+        restart_with_tuning()
     exit_on_sigterm()  # There is nothing to shut down until `process` installs its handlers.
     from minikafka.server.node.command import run_command
 

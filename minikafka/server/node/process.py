@@ -6,7 +6,6 @@ immediately. This module also applies process-wide settings, such as the file de
 """
 
 import asyncio
-import gc
 import logging
 import os
 import signal
@@ -23,9 +22,11 @@ from minikafka.runtime.clock import WallClock
 from minikafka.runtime.descriptors import METADATA_FILES
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.event_loop import run_in_new_loop
+from minikafka.runtime.garbage import resume_collector
 from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.parent import Parent, call_when_orphaned, follow_stdin, stop_signals
+from minikafka.runtime.pypy import IS_PYPY
 from minikafka.runtime.system import HANGUP, allow_background_output, raise_descriptor_limit
 from minikafka.runtime.watchdog import ThreadWatchdog
 from minikafka.server.network.listeners import warn_of_unauthenticated
@@ -36,6 +37,9 @@ from minikafka.server.node.server import StartError
 from minikafka.server.node.volumes import require_usable
 from minikafka.server.settings.broker import BrokerSettings
 
+if IS_PYPY:
+    from minikafka.runtime.pypy.defects import repair_ssl, report_defects
+
 STOPPED, FAILED = 0, 1
 
 Announcement = Callable[[Addresses, Addresses, Sequence[str], str | None], str]
@@ -44,10 +48,6 @@ Announcement = Callable[[Addresses, Addresses, Sequence[str], str | None], str]
 It receives the client addresses, the controller addresses, `log.dirs`, and the `host:port` of the
 metrics endpoint.
 """
-
-#: The allocation threshold of the youngest garbage collector generation. It can be high because
-#: reference counting frees a request's objects. Collecting this many objects takes 2 to 3 ms.
-_YOUNG_OBJECTS = 20_000
 
 #: A broker never imports these packages.
 _NON_BROKER_PACKAGES = (
@@ -74,6 +74,9 @@ def run_broker(
     """Run a node and return the exit status. The node runs until it receives a stop signal, until
     it fails, or until the process `parent` exits.
     """
+    if IS_PYPY:
+        repair_ssl()
+        report_defects()
     raise_descriptor_limit()
     allow_background_output()
     serving = _serve(settings, cluster_id, announce, parent)
@@ -121,11 +124,10 @@ async def _start_and_stop(
         if not await _start(broker, stop_signal):
             return STOPPED
         _announce(broker, settings, announce)
-        _tune_garbage_collector()
-        codecs = [name.partition(".")[0] for name in CODEC_MODULES]
-        if not all(map(find_spec, codecs)):
+        resume_collector()
+        if not all(map(find_spec, CODEC_MODULES)):
             _LOG.info("decompressing snappy, lz4 and zstd requires %s", install_hint("compression"))
-        pin_modules(["minikafka", *codecs], without=_NON_BROKER_PACKAGES)
+        pin_modules(["minikafka", *CODEC_MODULES], without=_NON_BROKER_PACKAGES)
         await asyncio.wait((stop_signal, broker.failed), return_when=asyncio.FIRST_COMPLETED)
         if broker.failed.done():
             _LOG.critical("shutting down after a fatal error: %s", broker.failed.exception())
@@ -213,12 +215,3 @@ def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement |
         )
         if text := announce(clients, broker.controller_addresses, settings.log_dirs, metrics):
             print_line(sys.stdout, text)
-
-
-def _tune_garbage_collector() -> None:
-    """Exclude the long-lived objects that were created during startup from garbage collection, and
-    then enable the garbage collector.
-    """
-    gc.freeze()
-    gc.set_threshold(_YOUNG_OBJECTS, 5, 200)  # The 5 keeps middle-generation collections short.
-    gc.enable()

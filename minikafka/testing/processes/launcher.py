@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import minikafka
 from minikafka.runtime.children import share_socket, start_helper
+from minikafka.runtime.pypy import IS_PYPY
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.ipc.control import ControlChannel
 from minikafka.testing.other_tools import real_files
@@ -31,11 +32,13 @@ class Launcher:
     become ready. Windows cannot fork, so there each node loads the broker's code itself.
 
     Raises:
-        ClusterError: blockbuster forbids starting a process inside an event loop.
+        ClusterError: blockbuster forbids starting a process inside an event loop, or this is PyPy.
     """
 
     @real_files()
     def __init__(self) -> None:
+        if IS_PYPY:
+            raise ClusterError("the test kit cannot start nodes on PyPy; run it on CPython")
         # The fork server runs without `site` and most PYTHON… variables, because the test run's
         # coverage hooks, warning filters and -O should not apply to the broker.
         environment = {

@@ -1,5 +1,9 @@
 """Tests how the memory pool grants request memory and queues the connections that must wait."""
 
+import sys
+
+import pytest
+
 from minikafka.server.network.memory_pool import MemoryPool, RequestBuffer
 
 KIB = 1 << 10
@@ -196,3 +200,18 @@ def test_the_budget_is_never_below_one_request() -> None:
     assert owner.buffer.filled == 8 * MIB
     owner.finish()
     assert memory.held_bytes == 0
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux zeroes released pages at once")
+@pytest.mark.parametrize("event", ["freed", "spares dropped", "spare too small"])
+def test_pages_are_released_while_their_buffer_is_still_referenced(event: str) -> None:
+    memory = MemoryPool(256 * MIB, 64 * MIB)
+    owner = Owner(memory, 20 * MIB if event == "freed" else MIB)
+    owner.finish()
+    if event != "freed":
+        assert owner.buffer.view[:4] == b"head"
+    if event == "spares dropped":
+        memory.drop_spares()
+    elif event == "spare too small":
+        Owner(memory, 2 * MIB)
+    assert owner.buffer.view[:4] == bytes(4)

@@ -66,9 +66,10 @@ def write_descriptors(out: Exposition) -> Steps[None]:
     """
     count = 0
     try:
-        for _ in open_descriptors():
-            count += 1
-            yield
+        with open_descriptors() as descriptors:
+            for _ in descriptors:
+                count += 1
+                yield
     except OSError:
         return
     out.gauge("process_open_fds", "Number of open file descriptors.").add(count)
