@@ -25,7 +25,7 @@ MYPY_FOR = $(BIN)/mypy --platform $(1) --cache-dir .mypy_cache/$(1) --follow-imp
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts windows image coverage bench answers clean
+.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
 
 ##@ Every day
 
@@ -50,7 +50,7 @@ check: $(VENV)/.check  ## check formatting, lint, types, import layers, style ru
 	$(call MYPY_FOR,darwin)
 	$(call MYPY_FOR,win32)
 	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -m test_tidy \
-		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison metrics upstream)
+		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison metrics upstream pypy)
 	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples
 	PYTHONPATH=tests $(BIN)/python -m harness.page_checks
 	$(BIN)/lint-imports
@@ -154,6 +154,9 @@ hosts: $(VENV)/.test  ## run the blocking producer in real web servers, task que
 	$(INSTALL) --group hosts
 	$(PYTEST) tests/long_runs/hosts/table.py tests/long_runs/hosts/django_recipes.py \
 		tests/cluster/test_sdk_blocking_processes.py::test_eventlet_is_refused $(PYTEST_ARGS)
+
+pypy: foreign  ## test brokers on PyPy 3.11 (pypy3, or the variable PYPY) with the real clients; about an hour
+	PYTHONPATH=tests $(BIN)/python -m long_runs.pypy $(PYPY_ARGS)
 
 windows: $(VENV)/.test  ## test a Windows Python under Wine; needs micromamba, and root to install Wine
 	PYTHONPATH=tests $(BIN)/python -m long_runs.windows $(WINDOWS_ARGS)

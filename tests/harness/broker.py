@@ -48,6 +48,11 @@ def target() -> Software:
     return Software(os.environ.get("MINIKAFKA_INTEROP_TARGET", "minikafka"))
 
 
+def broker_python() -> str:
+    """Return the interpreter of minikafka nodes: MINIKAFKA_BROKER_PYTHON, or else this one."""
+    return os.environ.get("MINIKAFKA_BROKER_PYTHON") or sys.executable
+
+
 # These ports are below the kernel's ephemeral range, so no outgoing connection can take the port of
 # a broker that is restarting.
 LISTENING_PORTS = range(12_000, 32_000)
@@ -150,6 +155,7 @@ class RunningBroker:
         self.log_dir = directory / "data"
         self.properties_file = directory / "server.properties"
         self.output_file = directory / "broker.log"
+        self.python = broker_python()
         self.process: subprocess.Popen[bytes] | None = None
         directory.mkdir(parents=True, exist_ok=True)
         self.configure(settings or {})
@@ -248,7 +254,7 @@ class RunningBroker:
     def _command(self) -> list[str]:
         if self.software is Software.APACHE:
             return apache.server_command(self.properties_file, self.jvm_flags)
-        return [sys.executable, "-m", "minikafka.broker", str(self.properties_file)]
+        return [self.python, "-m", "minikafka.broker", str(self.properties_file)]
 
     def _wait_for_response(
         self, api: str, send: Callable[[Wire], object], timeout_s: float

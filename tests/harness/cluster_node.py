@@ -2,7 +2,6 @@
 
 import signal
 import subprocess
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -57,7 +56,7 @@ class Node(RunningBroker):
         if self.software is Software.APACHE:
             done = apache.run_tool("kafka-storage", *arguments)
         else:
-            command = [sys.executable, "-m", "minikafka.cli.main", "storage", *arguments]
+            command = [self.python, "-m", "minikafka.cli.main", "storage", *arguments]
             done = subprocess.run(command, capture_output=True, check=False, cwd=self.packages)
         if done.returncode:
             raise BrokerDied(f"format: {done.stdout.decode()}{done.stderr.decode()}")

@@ -1,0 +1,1 @@
+"""Tests brokers that run on PyPy, with clients that run on CPython: `make pypy`."""
