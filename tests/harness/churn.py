@@ -7,7 +7,7 @@ from pathlib import Path
 from random import Random
 
 import confluent_kafka
-from confluent_kafka.admin import (
+from confluent_kafka.admin import (  # type: ignore[attr-defined]  # It has no `__all__`.
     AdminClient,
     NewTopic,
     ScramCredentialInfo,
@@ -75,7 +75,7 @@ class Churn:
         The rounds alternate between plaintext and TLS with SCRAM, and go through all codecs. Every
         third topic is compacted.
         """
-        admin, name = AdminClient(self._plain), f"churn-{self.rounds}"
+        admin, name = AdminClient({**self._plain}), f"churn-{self.rounds}"
         if not self.rounds:
             scram = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_256, 4096)
             user = UserScramCredentialUpsertion("alice", scram, b"alice-secret")

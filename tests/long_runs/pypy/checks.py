@@ -112,10 +112,10 @@ def run_on_pypy(program: str, *arguments: object) -> str:
     ).stdout
 
 
-def test_installed_commands_format_and_run_a_node(tmp_path):
+def test_installed_commands_format_and_run_a_node(tmp_path: Path) -> None:
     broker = RunningBroker(tmp_path)
-    file = broker.properties_file
-    formatting = [COMMANDS / "minikafka", "storage", "format", "-t", new_id(), "-c", file]
+    file = str(broker.properties_file)
+    formatting = [str(COMMANDS / "minikafka"), "storage", "format", "-t", new_id(), "-c", file]
     subprocess.run(formatting, cwd=tmp_path, check=True)
     with broker.output_file.open("wb") as output:
         process = subprocess.Popen(
@@ -140,7 +140,7 @@ def test_installed_commands_format_and_run_a_node(tmp_path):
 
 
 @pytest.mark.parametrize("how", ["stop", "kill"])
-def test_node_switches_interpreters_on_the_same_data(tmp_path, how):
+def test_node_switches_interpreters_on_the_same_data(tmp_path: Path, how: str) -> None:
     broker, written = RunningBroker(tmp_path), []
     with broker:
         with broker.connect() as wire:
@@ -157,7 +157,7 @@ def test_node_switches_interpreters_on_the_same_data(tmp_path, how):
             assert stored(broker.bootstrap, "t") == written
 
 
-def test_cluster_switches_interpreters_one_node_at_a_time(tmp_path):
+def test_cluster_switches_interpreters_one_node_at_a_time(tmp_path: Path) -> None:
     written = []
     with RunningCluster(tmp_path) as cluster:
         cluster.create_topic("t")
@@ -171,7 +171,7 @@ def test_cluster_switches_interpreters_one_node_at_a_time(tmp_path):
             assert stored(cluster.bootstrap, "t") == written
 
 
-def test_tls_scram_compaction_and_metrics_work_together(tmp_path):
+def test_tls_scram_compaction_and_metrics_work_together(tmp_path: Path) -> None:
     broker = RunningBroker(tmp_path)
     churn = Churn(broker, kept_rounds=2 * len(CODECS))
     with broker:
@@ -182,7 +182,7 @@ def test_tls_scram_compaction_and_metrics_work_together(tmp_path):
 
 
 @pytest.mark.parametrize("codec", CODECS)
-def test_compaction_rewrites_batches_of_every_codec(tmp_path, codec):
+def test_compaction_rewrites_batches_of_every_codec(tmp_path: Path, codec: str) -> None:
     settings = {
         "log.cleanup.policy": "compact",
         "log.cleaner.backoff.ms": "100",
@@ -204,7 +204,7 @@ def test_compaction_rewrites_batches_of_every_codec(tmp_path, codec):
     assert [Keyed(each.key(), each.value()) for each in found] == survivors
 
 
-def test_failed_handshake_does_not_break_another_connection(tmp_path):
+def test_failed_handshake_does_not_break_another_connection(tmp_path: Path) -> None:
     broker, root, port = RunningBroker(tmp_path), Identity("CN=root"), free_port()
     key = Identity("CN=node", root).write_pem(tmp_path / "key.pem")
     broker.configure(
@@ -231,7 +231,7 @@ def test_failed_handshake_does_not_break_another_connection(tmp_path):
             assert healthy.recv(1), "the broker has closed the connection"
 
 
-def test_cold_data_is_detected_and_served(tmp_path):
+def test_cold_data_is_detected_and_served(tmp_path: Path) -> None:
     written = records("a", 5_000)
     with RunningBroker(tmp_path) as broker:
         CLIENT.produce(broker.bootstrap, "t", written)
@@ -250,7 +250,7 @@ def evict(path: Path) -> None:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-def test_watchdog_reports_a_stalled_disk(tmp_path, monkeypatch):
+def test_watchdog_reports_a_stalled_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     switch, address = tmp_path / "stalled", f"127.0.0.1:{(port := free_port())}"
     (tmp_path / "sitecustomize.py").write_text(HANGING_WRITES.format(switch=str(switch)))
     monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
@@ -267,13 +267,13 @@ def test_watchdog_reports_a_stalled_disk(tmp_path, monkeypatch):
         wait_until(lambda: get(address, "/readyz")[0] == 200)
 
 
-def test_system_calls_and_checksums_accept_every_kind_of_buffer(tmp_path):
+def test_system_calls_and_checksums_accept_every_kind_of_buffer(tmp_path: Path) -> None:
     assert run_on_pypy(USE_BUFFERS, tmp_path / "file") == "ok\n"
 
 
-def test_codecs_free_their_buffers():
+def test_codecs_free_their_buffers() -> None:
     assert int(run_on_pypy(MEASURE_CODEC_LEAK)) < 25
 
 
-def test_test_kit_says_that_it_needs_cpython():
+def test_test_kit_says_that_it_needs_cpython() -> None:
     assert "run it on CPython" in run_on_pypy(START_TEST_KIT)
