@@ -63,10 +63,11 @@ class Elections:
     def start(self) -> None:
         """Put the node into its initial Raft state.
 
-        If the node is the only voter, it elects itself. Otherwise, it looks for a leader.
+        If the node is the only voter, it elects itself. Otherwise, it looks for a leader. So does a
+        node that has lost records, because they may have added other voters.
         """
         quorum = self._quorum
-        if quorum.voters.is_only_voter(quorum.node_id, quorum.directory_id):
+        if quorum.voters.is_only_voter(*quorum.key) and quorum.can_become_candidate:
             self._become_candidate()
         elif isinstance(quorum.state, ResignedState):
             # This node led the epoch before it restarted, so tell the others not to wait for it.

@@ -96,7 +96,8 @@ class RaftLog:
             self._continue_from_snapshot(*self.initial_snapshot[:2])
         self.committed = CommittedOffset(disk, directory, self.log)
         self.lost_position = (0, 0)
-        if has_peers and reached > (self.last_epoch, self.log_end_offset):
+        may_vote = has_peers and settings.is_controller
+        if may_vote and reached > (self.last_epoch, self.log_end_offset):
             self.lost_position = reached
             _LOG.warning(
                 "%s: this node has lost the metadata at offsets %d to %d, and votes only for a "

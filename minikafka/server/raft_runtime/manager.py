@@ -367,7 +367,10 @@ class RaftManager:
     def _apply(self, item: Apply) -> None:
         if isinstance(item, Committed):
             delta = self._replay.commit(item.high_watermark)
-            self._log.committed.advance(self._replay.last_change)
+            # A restart must find the lost position in the file until the log has caught up.
+            is_caught_up = 0 <= self._node.initial_high_watermark <= item.high_watermark
+            if is_caught_up or self._log.lost_position == (0, 0):
+                self._log.committed.advance(self._replay.last_change)
             self._publish(delta)
         elif isinstance(item, Elected):
             _LOG.info("became the quorum leader in epoch %d", item.epoch)
