@@ -56,7 +56,11 @@ class MetadataReplay:
 
         It lacks those of an open metadata transaction, and has more after a full disk.
         """
-        return self._loader.transaction_offset < 0 and self.image.offset < self._stored_end_offset
+        return self._loader.transaction_offset < 0 and not self._is_ahead
+
+    @property
+    def _is_ahead(self) -> bool:
+        return self.image.offset >= self._stored_end_offset
 
     def append(self, batch: MetadataBatch) -> None:
         """Queue a batch that was just appended to the metadata log, so that it is applied to the
@@ -121,9 +125,11 @@ class MetadataReplay:
     def image_at(self, end_offset: int) -> MetadataImage:
         """Return a copy of this node's metadata image to which the uncommitted batches below
         `end_offset` have also been applied.
+
+        An image that is ahead of the log gets none of them, because they may diverge from it.
         """
         loader = self._loader.copy()
-        for batch in self._not_applied(self._pending):
+        for batch in () if self._is_ahead else self._pending:
             if batch.last_offset < end_offset:
                 _replay(batch, loader.replay_batch, loader.skip_control_batch)
         return loader.image
