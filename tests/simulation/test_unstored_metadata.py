@@ -255,3 +255,33 @@ def test_node_exits_if_the_leader_lacks_what_it_has_read_ahead():
         assert "lacks the batch that this node has" in str(node.failure)
 
     run_only(scenario, topology="1+3")
+
+
+def test_node_with_space_again_exits_if_the_leader_lacks_what_it_has_read_ahead():
+    async def scenario(cluster, producer, admin):
+        node, controller = cluster.nodes[1], cluster.nodes[active_controller(cluster)]
+        await fill(node)
+        backup = controller.copy_files()
+        await admin.create_topic(NewTopic("lost", assignments={0: [2]}))
+        await asyncio.sleep(1)
+        controller.crash(power=False)
+        leave_free(node, PLENTY_BYTES)
+        await asyncio.sleep(2)
+        controller.replace_files(backup)
+        controller.start()
+        await asyncio.sleep(10)
+        assert "lacks the batch that this node has" in str(node.failure)
+
+    run_only(scenario, topology="1+3")
+
+
+def test_node_that_reads_a_snapshot_ahead_is_not_listed_as_another_observer():
+    async def scenario(cluster, producer, admin):
+        await fill(node := cluster.nodes[1])
+        await asyncio.sleep(3)
+        leave_free(node, 0)
+        await restart(node)
+        quorum = await admin.describe_quorum()
+        assert sorted(each.replica_id for each in quorum.observers) == [1, 2, 3]
+
+    run(scenario, TRIMMED, "1+3")

@@ -201,8 +201,9 @@ class Leader:
             return
         state = quorum.state
         assert isinstance(state, LeaderState)
-        key = request.replica_id, requested.replica_directory_id
-        state.replica_state(key).last_fetch_ms = quorum.now_ms
+        if request.replica_id >= 0:
+            key = request.replica_id, requested.replica_directory_id
+            state.replica_state(key).last_fetch_ms = quorum.now_ms
         max_bytes = min(max(request.max_bytes, 0), quorum.fetch_sizes.snapshot_bytes)
         quorum.effects.send(SnapshotResponse(token, message, request, max_bytes))
 

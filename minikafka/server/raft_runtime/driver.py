@@ -42,6 +42,7 @@ from minikafka.server.raft_runtime.batches import decode_batches
 from minikafka.server.raft_runtime.history_check import (
     HistoryCheck,
     HistoryConflictError,
+    check_against_image,
     explain_conflict,
 )
 from minikafka.server.raft_runtime.inspection import inspect_batches, inspect_snapshot
@@ -390,10 +391,13 @@ class RaftDriver:
         self.shortage.report(error, effects.persist.fetched_bytes)
 
     def _check_fetched(self, batches: ReplicatedBatches) -> None:
-        """Raise `StorageError` instead of storing metadata that needs a newer version.
+        """Raise `StorageError` instead of storing metadata that conflicts with the image or needs a
+        newer version.
 
         While this node is catching up, an unsupported level may still be lowered by a later record.
         """
+        with self._failing_on_conflict():
+            check_against_image(batches.data, self._replay.image)
         check = self._fetched
         check.levels = self._replay.image.features | check.levels
         inspect_batches(check, batches.data, batches.base_offset)

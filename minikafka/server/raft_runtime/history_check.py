@@ -22,7 +22,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
-from minikafka.records.batch import HEADER_BYTES, read_header
+from minikafka.records.batch import HEADER_BYTES, read_header, walk
 from minikafka.server.raft_core.events import RequestFailed, ResponseReceived
 from minikafka.server.raft_core.fetch_messages import fetch_request
 from minikafka.server.raft_core.voters import NO_REPLICA
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from minikafka.protocol.messages.fetch import PartitionData
-    from minikafka.protocol.types import Message
+    from minikafka.protocol.types import Buffer, Message
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.raft_core.node import RaftNode
     from minikafka.server.raft_runtime.log import RaftLog
@@ -298,6 +298,18 @@ class HistoryCheck:
         )
         if evidence is not None:
             raise HistoryConflictError(evidence)
+
+
+def check_against_image(fetched: Buffer, image: MetadataImage) -> None:
+    """Raise `HistoryConflictError` if fetched batches differ from those that were read ahead."""
+    ours = BatchIdentity.last_of_snapshot(image.offset + 1, image.epoch, image.wall_ms)
+    for _, header in walk(fetched):
+        is_at_offset = header.base_offset <= ours.offset <= header.last_offset
+        if is_at_offset and not BatchIdentity.of(header).is_same_batch(ours):
+            raise HistoryConflictError(
+                f"the leader lacks the batch that this node has at offset {ours.offset} in epoch "
+                f"{ours.epoch}"
+            )
 
 
 def _is_conflict(ours: BatchIdentity, theirs: BatchIdentity | None, committed: LogPosition) -> bool:
