@@ -9,7 +9,6 @@ from minikafka_client.errors import ConfigError
 from minikafka_client.observability.tracing import Tracer
 from minikafka_client.security.settings import Security, SecurityOptions
 
-DEFAULT_CONNECT_TIMEOUT_MS: Final = 10_000
 _MAX_IDLE: Final = "connections_max_idle_ms"
 
 
@@ -24,7 +23,7 @@ class ConnectionOptions(SecurityOptions, total=False):
         request_timeout_ms: How long the client waits for a response while no data is transferred,
             before it closes the connection. Defaults to 30,000.
         connect_timeout_ms: The time limit for opening a connection, and for all steps of `start`
-            together. Defaults to 10,000, to which `start` adds up to 30,000 for distant brokers.
+            together, which get up to four times as long for distant brokers. Defaults to 10,000.
         close_timeout_ms: The time limit for finishing pending work in `close`. Defaults to 5,000.
         retry_backoff_ms: The delay before the first retry of a request. It doubles with each
             further retry. Defaults to 100.
@@ -74,7 +73,7 @@ class ClientConfig(NamedTuple):
     client_id: str = "minikafka-client"
     request_timeout_ms: float = 30_000
     api_timeout_ms: float = 60_000
-    connect_timeout_ms: float | None = None
+    connect_timeout_ms: float = 10_000
     close_timeout_ms: float = 5_000
     retry_backoff_ms: float = 100
     retry_backoff_max_ms: float = 1_000
@@ -116,9 +115,7 @@ class ClientConfig(NamedTuple):
     @property
     def connect_timeout_s(self) -> float:
         """The connect timeout in seconds, capped at `api_timeout_ms`."""
-        given_ms = self.connect_timeout_ms
-        timeout_ms = DEFAULT_CONNECT_TIMEOUT_MS if given_ms is None else given_ms
-        return min(timeout_ms, self.api_timeout_ms) / 1000
+        return min(self.connect_timeout_ms, self.api_timeout_ms) / 1000
 
 
 def parse_bootstrap(servers: str | Iterable[str]) -> tuple[tuple[str, int], ...]:

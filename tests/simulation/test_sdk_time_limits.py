@@ -82,6 +82,8 @@ async def test_a_call_keeps_its_limit_when_the_broker_pauses(simulation, monkeyp
     world = World(SimpleNamespace(bootstrap=simulation.bootstrap), Random(1))
     await world.furnish()
     simulation.shape("b1", latency_s=LATENCY_S)
+    # A start then always uses its whole allowance for latency, so that none of it hides an overrun.
+    monkeypatch.setattr("minikafka_client.cluster.cluster._STARTUP_HANDSHAKES", 1000)
     tripwire = Tripwire(simulation, monkeypatch)
     trials = [trial for name, trial in TRIALS.items() if name.startswith(f"{subject}.")]
     late = {trial.name: await overruns(trial, world, tripwire) for trial in trials}

@@ -23,7 +23,7 @@ from minikafka_client.cluster.lifetime import Lifetime, check_loop
 from minikafka_client.cluster.metadata import Metadata, TopicChange, TopicInfo
 from minikafka_client.cluster.updater import MetadataUpdater, Watcher
 from minikafka_client.cluster.versions import Request, unsupported
-from minikafka_client.config import DEFAULT_CONNECT_TIMEOUT_MS, ClientConfig
+from minikafka_client.config import ClientConfig
 from minikafka_client.errors import (
     BrokerError,
     ClientError,
@@ -95,12 +95,10 @@ class Cluster:
         return self.started_at + self.startup_timeout_s()
 
     def startup_timeout_s(self) -> float:
-        """Return `connect_timeout_ms` in seconds. Only its default grows with the latency."""
-        if self.config.connect_timeout_ms is not None:
-            return self.config.connect_timeout_ms / 1000
-        default_s = DEFAULT_CONNECT_TIMEOUT_MS / 1000
+        """Return `connect_timeout_ms` in seconds, plus an allowance for the measured latency."""
         needed_s = _STARTUP_HANDSHAKES * self._connections.reachability.handshake_s
-        return default_s + min(needed_s, 3 * default_s)
+        allowance_s = min(needed_s, 3 * self.config.connect_timeout_s)
+        return self.config.connect_timeout_ms / 1000 + allowance_s
 
     @property
     def closed(self) -> bool:

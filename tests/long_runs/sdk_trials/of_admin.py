@@ -7,6 +7,7 @@ from long_runs.sdk_trials.world import (
     FIRST_PARTITION,
     GROUP,
     SHORT_TIMEOUTS,
+    START_FACTOR,
     TOPIC,
     Call,
     World,
@@ -143,14 +144,14 @@ for _name, _ask in CALLS.items():
 
 @trial("Admin.start")
 async def start(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    admin = Admin(world.bootstrap, connect_timeout_ms=timeout_ms)
+    admin = Admin(world.bootstrap, connect_timeout_ms=timeout_ms / START_FACTOR)
     yield admin.start
     await admin.close()
 
 
 @trial("Admin.__aenter__")
 async def enter(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    admin = Admin(world.bootstrap, connect_timeout_ms=timeout_ms)
+    admin = Admin(world.bootstrap, connect_timeout_ms=timeout_ms / START_FACTOR)
     yield admin.__aenter__
     await admin.close()
 

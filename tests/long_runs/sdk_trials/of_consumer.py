@@ -8,6 +8,7 @@ from long_runs.sdk_trials.world import (
     FIRST_PARTITION,
     GROUP,
     SHORT_TIMEOUTS,
+    START_FACTOR,
     TOPIC,
     Call,
     World,
@@ -18,7 +19,9 @@ from minikafka_client import Consumer
 
 @trial("Consumer.start")
 async def start(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    consumer = Consumer(world.bootstrap, connect_timeout_ms=timeout_ms, **SHORT_TIMEOUTS)
+    consumer = Consumer(
+        world.bootstrap, connect_timeout_ms=timeout_ms / START_FACTOR, **SHORT_TIMEOUTS
+    )
     yield consumer.start
     await consumer.close()
 
@@ -35,7 +38,11 @@ async def start_with_topics(world: World, timeout_ms: float) -> AsyncIterator[Ca
 async def enter(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     group = world.fresh("trials-group")
     consumer = Consumer(
-        world.bootstrap, TOPIC, group=group, connect_timeout_ms=timeout_ms, **SHORT_TIMEOUTS
+        world.bootstrap,
+        TOPIC,
+        group=group,
+        connect_timeout_ms=timeout_ms / START_FACTOR,
+        **SHORT_TIMEOUTS,
     )
     yield consumer.__aenter__
     await consumer.close()

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import Any
 
-from long_runs.sdk_trials.world import TOPIC, Call, World, trial
+from long_runs.sdk_trials.world import START_FACTOR, TOPIC, Call, World, trial
 from minikafka_client import ClientError, Service, ShareService
 
 
@@ -22,7 +22,9 @@ def _add_trials(kind: type) -> None:
     async def enter(world: World, timeout_ms: float) -> AsyncIterator[Call]:
         # A start that fails also closes the service's clients.
         half_ms = timeout_ms / 2
-        service = _service(kind, world, connect_timeout_ms=half_ms, close_timeout_ms=half_ms)
+        service = _service(
+            kind, world, connect_timeout_ms=half_ms / START_FACTOR, close_timeout_ms=half_ms
+        )
         has_entered = False
 
         async def call() -> None:

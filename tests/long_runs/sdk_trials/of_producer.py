@@ -5,20 +5,24 @@ Records are posted inside the measured call, because earlier ones would be sent 
 
 from collections.abc import AsyncIterator
 
-from long_runs.sdk_trials.world import SHORT_TIMEOUTS, WRITTEN, Call, World, trial
+from long_runs.sdk_trials.world import SHORT_TIMEOUTS, START_FACTOR, WRITTEN, Call, World, trial
 from minikafka_client import Producer
 
 
 @trial("Producer.start")
 async def start(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    producer = Producer(world.bootstrap, connect_timeout_ms=timeout_ms, **SHORT_TIMEOUTS)
+    producer = Producer(
+        world.bootstrap, connect_timeout_ms=timeout_ms / START_FACTOR, **SHORT_TIMEOUTS
+    )
     yield producer.start
     await producer.close()
 
 
 @trial("Producer.__aenter__")
 async def enter(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    producer = Producer(world.bootstrap, connect_timeout_ms=timeout_ms, **SHORT_TIMEOUTS)
+    producer = Producer(
+        world.bootstrap, connect_timeout_ms=timeout_ms / START_FACTOR, **SHORT_TIMEOUTS
+    )
     yield producer.__aenter__
     await producer.close()
 

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from long_runs.sdk_trials.world import SHORT_TIMEOUTS, TOPIC, Call, World, trial
+from long_runs.sdk_trials.world import SHORT_TIMEOUTS, START_FACTOR, TOPIC, Call, World, trial
 from minikafka_client import ShareConsumer, ShareRecord, ShareService
 
 
@@ -23,7 +23,7 @@ async def holding(world: World, **options: Any) -> AsyncIterator[tuple[ShareCons
 
 @trial("ShareConsumer.start", "ShareConsumer.__aenter__")
 async def start(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    consumer = worker(world, start="earliest", connect_timeout_ms=timeout_ms)
+    consumer = worker(world, start="earliest", connect_timeout_ms=timeout_ms / START_FACTOR)
     yield consumer.__aenter__
     await consumer.close()
 

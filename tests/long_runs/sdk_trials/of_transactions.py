@@ -4,7 +4,15 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from long_runs.sdk_trials.world import SHORT_TIMEOUTS, TOPIC, WRITTEN, Call, World, trial
+from long_runs.sdk_trials.world import (
+    SHORT_TIMEOUTS,
+    START_FACTOR,
+    TOPIC,
+    WRITTEN,
+    Call,
+    World,
+    trial,
+)
 from minikafka_client import ConsumerRecord, Producer, Service
 
 
@@ -20,7 +28,9 @@ async def in_transaction(world: World) -> AsyncIterator[Producer]:
 @trial("Producer.start", variant="with a transactional id")
 async def start(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     name = world.fresh("trials-transaction")
-    producer = Producer(world.bootstrap, transactional_id=name, connect_timeout_ms=timeout_ms)
+    producer = Producer(
+        world.bootstrap, transactional_id=name, connect_timeout_ms=timeout_ms / START_FACTOR
+    )
     yield producer.start
     await producer.close()
 

@@ -66,6 +66,9 @@ class World:
             yield consumer
 
 
+START_FACTOR = 4
+"""After a slow handshake, a start may take this many times `connect_timeout_ms`."""
+
 Call = Callable[[], Awaitable[object]]
 Arrange = Callable[[World, float], AbstractAsyncContextManager[Call]]
 
