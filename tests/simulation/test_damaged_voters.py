@@ -110,3 +110,28 @@ def test_voter_remembers_its_loss_if_it_restarts_before_it_has_caught_up():
         assert all("kept" in quorum_of(node.broker).image.topics for node in nodes)
 
     run(scenario, {"controller.quorum.fetch.max.bytes": "1"})
+
+
+def test_voter_that_has_lost_its_snapshot_saves_the_log_that_it_discards():
+    def files(node, suffix):
+        found = node.copy_files(DIRECTORY)
+        return {path: data for path, data in found.items() if path.endswith(suffix) and data}
+
+    async def scenario(nodes):
+        node = nodes[0]
+        await start(*nodes)
+        await until(lambda: f"{DIRECTORY}/{0:020d}.log" not in node.copy_files(DIRECTORY), 80)
+        await asyncio.sleep(1)
+        node.crash(power=False)
+        segments = files(node, ".log")
+        for path in files(node, ".checkpoint"):
+            node.disk.mount().unlink(path)
+        await start(node)
+        assert segments[max(segments)] in files(node, ".cut").values()
+
+    settings = {
+        "metadata.log.max.record.bytes.between.snapshots": "300",
+        "metadata.log.segment.ms": "500",
+        "metadata.max.retention.bytes": "1",
+    }
+    run(scenario, settings)

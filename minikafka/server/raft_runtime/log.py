@@ -12,8 +12,10 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.records.batch import HEADER_BYTES, read_header
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.disk_reserve import MIN_FREE_BYTES, DirectorySpace
-from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.errors import CorruptLogError, tolerating_shortage
+from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.raft_core.effects import ControlBatch, DataBatch
 from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState
 from minikafka.server.raft_core.snapshots import (
@@ -91,6 +93,9 @@ class RaftLog:
         if has_peers and in_snapshot < self.log_start_offset:
             # The records are useless without the earlier ones, so the leader must send a snapshot.
             reached = max(reached, (self.last_epoch, self.log_end_offset))
+            saving = CutFiles(disk, directory, wall_clock.now_ms()).copy_tail(self.log.segments, 0)
+            with tolerating_shortage():  # The snapshot may yet be restored from a backup.
+                disk.sync_paths_now(run_to_completion(saving))
             self.log.truncate_fully_and_start_at(in_snapshot)
         if self.initial_snapshot is not None:
             self._continue_from_snapshot(*self.initial_snapshot[:2])

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.quorum")
 
 _RETRY_S: Final = 0.05
+_CORRUPT_RETRY_S: Final = 1.0
 _MAX_WAIT_MS: Final = 500
 _SNAPSHOT_CHUNK_BYTES: Final = 1 << 20
 
@@ -149,10 +150,11 @@ class ReadAhead:
                         await self._follow(
                             _Leader(channel, self._cluster_id, epoch, self._timeout_s)
                         )
-            except (ChannelError, KafkaError) as error:
-                _LOG.debug("cannot read the metadata of node %d: %s", leader_id, error)
             except CorruptRecordError as error:
                 _LOG.error("node %d has sent corrupt metadata: %s", leader_id, error)
+                await asyncio.sleep(_CORRUPT_RETRY_S)
+            except (ChannelError, KafkaError) as error:
+                _LOG.debug("cannot read the metadata of node %d: %s", leader_id, error)
             await asyncio.sleep(_RETRY_S)
 
     async def _follow(self, leader: _Leader) -> None:
@@ -193,6 +195,8 @@ class ReadAhead:
             )
         if ours.end_offset > self._replay.image.offset + 1:
             self._publish(self._replay.commit(ours.end_offset))
+        else:  # A starting node waits for a first publication, even if its image is current.
+            self._publish(self._replay.apply(()))
 
     def _apply(self, records: Buffer, high_watermark: int) -> None:
         image = self._replay.image

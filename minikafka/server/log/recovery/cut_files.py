@@ -125,7 +125,10 @@ class CutFiles:
         return path
 
     def copy_tail(
-        self, segments: LogSegments, offset: int, claim_space: Callable[[int], None]
+        self,
+        segments: LogSegments,
+        offset: int,
+        claim_space: Callable[[int], None] = lambda size: None,
     ) -> Steps[list[str]]:
         """Copy the batches from `offset` on to unflushed `.cut` files, and return their paths."""
         paths = []
