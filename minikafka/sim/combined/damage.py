@@ -84,15 +84,18 @@ async def damage_one_broker(world: World, random: Random) -> None:
 
 async def damage_two_brokers(world: World, random: Random) -> None:
     """Damage two replicas of the same partitions, usually in different places."""
-    if victims := world.choose_victims(random, 2):
-        async with (
-            stopped_broker(world, random, node_id=victims[0]),
-            stopped_broker(world, random, node_id=victims[1]),
-        ):
+    if not (victims := world.choose_victims(random, 2)):
+        return
+    first, kept_down = world.cluster.nodes[victims[0]], world.cluster.fault_injector.kept_down
+    # Other faults cannot end while a disk's faults are suspended, so the blocks must not be nested.
+    async with stopped_broker(world, random, node_id=victims[0]):
+        kept_down[first] += 1
+    async with stopped_broker(world, random, node_id=victims[1]):
+        with first.disk.without_faults():
             for name in _with_good_copy(world, random):
                 for node_id in victims:
-                    with world.cluster.nodes[node_id].disk.without_faults():
-                        _damage_segment(world, random, node_id, name)
+                    _damage_segment(world, random, node_id, name)
+    kept_down[first] -= 1
 
 
 async def interrupt_repair(world: World, random: Random) -> None:
