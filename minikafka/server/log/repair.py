@@ -77,7 +77,7 @@ class LogRepair:
         self._names = names = list_files(disk, directory)
         # An interrupted compaction leaves a gap, which the next start fills with a `.swap` file.
         if expected is None or any(name.endswith(LOG_SUFFIX + SWAP_SUFFIX) for name in names):
-            expected = Expectations(flushed_end=0)
+            expected = Expectations(flushed_end=0, is_only_copy=True)
         self._expected = expected
         self._gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=True)
         self._epochs = read_leader_epochs(disk, directory) or LeaderEpochs()

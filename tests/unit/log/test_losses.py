@@ -252,3 +252,15 @@ def test_interrupted_replacement_restores_a_long_topic_name():
         disk.mkdir(f"/d/{renamed_directory_name(topic, 0, uuid.UUID(int=9), suffix)}", parents=True)
     finish_replacements(disk, "/d", [(topic, 0), (topic, 1)])
     assert disk.exists(f"/d/{topic}-0")
+
+
+async def test_first_segment_that_is_lost_beyond_the_recovery_point_is_not_taken_for_retention():
+    node = Node()
+    await node.checkpoint()
+    node.replicate(0, 1)
+    node.log.roll(NOW_MS)
+    node.replicate(2)
+    await node.stop(clean=False)
+    node.disk.unlink(segment(0))
+    node.start()
+    assert (node.log.log_start_offset, node.log.log_end_offset) == (0, 0)

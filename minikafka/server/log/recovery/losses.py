@@ -45,7 +45,9 @@ class Expectations(NamedTuple):
 def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> list[str]:
     """Return the names of the missing `.log` files that have left a trace."""
     logs = set(offsets_of(names, LOG_SUFFIX))
-    missing = {at for at in offsets_of(names, INDEX_SUFFIX) if at < expected.flushed_end} - logs
+    # Beyond the recovery point, recovery cuts the log at the hole, which only a replica can afford.
+    limit = max(expected.flushed_end, 0 if expected.is_only_copy else min(logs, default=0))
+    missing = {at for at in offsets_of(names, INDEX_SUFFIX) if at < limit} - logs
     listed, end = find_listed(names), expected.flushed_end
     if listed is not None and listed.first_offset < min(logs | missing, default=end) <= end:
         missing.add(listed.first_offset)
