@@ -10,12 +10,15 @@ from minikafka.runtime.pypy.tuning import restart_with_tuning
 
 
 def main(args: Sequence[str] | None = None) -> int:
-    """Run a node until it stops, and return the exit status."""
-    if not IS_PYPY:
+    """Run a node until it stops, and return the exit status.
+
+    On PyPy, this first restarts the process's command, so the caller must not have done any work.
+    """
+    if IS_PYPY:
+        restart_with_tuning()
+    else:
         # Startup creates little garbage, so the collector stays off until `process` enables it.
         gc.disable()
-    elif args is None:  # The process is this command, so it can be started again.
-        restart_with_tuning()
     exit_on_sigterm()  # There is nothing to shut down until `process` installs its handlers.
     from minikafka.server.node.command import run_command
 

@@ -112,14 +112,19 @@ def run_on_pypy(program: str, *arguments: object) -> str:
     ).stdout
 
 
-def test_installed_commands_format_and_run_a_node(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "command",
+    ["minikafka-broker", "minikafka broker", "python -m minikafka.scripts kafka-server-start"],
+)
+def test_installed_commands_format_and_run_a_node(tmp_path: Path, command: str) -> None:
+    program, *arguments = command.split()
     broker = RunningBroker(tmp_path)
     file = str(broker.properties_file)
     formatting = [str(COMMANDS / "minikafka"), "storage", "format", "-t", new_id(), "-c", file]
     subprocess.run(formatting, cwd=tmp_path, check=True)
     with broker.output_file.open("wb") as output:
         process = subprocess.Popen(
-            [COMMANDS / "minikafka-broker", file],
+            [COMMANDS / program, *arguments, file],
             cwd=tmp_path,
             stderr=output,
             stdout=output,
