@@ -45,8 +45,7 @@ class Contestant:
         """Make the node start from this checkout and on this interpreter."""
         node.packages = self.packages
         if self.interpreter is not None:
-            # The shell replaces the first word of the node's command, and keeps the process id.
-            node.launcher = ["sh", "-c", 'shift; exec "$0" "$@"', str(self.interpreter)]
+            node.python = str(self.interpreter)
 
 
 Contestants = dict[str, Contestant]
