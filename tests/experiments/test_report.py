@@ -79,6 +79,16 @@ def test_busy_run_neither_confirms_nor_contradicts_a_claim(cores: float) -> None
     assert ("CONTRADICTED" in text) == ("Confirmed" in text) == is_quiet
 
 
+@pytest.mark.parametrize(("lost", "status"), [(None, 0), (7, 1)])
+def test_busy_machine_does_not_turn_a_strict_failure_into_a_success(
+    lost: int | None, status: int, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    result = STORED["acks"] if lost is None else with_cells(STORED["acks"], "loss", lost=lost)
+    replace(result, run=replace(result.run, other_load_cores=1.5)).save(tmp_path)
+    assert main(["bench", "report", "--strict", f"--results={tmp_path}"]) == status
+    assert ("the machine was busy" in capsys.readouterr().err) == bool(status)
+
+
 def test_unmeasured_figures_are_not_confirmed_or_charted(tmp_path: Path) -> None:
     with_cells(STORED["replication"], "cost", broker_cpu=math.nan).save(tmp_path)
     assert "NaN" not in (tmp_path / "replication.json").read_text()

@@ -175,4 +175,15 @@ def _look_up(kind: str, name: str, known: Mapping[str, T]) -> T:
 
 
 def _exit_status(results: Sequence[Result], options: Namespace) -> int:
-    return FAILED if options.strict and any(each.refuted() for each in results) else OK
+    if not options.strict:
+        return OK
+    # A busy machine may explain a deviation, but that does not make the run a success.
+    deviating = [each for each in results if each.answer().refuted]
+    for result in deviating:
+        if result.was_disturbed:
+            print(
+                f"{result.experiment.name}: some results differ from the claims, but the machine "
+                "was busy; repeat the run when it is idle",
+                file=sys.stderr,
+            )
+    return FAILED if deviating else OK
