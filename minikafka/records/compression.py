@@ -218,6 +218,7 @@ def _compress_lz4(data: Buffer, level: int | None) -> bytes:
     compress_block = _cramjam("lz4").lz4.compress_block
     options: dict[str, object] = {"store_size": False}
     # In Kafka, the default level selects the fast compressor and the other levels select LZ4 HC.
+    # Before version 2.15, cramjam accepts these options but always uses the fast compressor.
     if level is not None and level != _LZ4_DEFAULT_LEVEL and level >= _LZ4_HC_LEVELS[0]:
         options |= {"mode": "high_compression", "compression": min(level, _LZ4_HC_LEVELS[-1])}
     return write_frame(data, lambda block: bytes(compress_block(bytes(block), **options)))
