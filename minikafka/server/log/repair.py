@@ -33,7 +33,7 @@ from minikafka.server.log.formats.segment_files import (
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
-from minikafka.server.log.recovery.losses import Expectations, missing_segments
+from minikafka.server.log.recovery.losses import Expectations, missing_segments, with_known_damage
 from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
 from minikafka.server.log.segments.discovery import attach_segments, list_files, offsets_of
 from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps
@@ -76,9 +76,10 @@ class LogRepair:
         self._log_end_offset = log_end_offset
         self._names = names = list_files(disk, directory)
         # An interrupted compaction leaves a gap, which the next start fills with a `.swap` file.
-        if expected is None or any(name.endswith(LOG_SUFFIX + SWAP_SUFFIX) for name in names):
-            expected = Expectations(flushed_end=0, is_only_copy=True)
-        self._expected = expected
+        self._flushed_end, self._missing = 0, list[str]()
+        if expected and not any(name.endswith(LOG_SUFFIX + SWAP_SUFFIX) for name in names):
+            self._flushed_end = with_known_damage(names, expected).flushed_end
+            self._missing = missing_segments(names, expected)
         self._gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=True)
         self._epochs = read_leader_epochs(disk, directory) or LeaderEpochs()
         self._epoch = 0  # The leader epoch of the last valid batch.
@@ -91,8 +92,7 @@ class LogRepair:
 
         Raises `OSError` if a read fails.
         """
-        missing = missing_segments(self._names, self._expected)
-        empty = {name: FileStatus(name, 0, 0, is_directory=False) for name in missing}
+        empty = {name: FileStatus(name, 0, 0, is_directory=False) for name in self._missing}
         segments = attach_segments(self._disk, self._directory, self._names | empty)
         losses: list[Loss] = []
         for segment, following in pairwise([*segments, None]):
@@ -127,8 +127,8 @@ class LogRepair:
                 self._open_transactions.pop(header.producer_id, None)
             elif header.is_transactional:
                 self._open_transactions[header.producer_id] = header
-        if offset < (flushed_end := self._expected.flushed_end):
-            end_offset = flushed_end if end_offset is None else end_offset
+        if offset < self._flushed_end:
+            end_offset = self._flushed_end if end_offset is None else end_offset
             if damage is None and self._gaps.is_loss(offset, end_offset):
                 damage = Damage(segment.size, 0, "the data is missing")
         if damage is not None and end_offset is not None:

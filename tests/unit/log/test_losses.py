@@ -254,13 +254,15 @@ def test_interrupted_replacement_restores_a_long_topic_name():
     assert disk.exists(f"/d/{topic}-0")
 
 
-async def test_first_segment_that_is_lost_beyond_the_recovery_point_is_not_taken_for_retention():
-    node = Node()
-    await node.checkpoint()
+@pytest.mark.parametrize("is_only_copy", [True, False])
+async def test_first_segment_that_is_lost_beyond_the_recovery_point_is_damage(node, is_only_copy):
     node.replicate(0, 1)
     node.log.roll(NOW_MS)
     node.replicate(2)
     await node.stop(clean=False)
-    node.disk.unlink(segment(0))
-    node.start()
-    assert (node.log.log_start_offset, node.log.log_end_offset) == (0, 0)
+    node.remove_segment(0)
+    for _ in range(2):
+        node.start(is_only_copy=is_only_copy)
+        assert node.log.damage.endswith("offsets 0 to 1 are missing")
+        assert (node.log.log_start_offset, node.can_read(2)) == (0, True)
+        await node.stop(clean=False)

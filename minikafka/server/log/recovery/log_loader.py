@@ -38,7 +38,11 @@ from minikafka.server.log.recovery.leader_epoch_recovery import (
     verified_leader_epochs,
 )
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
-from minikafka.server.log.recovery.losses import has_batch_before, restore_missing_segments
+from minikafka.server.log.recovery.losses import (
+    has_batch_before,
+    restore_missing_segments,
+    with_known_damage,
+)
 from minikafka.server.log.segments.discovery import (
     attach_segments,
     list_files,
@@ -66,14 +70,12 @@ def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
     Raises `CorruptLogError` for problems that truncation must not fix: an old message format, an
     unreadable sealed segment, or damage before the offset `options.keep_below`.
     """
-    log_start_offset, wall_ms, expected = (
-        options.log_start_offset,
-        options.wall_ms,
-        options.expected,
-    )
+    log_start_offset, wall_ms = options.log_start_offset, options.wall_ms
     names = list_files(disk, directory)
     yield from remove_leftovers(disk, directory, names)
-    if expected is not None:
+    if (expected := options.expected) is not None:
+        expected = with_known_damage(names, expected)
+        options = options._replace(expected=expected, recovery_point=expected.flushed_end)
         restore_missing_segments(disk, directory, names, expected, wall_ms)
     yield from remove_orphans(disk, directory, names)
     segments = attach_segments(disk, directory, names)

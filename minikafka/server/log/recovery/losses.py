@@ -5,13 +5,14 @@ replicas truncate the records that they still have. So the lost range stays in t
 segment, and reads of it fail. Only data beyond the recovery point can be a torn tail.
 """
 
+from math import inf
 from typing import NamedTuple
 
 from minikafka.records.batch import HEADER_BYTES, read_header
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX
+from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.segments.damage_scan import WholeBatch, scan_with_pauses
 from minikafka.server.log.segments.discovery import offsets_of
 from minikafka.server.log.segments.indexing import find_offset
@@ -45,13 +46,23 @@ class Expectations(NamedTuple):
 def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> list[str]:
     """Return the names of the missing `.log` files that have left a trace."""
     logs = set(offsets_of(names, LOG_SUFFIX))
-    # Beyond the recovery point, recovery cuts the log at the hole, which only a replica can afford.
-    limit = max(expected.flushed_end, 0 if expected.is_only_copy else min(logs, default=0))
+    limit = max([expected.flushed_end, *logs])
     missing = {at for at in offsets_of(names, INDEX_SUFFIX) if at < limit} - logs
-    listed, end = find_listed(names), expected.flushed_end
-    if listed is not None and listed.first_offset < min(logs | missing, default=end) <= end:
+    listed = find_listed(names)
+    if listed is not None and listed.first_offset < min(logs | missing, default=limit):
         missing.add(listed.first_offset)
     return [f"{base_offset:020d}{LOG_SUFFIX}" for base_offset in sorted(missing)]
+
+
+def with_known_damage(names: dict[str, FileStatus], expected: Expectations) -> Expectations:
+    """Raise `flushed_end` past the sealed segments that are missing or known to be damaged.
+
+    A power failure cannot remove a file and keep a later one, so such a hole is no torn tail.
+    """
+    missing = missing_segments(names, expected)
+    last = max([*offsets_of(missing, LOG_SUFFIX), *offsets_of(names, DAMAGE_SUFFIX)], default=inf)
+    following = min((at for at in offsets_of(names, LOG_SUFFIX) if at > last), default=0)
+    return expected._replace(flushed_end=max(expected.flushed_end, following))
 
 
 def restore_missing_segments(

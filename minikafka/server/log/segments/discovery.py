@@ -1,6 +1,7 @@
 """Finds the segments in a log's directory, and completes or undoes an interrupted change."""
 
 import logging
+from collections.abc import Iterable
 
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps
@@ -137,7 +138,7 @@ def read_known_damage(segments: list[Segment], names: dict[str, FileStatus]) -> 
             segment.damage = text[:_DAMAGE_TEXT_MAX] or "an earlier run found damage"
 
 
-def offsets_of(names: dict[str, FileStatus], suffix: str) -> list[int]:
+def offsets_of(names: Iterable[str], suffix: str) -> list[int]:
     length = _OFFSET_DIGITS + len(suffix)
     return [
         int(name[:_OFFSET_DIGITS])
