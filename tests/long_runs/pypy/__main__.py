@@ -41,8 +41,13 @@ FEATURES = (
     "tests/cluster/test_wire_fetch.py",
     "tests/cluster/test_wire_produce_validation.py",
 )
-# These tests allow the broker to grow by 8 or 10 MB. PyPy's compiler and collector alone use more.
-ONLY_ON_CPYTHON = ("never_reads_responses_uses_little_memory", "idle_connections_use_little_memory")
+# These tests let the broker grow by about 10 MB. PyPy's compiler and collector alone use more.
+ONLY_ON_CPYTHON = (
+    "a_thousand_bad_frames",
+    "five_thousand_bad_requests",
+    "idle_connections_use_little_memory",
+    "never_reads_responses_uses_little_memory",
+)
 CLIENTS = (
     "tests/cluster/test_groups_python_clients.py",
     "tests/cluster/test_python_clients.py",
