@@ -199,6 +199,34 @@ async def test_segment_that_is_missing_with_all_its_files_is_noticed_at_once(
     assert (node.log.log_start_offset, node.log.log_end_offset) == (0, count)
 
 
+async def test_missing_first_segment_is_noticed_if_it_held_the_recovery_point(node):
+    node.replicate(0, 1)
+    await node.checkpoint()
+    node.replicate(2)
+    node.log.roll(NOW_MS)
+    node.replicate(3)
+    await node.stop(clean=False)
+    node.remove_segment(0)
+    node.start()
+    assert node.log.damage.endswith("offsets 0 to 2 are missing")
+    assert (node.log.log_start_offset, node.log.log_end_offset) == (0, 4)
+
+
+async def test_second_inventory_does_not_turn_retention_into_a_loss(node):
+    for offset in range(3):
+        node.log.roll(NOW_MS)
+        node.replicate(offset)
+    await node.stop(clean=True)
+    node.disk.open("/d/t-0/.segments-0-9").close()
+    node.start()
+    node.log.advance_log_start(1)
+    assert node.log.delete_old_segments(NOW_MS, 3) == 1
+    await node.stop(clean=False)
+    node.start()
+    assert (node.log.log_start_offset, node.log.damage) == (1, "")
+    assert [name for name in node.disk.listdir("/d/t-0") if name[0] == "."] == [".segments-1-2"]
+
+
 async def test_retention_without_space_is_not_taken_for_a_loss_after_a_crash(node):
     node.replicate(0)
     node.log.roll(NOW_MS)

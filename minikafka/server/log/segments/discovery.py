@@ -19,6 +19,7 @@ from minikafka.server.log.formats.segment_files import (
     TRANSACTION_INDEX_SUFFIX,
 )
 from minikafka.server.log.segments.gaps import GAP_SUFFIX
+from minikafka.server.log.segments.inventory import conflicting_inventories
 from minikafka.server.log.segments.segment import Segment
 
 _LOG = logging.getLogger("minikafka.log")
@@ -48,6 +49,8 @@ def remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -
 
 def remove_orphans(disk: Disk, directory: str, names: dict[str, FileStatus]) -> Steps[None]:
     """Delete the files that describe segments which no longer exist."""
+    for name in conflicting_inventories(names):  # Opening the log creates a new one.
+        disk.unlink(f"{directory}/{names.pop(name).name}")
     logs = set(offsets_of(names, LOG_SUFFIX))
     # Kafka and earlier releases leave these files behind when they delete a segment.
     unknown_to_kafka = {

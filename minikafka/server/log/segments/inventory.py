@@ -23,9 +23,19 @@ class Listed(NamedTuple):
 
 
 def find_listed(names: Iterable[str]) -> Listed | None:
-    """Return what the inventory among the file `names` of a log says, if there is one."""
-    found = next(filter(None, map(_NAME.fullmatch, names)), None)
-    return None if found is None else Listed(int(found[1]), int(found[2]))
+    """Return what the inventory among the file `names` of a log says, if there is exactly one."""
+    found = _inventories(names)
+    return Listed(int(found[0][1]), int(found[0][2])) if len(found) == 1 else None
+
+
+def conflicting_inventories(names: Iterable[str]) -> list[str]:
+    """Return the inventories among `names` if there are several, as after copying over a backup."""
+    found = _inventories(names)
+    return [each[0] for each in found] if len(found) > 1 else []
+
+
+def _inventories(names: Iterable[str]) -> list[re.Match[str]]:
+    return list(filter(None, map(_NAME.fullmatch, names)))
 
 
 class Inventory:
