@@ -265,6 +265,21 @@ async def test_damage_does_not_make_a_segment_expire_with_its_older_successor(no
     assert node.log.delete_old_segments(NOW_MS, 3) == 0
 
 
+async def test_records_after_the_damage_keep_their_segment_from_expiring(node):
+    changed = settings(retention_ms=1_000_000, index_interval_bytes=1)
+    node.options["settings"] = node.log.settings = changed
+    for age_ms in (2_000_000, 2_000_000, 2, 1, 0):
+        append(node.log, batch(timestamp=NOW_MS - age_ms))
+    node.log.roll(NOW_MS)
+    await node.stop(clean=True)
+    node.rewrite(segment(0), lambda data: data[: 2 * SIZE] + bytes(SIZE) + data[3 * SIZE :])
+    for _ in range(2):
+        node.start()
+        assert [node.can_read(offset) for offset in range(5)] == [True, True, False, True, True]
+        assert node.log.delete_old_segments(NOW_MS, 5) == 0
+        await node.stop(clean=True)
+
+
 async def test_wrong_offset_in_the_last_batch_of_a_compacted_log_is_damage(node):
     node.options["settings"] = node.log.settings = settings(cleanup_policy=("compact",))
     node.replicate(0, 1, 2)

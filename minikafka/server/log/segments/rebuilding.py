@@ -11,12 +11,13 @@ those batches. It installs that result, and then raises `CorruptLogError` in one
 import logging
 from bisect import bisect_right
 from collections.abc import Callable
+from contextlib import suppress
 
 from minikafka.runtime.jobs import Job
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.formats.indexes import OffsetIndex, TimeIndex
-from minikafka.server.log.formats.segment_files import INDEX_SUFFIX
+from minikafka.server.log.formats.indexes import OffsetIndex, TimeEntry, TimeIndex
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, TIME_INDEX_SUFFIX
 from minikafka.server.log.segments.segment import Segment
 from minikafka.server.log.segments.segment_indexes import SegmentIndexes
 
@@ -59,21 +60,28 @@ def _index_batches(segment: Segment, reason: str) -> Steps[None]:
                     )
             end = block.end
     except CorruptLogError:
-        _keep_later_entries(segment.indexes, new, end)
+        _keep_later_entries(segment, new, end)
         segment.use_indexes(new)
         raise
     segment.use_indexes(new)
 
 
-def _keep_later_entries(old: SegmentIndexes, new: SegmentIndexes, position: int) -> None:
+def _keep_later_entries(segment: Segment, new: SegmentIndexes, position: int) -> None:
     """Copy the entries after the damage at `position`. A search checks each entry that it uses."""
-    offsets, times = new.loaded()
+    old, (offsets, times) = segment.indexes, new.loaded()
     if old.offsets is not None:
         at = bisect_right(old.offsets.positions, position)
         offsets.offsets += old.offsets.offsets[at:]
         offsets.positions += old.offsets.positions[at:]
-    if old.times is not None:
-        at = bisect_right(old.times.timestamps, new.largest.timestamp)
-        times.timestamps += old.times.timestamps[at:]
-        times.offsets += old.times.offsets[at:]
+    old_times = old.times
+    if old_times is None:  # A read by offset does not load the time index.
+        with suppress(FileNotFoundError):
+            old_times = TimeIndex.decode(segment.files.read(TIME_INDEX_SUFFIX))
+    if old_times is not None:
+        at = bisect_right(old_times.timestamps, new.largest.timestamp)
+        times.timestamps += old_times.timestamps[at:]
+        times.offsets += old_times.offsets[at:]
+        timestamp, relative = times.last()
+        if timestamp > new.largest.timestamp:  # Retention must wait for the later batches.
+            new.largest = TimeEntry(timestamp, segment.base_offset + relative)
     new.largest = max(new.largest, old.largest)
