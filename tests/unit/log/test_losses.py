@@ -15,6 +15,7 @@ from minikafka.server.log.directories.partition_directories import (
 )
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS, MetaProperties
+from minikafka.server.log.segments.retention import load_ages
 from minikafka.sim.device import Fault
 from minikafka.sim.disk import SimDisk
 
@@ -278,6 +279,27 @@ async def test_records_after_the_damage_keep_their_segment_from_expiring(node):
         assert [node.can_read(offset) for offset in range(5)] == [True, True, False, True, True]
         assert node.log.delete_old_segments(NOW_MS, 5) == 0
         await node.stop(clean=True)
+
+
+@pytest.mark.parametrize("is_sealed", [True, False])
+async def test_shortened_segment_expires_only_with_the_records_that_it_has_lost(node, is_sealed):
+    def delete_expired(wall_ms):
+        run_to_completion(load_ages(node.log.segments, 0, wall_ms))
+        return node.log.delete_old_segments(wall_ms, 3)
+
+    node.device.wall_ms = lambda: NOW_MS
+    node.options["settings"] = node.log.settings = settings(retention_ms=1_000_000)
+    for age_ms in (2_000_000, 2_000_000, 0):
+        append(node.log, batch(timestamp=NOW_MS - age_ms))
+    if is_sealed:
+        node.log.roll(NOW_MS)
+    await node.checkpoint()
+    await node.stop(clean=is_sealed)
+    node.rewrite(segment(0), lambda data: data[: 2 * SIZE])
+    node.start()
+    assert delete_expired(NOW_MS) == 0
+    assert node.log.damage.endswith("offsets 2 to 2 are missing")
+    assert delete_expired(NOW_MS + 2_000_000) == 1
 
 
 async def test_wrong_offset_in_the_last_batch_of_a_compacted_log_is_damage(node):

@@ -6,9 +6,11 @@ is not empty, and it is then replaced by an empty segment.
 """
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.slices import Steps, run_to_completion
+from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
 from minikafka.server.log.segments.indexing import load_timestamps
 from minikafka.server.log.segments.log_segments import LogSegments
@@ -74,14 +76,24 @@ def deletable_counts(
             if not is_leader and end > log_start_offset:
                 return False
             newest_ms = max(largest_timestamp(disk, segment), segment.written_ms)
-            if segment.damage and not segment.size and segment is not segments[-1]:
-                # The file of a lost segment may be new, but its records preceded the next one's.
-                following = segments[segments.index(segment) + 1]
-                newest_ms = min(newest_ms, largest_timestamp(disk, following))
+            if segment.damage:  # The other replicas may have newer records in these offsets.
+                lost_ms = _newest_lost_ms(disk, segment, segments)
+                newest_ms = max(newest_ms, lost_ms) if segment.size else lost_ms
             return wall_ms - newest_ms > settings.retention_ms
 
         take(f"they are older than retention.ms={settings.retention_ms}", too_old)
     return counts
+
+
+def _newest_lost_ms(disk: Disk, damaged: Segment, segments: Sequence[Segment]) -> int:
+    """Return an upper estimate for the timestamps of the records that a segment has lost.
+
+    The damage may have made the file look new, but its records preceded the next segment's.
+    """
+    modified_ms = disk.stat(damaged.files.path(LOG_SUFFIX)).modified_ms
+    if damaged is segments[-1]:
+        return modified_ms
+    return min(modified_ms, largest_timestamp(disk, segments[segments.index(damaged) + 1]))
 
 
 def load_ages(segments: LogSegments, log_start_offset: int, wall_ms: int) -> Steps[None]:
@@ -95,6 +107,10 @@ def load_ages(segments: LogSegments, log_start_offset: int, wall_ms: int) -> Ste
         later_bytes -= segment.size
         if not 0 <= settings.retention_bytes <= later_bytes:
             yield from load_timestamps(segment)
+            # The index may have been wrong because the segment has lost its newest records.
+            if segment.indexes.is_rebuilt and (following := segments.after(segment)):
+                with suppress(CorruptLogError):  # The segment is now marked as damaged.
+                    yield from segments.gaps.check_end(segment, following.base_offset)
             if wall_ms - segment.indexes.largest.timestamp <= settings.retention_ms:
                 return
 
