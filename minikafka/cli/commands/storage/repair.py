@@ -149,7 +149,7 @@ def _lines(loss: dict[str, Any]) -> Iterator[str]:
     for producer in loss["openProducers"]:
         yield (
             f"  producer {producer} had an open transaction, which may hang if its commit marker "
-            "was in the damaged bytes"
+            "was lost, or appear committed if its abort marker was lost with the .txnindex file"
         )
 
 
