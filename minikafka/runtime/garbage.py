@@ -2,6 +2,7 @@
 
 import gc
 import sys
+from collections.abc import Callable
 from typing import Final
 
 from minikafka.runtime.pypy import IS_PYPY
@@ -12,6 +13,22 @@ frees a request's objects. Collecting this many objects takes 2 to 3 ms.
 """
 _MIN_GROWTH_BLOCKS: Final = 1_500_000
 """The growth of the heap, about 100 MiB, below which a full collection is not worth its pause."""
+
+
+def pause_collector() -> None:
+    """Turn the garbage collector off for work that creates little garbage, such as imports."""
+    if not IS_PYPY:  # Without reference counting, nothing at all would be freed.
+        gc.disable()
+
+
+def run_short_command(main: Callable[[], int]) -> int:
+    """Run a command that mostly imports modules and then exits, with few garbage collections."""
+    if IS_PYPY:
+        return main()
+    gc.set_threshold(100_000)
+    status = main()
+    gc.freeze()  # This spares the interpreter a collection of all modules at exit.
+    return status
 
 
 def resume_collector() -> None:

@@ -5,6 +5,7 @@ import sys
 from typing import Final
 
 from minikafka.runtime.early_sigterm import hold_sigterm
+from minikafka.runtime.pypy import IS_PYPY
 
 ENVIRONMENT: Final = {
     # The default depends on the processor's cache, and can be hundreds of megabytes.
@@ -21,8 +22,8 @@ ENVIRONMENT: Final = {
 def restart_with_tuning() -> None:
     """Run this process's command again with the variables of `ENVIRONMENT` that are not set.
 
-    The process id stays the same. The function returns only if all the variables are set.
+    The process id stays the same. The function returns on CPython, or if all of them are set.
     """
-    if not ENVIRONMENT.keys() <= os.environ.keys():
+    if IS_PYPY and not ENVIRONMENT.keys() <= os.environ.keys():
         hold_sigterm()
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], ENVIRONMENT | os.environ)

@@ -1,11 +1,10 @@
 """The entry point of `minikafka-broker`, which tunes the interpreter before importing `command`."""
 
-import gc
 import sys
 from collections.abc import Sequence
 
 from minikafka.runtime.early_sigterm import exit_on_sigterm
-from minikafka.runtime.pypy import IS_PYPY
+from minikafka.runtime.garbage import pause_collector
 from minikafka.runtime.pypy.tuning import restart_with_tuning
 
 
@@ -14,11 +13,8 @@ def main(args: Sequence[str] | None = None) -> int:
 
     On PyPy, this first restarts the process's command, so the caller must not have done any work.
     """
-    if IS_PYPY:
-        restart_with_tuning()
-    else:
-        # Startup creates little garbage, so the collector stays off until `process` enables it.
-        gc.disable()
+    restart_with_tuning()
+    pause_collector()  # `process` resumes it after the startup.
     exit_on_sigterm()  # There is nothing to shut down until `process` installs its handlers.
     from minikafka.server.node.command import run_command
 

@@ -26,7 +26,7 @@ from minikafka.runtime.garbage import resume_collector
 from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.parent import Parent, call_when_orphaned, follow_stdin, stop_signals
-from minikafka.runtime.pypy import IS_PYPY
+from minikafka.runtime.pypy.defects import handle_defects
 from minikafka.runtime.system import HANGUP, allow_background_output, raise_descriptor_limit
 from minikafka.runtime.watchdog import ThreadWatchdog
 from minikafka.server.network.listeners import warn_of_unauthenticated
@@ -36,9 +36,6 @@ from minikafka.server.node.log_output import print_line
 from minikafka.server.node.server import StartError
 from minikafka.server.node.volumes import require_usable
 from minikafka.server.settings.broker import BrokerSettings
-
-if IS_PYPY:
-    from minikafka.runtime.pypy.defects import repair_ssl, report_defects
 
 STOPPED, FAILED = 0, 1
 
@@ -74,9 +71,7 @@ def run_broker(
     """Run a node and return the exit status. The node runs until it receives a stop signal, until
     it fails, or until the process `parent` exits.
     """
-    if IS_PYPY:
-        repair_ssl()
-        report_defects()
+    handle_defects()
     raise_descriptor_limit()
     allow_background_output()
     serving = _serve(settings, cluster_id, announce, parent)
