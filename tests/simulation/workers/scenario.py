@@ -254,7 +254,7 @@ class Run:
     def instrument(self, patch: pytest.MonkeyPatch) -> None:
         """Let brokers inject errors and report last deliveries, and let workers lack a codec."""
         acknowledge, advance = SharePartitionManager.acknowledge, ShareSessionCache.advance
-        acquire, lz4 = DelayedShareFetch._acquire_in, compression._lz4_frame
+        acquire, cramjam = DelayedShareFetch._acquire_in, compression._cramjam
 
         def refuse_acknowledgement(*arguments: Any) -> None:
             if self.random.random() < self.error_share:
@@ -276,15 +276,15 @@ class Run:
                     self.last_deliveries[partition[1], offset] = self.loop.now
             return ranges
 
-        def load_lz4() -> Any:
+        def load_codec(name: str) -> Any:
             if not HAS_CODEC.get():
-                raise MissingExtraError("lz4")
-            return lz4()
+                raise MissingExtraError(name)
+            return cramjam(name)
 
         patch.setattr(SharePartitionManager, "acknowledge", refuse_acknowledgement)
         patch.setattr(ShareSessionCache, "advance", refuse_request)
         patch.setattr(DelayedShareFetch, "_acquire_in", note_deliveries)
-        patch.setattr(compression, "_lz4_frame", load_lz4)
+        patch.setattr(compression, "_cramjam", load_codec)
 
     # --- checks
 
