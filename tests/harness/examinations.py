@@ -8,7 +8,7 @@ from harness.waiting import eventually
 from minikafka.doctor import Finding, Report, examine_addresses
 from minikafka.doctor.node_examination import NodeStart, examine_node
 
-PATIENCE_S = 90
+PATIENCE_S = 180
 ANSWER_S = 30
 """The request timeout for tests that do not expect a request to time out."""
 

@@ -60,9 +60,6 @@ class DamagedReplica:
         partition = self.partition
         if partition.leader == NO_LEADER and partition.log.settings.unclean_leader_election_enable:
             return False
-        failed = self._recent_failure(image, partition.leader, now_ms)
-        if failed and now_ms - failed.failed_ms > _HANDOVER_MS:
-            return False  # The leader is damaged too, and has found no replica to hand over to.
         return has_directories(image.metadata_version) and bool(self._sources(image, now_ms))
 
     def next_state(self, image: MetadataImage, now_ms: int) -> RepairState:
@@ -99,7 +96,10 @@ class DamagedReplica:
         return failed if now_ms - failed.failed_ms < failed.retry_after_ms else None
 
     def _sources(self, image: MetadataImage, now_ms: int) -> list[int]:
-        """Return the brokers that may have an intact copy of the replica's records."""
+        """Return the brokers that may be able to provide an intact copy of the records."""
+        failed = self._recent_failure(image, self.partition.leader, now_ms)
+        if failed and now_ms - failed.failed_ms > _HANDOVER_MS:
+            return []  # The leader is damaged too, and has found no replica to hand over to.
         found = image.partition(self.partition.topic, self.partition.index)
         better = [] if found is None else better_replicas(image, found, self.partition.node_id)
         return [each for each in better if not self._recent_failure(image, each, now_ms)]
