@@ -232,7 +232,7 @@ MUTANTS: dict[str, Mutant] = {
         topology="1+3",
     ),
     "failed swap discards the new segment": mutant(
-        discard_swapped_segment, "compaction, many keys, aimed error", *LOST
+        discard_swapped_segment, "compaction, many keys, aimed error", *LOST, NO_FALSE_ALARM
     ),
     "offset index trusted": mutant(
         trust_offset_index, "transactor, checkpoints, lower index entries", ONLY_COMMITTED
