@@ -302,6 +302,18 @@ async def test_shortened_segment_expires_only_with_the_records_that_it_has_lost(
     assert delete_expired(NOW_MS + 2_000_000) == 1
 
 
+async def test_truncation_into_lost_records_removes_them_from_the_producer_state(node):
+    for sequence in range(3):
+        append(node.log, batch(producer=(7, 0, sequence)))
+    await node.checkpoint()
+    await node.stop(clean=True)
+    node.rewrite(segment(0), lambda data: data[:SIZE])
+    node.start()
+    assert node.log.producers.entries[7].last_offset == 2
+    node.log.truncate_to(2)
+    assert node.log.producers.entries[7].last_offset == 0
+
+
 async def test_wrong_offset_in_the_last_batch_of_a_compacted_log_is_damage(node):
     node.options["settings"] = node.log.settings = settings(cleanup_policy=("compact",))
     node.replicate(0, 1, 2)

@@ -107,9 +107,11 @@ def _replay_intact(
 
 
 def has_producer_batches(segments: Sequence[Segment], offset: int) -> Steps[bool]:
-    """Return whether any batch from `offset` on has a producer id, or is unreadable."""
+    """Return whether any batch from `offset` on has a producer id, or is unreadable or lost."""
     try:
         for segment in segments[index_of_segment(segments, offset) :]:
+            if segment.damage:
+                return True
             position = yield from _position_of(segment, offset)
             while position < segment.size:
                 block = yield from segment.read_block(position)
