@@ -36,9 +36,10 @@ def judge_damage(state: ClusterState) -> Iterator[Finding]:
     hopeless: dict[int, list[TopicPartition]] = {}
     repairable: dict[tuple[int, str], list[TopicPartition]] = {}
     for topic_partition, states in damaged.items():
-        if set(states.values()) == {"no_copy"}:
-            broker_id = _broker_to_repair(state, topic_partition, list(states))
-            hopeless.setdefault(broker_id, []).append(topic_partition)
+        chosen = _broker_to_repair(state, topic_partition, list(states))
+        # A leader that is not damaged has an intact copy, whatever its followers last found.
+        if set(states.values()) == {"no_copy"} and chosen in states:
+            hopeless.setdefault(chosen, []).append(topic_partition)
             continue
         for broker_id, name in states.items():
             remedy = _REMEDIES.get(name, _REMEDIES[""])
@@ -64,7 +65,7 @@ def _broker_to_repair(state: ClusterState, damaged: TopicPartition, brokers: lis
     """Choose the leader if possible, because the other replicas may be behind it."""
     topic = state.health.topics.get(damaged.topic)
     partition = topic.partitions.get(damaged.partition) if topic else None
-    return partition.leader if partition and partition.leader in brokers else brokers[0]
+    return partition.leader if partition and partition.leader >= 0 else brokers[0]
 
 
 def _no_intact_copy(state: ClusterState, broker: int, partitions: list[TopicPartition]) -> Finding:

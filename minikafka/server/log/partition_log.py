@@ -300,6 +300,9 @@ class PartitionLog:
         yield from load_indexes(segment)
         yield from segment.transaction_index.load()
         _, _, base_offset, _ = yield from find_offset(segment, offset)
+        for each in segments.from_offset(offset):
+            with suppress(CorruptLogError):  # The segment is now marked as damaged.
+                yield from segments.check_end(each)
         if not (yield from has_producer_batches(segments.all, offset)):
             return self.producers
         end_offset = min(offset, base_offset)
@@ -350,12 +353,15 @@ class PartitionLog:
             self._snapshots.cancel_above(end_offset)
             self.producers.replace_with(producers)
             pending.add(partial(self._snapshots.delete_above, end_offset))
-            if self.may_have_gaps:
+            if self.may_have_gaps and not segments.active.damage:
                 pending.add(self._record_final_gap)
             # Until these paths are flushed, a power failure may restore the truncated data.
             self._unflushed.add(self.directory, segments.active.files.path(LOG_SUFFIX))
             if segments.active.transaction_index.exists:
                 self._unflushed.add(segments.active.transaction_index.path)
+        if segments.active.damage:  # Within one segment, lost offsets would look like a gap.
+            with tolerating_shortage():
+                self.roll(segments.wall_ms)
 
     def _record_final_gap(self) -> None:
         """Record that the log ends after its last batch, if it was truncated inside a gap."""

@@ -158,6 +158,7 @@ def test_repairable_replica_is_the_only_finding_and_has_no_lossy_advice(name: st
 
 def test_lossy_repair_is_advised_for_one_node_once_no_replica_expects_a_copy() -> None:
     assert codes(damaged({1: "no_copy", 2: "waiting"})) == ["replica-damaged"] * 2
+    assert codes(damaged({1: "no_copy"})) == ["replica-damaged"]  # The leader is intact.
     (finding,) = damaged(dict.fromkeys((1, 2, 3), "no_copy"))
     assert finding.code == "no-intact-copy"
     assert "stop broker 2, run `minikafka storage repair '/data 2/orders-0'`" in finding.remedy

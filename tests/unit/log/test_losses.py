@@ -302,9 +302,41 @@ async def test_shortened_segment_expires_only_with_the_records_that_it_has_lost(
     assert delete_expired(NOW_MS + 2_000_000) == 1
 
 
-async def test_truncation_into_lost_records_removes_them_from_the_producer_state(node):
+async def test_missing_segment_does_not_expire_with_the_one_before_it(node):
+    node.options["settings"] = node.log.settings = settings(retention_ms=1_000_000)
+    for age_ms in (2_000_000, 10, 0):
+        node.device.wall_ms = lambda age_ms=age_ms: NOW_MS - age_ms
+        node.log.roll(NOW_MS - age_ms)
+        append(node.log, batch(timestamp=NOW_MS - age_ms))
+    await node.checkpoint()
+    await node.stop(clean=True)
+    node.remove_segment(1)
+    node.start()
+    assert node.log.delete_old_segments(NOW_MS, 2) == 0
+    assert node.log.delete_old_segments(NOW_MS + 2_000_000, 2) == 1
+
+
+@pytest.mark.parametrize("is_sealed", [True, False])
+async def test_truncation_into_lost_records_does_not_turn_them_into_a_gap(node, is_sealed):
+    node.replicate(0, 1, 2)
+    if is_sealed:
+        node.log.roll(NOW_MS)
+    await node.checkpoint()
+    await node.stop(clean=True)
+    node.rewrite(segment(0), lambda data: data[:SIZE])
+    node.start()
+    node.log.may_have_gaps = True
+    node.log.truncate_to(2)
+    node.replicate(2)
+    assert [node.can_read(offset) for offset in range(3)] == [True, False, True]
+
+
+@pytest.mark.parametrize("is_sealed", [True, False])
+async def test_truncation_into_lost_records_removes_them_from_the_producer_state(node, is_sealed):
     for sequence in range(3):
         append(node.log, batch(producer=(7, 0, sequence)))
+    if is_sealed:
+        node.log.roll(NOW_MS)
     await node.checkpoint()
     await node.stop(clean=True)
     node.rewrite(segment(0), lambda data: data[:SIZE])

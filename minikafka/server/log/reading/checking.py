@@ -47,7 +47,7 @@ async def check_segment(
         yield block
     following = segments.after(segment) if segments.version == version else None
     if following is not None and position == segment.size and next_offset < following.base_offset:
-        await in_slices(reader.consistently(lambda: _check_end(segments, segment)))
+        await in_slices(reader.consistently(lambda: segments.check_end(segment)))
 
 
 def clear_damage(segment: Segment) -> None:
@@ -58,11 +58,6 @@ def clear_damage(segment: Segment) -> None:
 
 def _locate(segments: LogSegments, offset: int) -> Steps[int]:
     return (yield from find_offset(segments.from_offset(offset)[0], offset))[0]
-
-
-def _check_end(segments: LogSegments, segment: Segment) -> Steps[None]:
-    if segment in segments.all and (following := segments.after(segment)):
-        yield from segments.gaps.check_end(segment, following.base_offset)
 
 
 async def _read(segment: Segment, position: int, size: int) -> bytes:

@@ -188,6 +188,11 @@ class LogSegments:
         at = bisect_right(self.base_offsets, segment.base_offset)
         return self.all[at] if at < len(self.all) else None
 
+    def check_end(self, segment: Segment) -> Steps[None]:
+        """Raise `CorruptLogError` if records are lost between a segment and the next one."""
+        if segment in self.all and (following := self.after(segment)):
+            yield from self.gaps.check_end(segment, following.base_offset)
+
     def bytes_below(self, segment: Segment, offset: int) -> Steps[int]:
         """Return the size of the segment's batches that lie entirely below `offset`."""
         known_offset, known_segment, position = self._known_position

@@ -76,10 +76,11 @@ def deletable_counts(
             if not is_leader and end > log_start_offset:
                 return False
             newest_ms = max(largest_timestamp(disk, segment), segment.written_ms)
-            if segment.damage:  # The other replicas may have newer records in these offsets.
-                lost_ms = _newest_lost_ms(disk, segment, segments)
-                newest_ms = max(newest_ms, lost_ms) if segment.size else lost_ms
-            return wall_ms - newest_ms > settings.retention_ms
+            is_old = wall_ms - newest_ms > settings.retention_ms
+            if segment.damage and (is_old or not segment.size):
+                # The other replicas may have newer records in these offsets.
+                return wall_ms - _newest_lost_ms(disk, segment, segments) > settings.retention_ms
+            return is_old
 
         take(f"they are older than retention.ms={settings.retention_ms}", too_old)
     return counts
@@ -88,12 +89,14 @@ def deletable_counts(
 def _newest_lost_ms(disk: Disk, damaged: Segment, segments: Sequence[Segment]) -> int:
     """Return an upper estimate for the timestamps of the records that a segment has lost.
 
-    The damage may have made the file look new, but its records preceded the next segment's.
+    They preceded the next segment's records. The file's own age says nothing about them if they
+    were in a segment that is missing.
     """
-    modified_ms = disk.stat(damaged.files.path(LOG_SUFFIX)).modified_ms
     if damaged is segments[-1]:
-        return modified_ms
-    return min(modified_ms, largest_timestamp(disk, segments[segments.index(damaged) + 1]))
+        return disk.stat(damaged.files.path(LOG_SUFFIX)).modified_ms
+    following = segments[segments.index(damaged) + 1]
+    largest_ms, first_ms = largest_timestamp(disk, following), following.indexes.first_timestamp
+    return first_ms if first_ms >= 0 else largest_ms  # The largest one can keep rising.
 
 
 def load_ages(segments: LogSegments, log_start_offset: int, wall_ms: int) -> Steps[None]:
@@ -108,9 +111,9 @@ def load_ages(segments: LogSegments, log_start_offset: int, wall_ms: int) -> Ste
         if not 0 <= settings.retention_bytes <= later_bytes:
             yield from load_timestamps(segment)
             # The index may have been wrong because the segment has lost its newest records.
-            if segment.indexes.is_rebuilt and (following := segments.after(segment)):
+            if segment.indexes.is_rebuilt:
                 with suppress(CorruptLogError):  # The segment is now marked as damaged.
-                    yield from segments.gaps.check_end(segment, following.base_offset)
+                    yield from segments.check_end(segment)
             if wall_ms - segment.indexes.largest.timestamp <= settings.retention_ms:
                 return
 

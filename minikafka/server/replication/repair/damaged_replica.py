@@ -98,7 +98,8 @@ class DamagedReplica:
     def _sources(self, image: MetadataImage, now_ms: int) -> list[int]:
         """Return the brokers that may be able to provide an intact copy of the records."""
         failed = self._recent_failure(image, self.partition.leader, now_ms)
-        if failed and now_ms - failed.failed_ms > _HANDOVER_MS:
+        can_hand_over = has_directories(image.metadata_version)
+        if can_hand_over and failed and now_ms - failed.failed_ms > _HANDOVER_MS:
             return []  # The leader is damaged too, and has found no replica to hand over to.
         found = image.partition(self.partition.topic, self.partition.index)
         better = [] if found is None else better_replicas(image, found, self.partition.node_id)

@@ -24,6 +24,7 @@ from minikafka.server.disk_reserve import Writer
 from minikafka.server.log.directories.future_log import create_future_log, replace_damaged_log
 from minikafka.server.log.errors import is_shortage
 from minikafka.server.replication.loop_time import loop_time_ms
+from minikafka.server.replication.partition import NO_LEADER
 from minikafka.server.replication.repair.damaged_replica import DamagedReplica, RepairState
 
 if TYPE_CHECKING:
@@ -148,7 +149,9 @@ class ReplicaRepairs:
         partition = damaged.partition
         if state is previous or (previous and state in (RepairState.WAITING, RepairState.COPYING)):
             return
-        if state is RepairState.NO_COPY:
+        if state is RepairState.NO_COPY and partition.leader not in (partition.node_id, NO_LEADER):
+            details = "; `minikafka doctor` shows what to do"  # The leader may be intact by now.
+        elif state is RepairState.NO_COPY:
             command = f"minikafka storage repair {quote(partition.log.directory)}"
             details = (
                 ". If no other replica can come back, you can skip the damaged records for good: "
