@@ -33,7 +33,7 @@ from minikafka.server.log.recovery.log_loader import load
 from minikafka.server.log.recovery.losses import Expectations
 from minikafka.server.log.segments.gaps import end_of_batches
 from minikafka.server.log.segments.indexing import find_offset, load_indexes, write_indexes
-from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.segments.log_segments import LogSegments, check_end
 from minikafka.server.log.segments.pending_operations import PendingOperations
 from minikafka.server.log.segments.retention import deletable_counts
 from minikafka.server.log.segments.segment import Segment
@@ -302,7 +302,7 @@ class PartitionLog:
         _, _, base_offset, _ = yield from find_offset(segment, offset)
         for each in segments.from_offset(offset):
             with suppress(CorruptLogError):  # The segment is now marked as damaged.
-                yield from segments.check_end(each)
+                yield from check_end(segments, each)
         if not (yield from has_producer_batches(segments.all, offset)):
             return self.producers
         end_offset = min(offset, base_offset)

@@ -12,7 +12,7 @@ from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.reading.integrity import WRONG_CRC
 from minikafka.server.log.reading.log_reader import LogReader
 from minikafka.server.log.segments.indexing import find_offset
-from minikafka.server.log.segments.log_segments import LogSegments
+from minikafka.server.log.segments.log_segments import LogSegments, check_end
 from minikafka.server.log.segments.segment import Segment
 
 _UNREADABLE = (errno.EIO, errno.ENOENT, errno.EBADMSG, getattr(errno, "EUCLEAN", errno.EIO))
@@ -47,7 +47,7 @@ async def check_segment(
         yield block
     following = segments.after(segment) if segments.version == version else None
     if following is not None and position == segment.size and next_offset < following.base_offset:
-        await in_slices(reader.consistently(lambda: segments.check_end(segment)))
+        await in_slices(reader.consistently(lambda: check_end(segments, segment)))
 
 
 def clear_damage(segment: Segment) -> None:

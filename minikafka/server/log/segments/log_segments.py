@@ -188,11 +188,6 @@ class LogSegments:
         at = bisect_right(self.base_offsets, segment.base_offset)
         return self.all[at] if at < len(self.all) else None
 
-    def check_end(self, segment: Segment) -> Steps[None]:
-        """Raise `CorruptLogError` if records are lost between a segment and the next one."""
-        if segment in self.all and (following := self.after(segment)):
-            yield from self.gaps.check_end(segment, following.base_offset)
-
     def bytes_below(self, segment: Segment, offset: int) -> Steps[int]:
         """Return the size of the segment's batches that lie entirely below `offset`."""
         known_offset, known_segment, position = self._known_position
@@ -410,3 +405,9 @@ def _remove_suffix(segment: Segment) -> None:
 def index_of_segment(segments: Sequence[Segment], offset: int) -> int:
     """Return the index of the segment that contains `offset`, or 0 if it precedes all segments."""
     return max(0, bisect_right(segments, offset, key=lambda segment: segment.base_offset) - 1)
+
+
+def check_end(segments: LogSegments, segment: Segment) -> Steps[None]:
+    """Raise `CorruptLogError` if records are lost between a segment and the next one."""
+    if segment in segments.all and (following := segments.after(segment)):
+        yield from segments.gaps.check_end(segment, following.base_offset)
