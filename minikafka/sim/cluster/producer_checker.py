@@ -13,7 +13,7 @@ from minikafka.server.log.errors import is_shortage
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.sim.cluster.branch_probes import wrap
 from minikafka.sim.cluster.findings import Findings
-from minikafka.sim.cluster.log_files import LogReader
+from minikafka.sim.cluster.log_files import LogReader, holds
 
 _GUARANTEE: Final = "the producer state matches the log"
 
@@ -54,8 +54,11 @@ def _check(
     mount: Any = log._disk
     reader = LogReader(mount._disk, log.directory)
     reader.rewind(max(log.log_start_offset, log.segments.active.base_offset))
-    last = {header.producer_id: header for header, _ in reader.below(log.log_end_offset)}
-    for producer_id, header in last.items():
+    last = {batch.header.producer_id: batch for batch in reader.below(log.log_end_offset)}
+    for producer_id, batch in last.items():
+        header = batch.header
+        if not holds(mount._disk, log.directory, batch, surely=False):
+            continue  # The reader sees through a flipped bit, but the broker cannot.
         if producer_id >= 0 and header.base_sequence >= 0 and not has_expired(header):
             known = entries[producer_id].last_offset if producer_id in entries else None
             message = (

@@ -228,6 +228,15 @@ async def test_offsets_that_cannot_belong_to_the_log_are_corrected_at_startup():
     assert node.saved() == [70, 3, 70, 0]
 
 
+async def test_compaction_starts_over_if_a_digit_of_the_cleaner_offset_has_changed():
+    node = await Node().fill()
+    path = f"{node.paths[0]}/{CLEANER_OFFSETS}"
+    node.disk.replace(path, node.disk.read_bytes(path).replace(b"t 0 40", b"t 0 41"))
+    node.crash()
+    assert node.directory.checkpoints.first_dirty(node.log) == 0
+    assert node.log.may_have_gaps
+
+
 async def test_gaps_are_accepted_if_an_earlier_version_left_the_cleaner_offset_behind():
     node = await Node().fill()
     node.disk.rename(node.log.directory, f"{node.paths[1]}/t-0")

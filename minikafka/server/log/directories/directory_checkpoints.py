@@ -11,8 +11,9 @@ The files identify a log only by its name. Three rules tie each entry to the rig
 2. The entries are lowered durably before the log is truncated.
 3. The entries stay until the log is deleted, even while the log is not open.
 
-The first two files have a checksum. A correct one also shows that neither Kafka nor an earlier
-release has used the directory since, so a log that contradicts these files is damaged (ADR 79).
+All but the high watermarks have a checksum. A correct one in the first two also shows that neither
+Kafka nor an earlier release has used the directory since, so a log that contradicts these files is
+damaged (ADR 79).
 """
 
 import logging
@@ -70,7 +71,11 @@ class DirectoryCheckpoints:
             # A start offset that is too high would delete records, here and on the followers.
             _LOG.error("%s: ignoring this damaged checkpoint (wrong checksum)", starts.path)
             starts.offsets = {}
-        starts.has_checksum = True
+        if (cleaner := self._cleaner).is_verified is False:
+            # Compaction would skip records, so deleted keys could outlive their tombstones.
+            _LOG.error("%s: wrong checksum; compacting these logs from their start", cleaner.path)
+            cleaner.offsets = dict.fromkeys(cleaner.offsets, 0)
+        starts.has_checksum = cleaner.has_checksum = True
 
     # -- queries ----------------------------------------------------------------------------------
 
