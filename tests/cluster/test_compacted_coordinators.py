@@ -97,7 +97,7 @@ def test_open_transaction_and_migrating_group_survive_compaction(tmp_path: Path)
 
             assert cluster.until("the coordinators", lambda: described(cluster)) == before
             writer.commit_transaction(TIMEOUT_S)
-            assert contents.committed(cluster.bootstrap, "g", "input")[0] == 2
+            assert contents.committed_offset(cluster.bootstrap, "g", "input") == 2
             # The coordinator writes the commit marker after it has responded.
             output = wait_until(
                 lambda: contents.read(cluster.bootstrap, "output"), lambda found: len(found) >= 2

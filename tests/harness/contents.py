@@ -160,12 +160,26 @@ def commit(bootstrap: str, group: str, topic: str, offset: int, metadata: str) -
 
 
 def committed(bootstrap: str, group: str, topic: str) -> tuple[int, str | None]:
-    """Return the offset and metadata that a group has committed for partition 0."""
+    """Return the offset and metadata that `commit` has stored for partition 0.
+
+    confluent-kafka reads beyond the end of metadata that lacks the zero byte which it appends
+    itself, so use `committed_offset` for the commits of other clients.
+    """
+    position = _committed_position(bootstrap, group, topic)
+    return position.offset, position.metadata
+
+
+def committed_offset(bootstrap: str, group: str, topic: str) -> int:
+    """Return the offset that a group has committed for partition 0."""
+    return _committed_position(bootstrap, group, topic).offset
+
+
+def _committed_position(bootstrap: str, group: str, topic: str) -> confluent_kafka.TopicPartition:
     consumer = confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": group})
     try:
         wanted = [confluent_kafka.TopicPartition(topic, 0)]
         (answered,) = consumer.committed(wanted, timeout=TIMEOUT_S)
         assert answered.error is None, answered.error
-        return answered.offset, answered.metadata
+        return answered
     finally:
         consumer.close()

@@ -129,11 +129,11 @@ def test_an_application_counts_in_a_streams_group(broker: RunningBroker, tmp_pat
         application.wait_until(lambda: [name, name, "1", "0"] in groups("--describe"))
         application.finish()
 
-    assert contents.committed(broker.bootstrap, name, name)[0] == 2
+    assert contents.committed_offset(broker.bootstrap, name, name) == 2
     groups("--reset-offsets", "--input-topic", name, "--to-earliest", "--execute")
-    assert contents.committed(broker.bootstrap, name, name)[0] == 0
+    assert contents.committed_offset(broker.bootstrap, name, name) == 0
     groups("--delete-offsets", "--input-topic", name)
-    assert contents.committed(broker.bootstrap, name, name)[0] < 0
+    assert contents.committed_offset(broker.bootstrap, name, name) < 0
     assert [name] in tool_output(broker, "kafka-streams-groups", "--list")
     internal = {f"{name}-counts-changelog", f"{name}-counts-repartition"}
     assert internal <= {topic for (topic,) in tool_output(broker, "kafka-topics", "--list")}

@@ -115,7 +115,7 @@ def test_transactions_complete_and_survive_a_coordinator_failure(
 
         cluster.until("all markers", lambda: read().count(values[-1]) >= 3)
         assert read() == values * 3
-        assert contents.committed(cluster.bootstrap, group, topic)[0] == offset
+        assert contents.committed_offset(cluster.bootstrap, group, topic) == offset
 
     with TransactionalProducer(library, cluster.bootstrap, name, topic, group) as producer:
         producer.do(*transaction("first", 1), "commit")
