@@ -300,9 +300,12 @@ class PartitionLog:
         yield from load_indexes(segment)
         yield from segment.transaction_index.load()
         _, _, base_offset, _ = yield from find_offset(segment, offset)
-        for each in segments.from_offset(offset):
+        for each in segments.from_offset(offset)[:-1]:
             with suppress(CorruptLogError):  # The segment is now marked as damaged.
                 yield from check_end(segments, each)
+            if each is not segment:
+                each.forget_indexes()
+                each.close()
         if not (yield from has_producer_batches(segments.all, offset)):
             return self.producers
         end_offset = min(offset, base_offset)

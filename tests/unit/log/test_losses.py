@@ -316,6 +316,23 @@ async def test_missing_segment_does_not_expire_with_the_one_before_it(node):
     assert node.log.delete_old_segments(NOW_MS + 2_000_000, 2) == 1
 
 
+@pytest.mark.parametrize("next_age_ms", [5_000_000, -100_000_000])
+async def test_one_odd_timestamp_does_not_decide_when_lost_records_expire(node, next_age_ms):
+    node.device.wall_ms = lambda: NOW_MS
+    node.options["settings"] = node.log.settings = settings(retention_ms=1_000_000)
+    for ages_ms in ((2_000_000, 10), (next_age_ms, 0)):
+        node.log.roll(NOW_MS)
+        for age_ms in ages_ms:
+            append(node.log, batch(timestamp=NOW_MS - age_ms))
+    await node.checkpoint()
+    await node.stop(clean=True)
+    node.rewrite(segment(0), lambda data: data[:SIZE])
+    node.start()
+    assert not node.can_read(1)
+    assert node.log.delete_old_segments(NOW_MS, 2) == 0
+    assert node.log.delete_old_segments(NOW_MS + 2_000_000, 2) == 1
+
+
 @pytest.mark.parametrize("is_sealed", [True, False])
 async def test_truncation_into_lost_records_does_not_turn_them_into_a_gap(node, is_sealed):
     node.replicate(0, 1, 2)

@@ -89,14 +89,20 @@ def deletable_counts(
 def _newest_lost_ms(disk: Disk, damaged: Segment, segments: Sequence[Segment]) -> int:
     """Return an upper estimate for the timestamps of the records that a segment has lost.
 
-    They preceded the next segment's records. The file's own age says nothing about them if they
-    were in a segment that is missing.
+    They preceded the next segment's records. Files' ages and producers' timestamps can both be
+    misleading, so each estimate is limited by the other kind.
     """
+
+    def modified_ms(segment: Segment) -> int:
+        return disk.stat(segment.files.path(LOG_SUFFIX)).modified_ms
+
     if damaged is segments[-1]:
-        return disk.stat(damaged.files.path(LOG_SUFFIX)).modified_ms
+        return modified_ms(damaged)
     following = segments[segments.index(damaged) + 1]
     largest_ms, first_ms = largest_timestamp(disk, following), following.indexes.first_timestamp
-    return first_ms if first_ms >= 0 else largest_ms  # The largest one can keep rising.
+    in_this_file_ms = min(modified_ms(damaged), largest_ms)
+    in_missing_file_ms = min(modified_ms(following), first_ms if first_ms >= 0 else largest_ms)
+    return max(in_this_file_ms, in_missing_file_ms)
 
 
 def load_ages(segments: LogSegments, log_start_offset: int, wall_ms: int) -> Steps[None]:
