@@ -70,6 +70,15 @@ class UncleanShutdowns:
             if broker_id in (*partition.isr, *partition.elr, *partition.last_known_elr):
                 self.check_partition((topic.topic_id, index), partition)
 
+    def damaged_after_crash(self, broker_id: int) -> None:
+        """Record that a fault has damaged the logs of a broker that did not shut down cleanly.
+
+        Beyond the recovery point, that is indistinguishable from the effects of a power loss, but
+        it can also remove records that had survived an earlier one.
+        """
+        self._durable_ends = {k: end for k, end in self._durable_ends.items() if k[0] != broker_id}
+        self.crashed(broker_id, power=True)
+
     def check_partition(self, key: TopicIdPartition, partition: PartitionImage) -> None:
         """Mark a partition's unflushed records as at risk of loss if no member of its ISR or ELR is
         certain to still have them.

@@ -145,8 +145,7 @@ def _damage_segment(world: World, random: Random, node_id: int, name: str) -> No
     world.is_damaged = True
     damage(node.disk, path, position)
     if node.disk.names.find(f"{directory.rpartition('/')[0]}/{checkpoints.CLEAN_SHUTDOWN}") is None:
-        # Beyond the recovery point, damage is indistinguishable from the effects of a power loss.
-        world.cluster.unclean_shutdowns.crashed(node_id, power=True)
+        world.cluster.unclean_shutdowns.damaged_after_crash(node_id)
 
 
 def _extents(data: bytes) -> Iterator[range]:
