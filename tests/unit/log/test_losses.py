@@ -15,6 +15,7 @@ from minikafka.server.log.directories.partition_directories import (
 )
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS, MetaProperties
+from minikafka.server.log.reading.checking import check_segment
 from minikafka.server.log.segments.retention import load_ages
 from minikafka.sim.device import Fault
 from minikafka.sim.disk import SimDisk
@@ -361,6 +362,20 @@ async def test_truncation_into_lost_records_removes_them_from_the_producer_state
     assert node.log.producers.entries[7].last_offset == 2
     node.log.truncate_to(2)
     assert node.log.producers.entries[7].last_offset == 0
+
+
+async def test_segment_that_is_renamed_during_the_check_is_not_missing(node, monkeypatch):
+    node.replicate(0, 1)
+    files, read = node.log.segments.active.files, node.disk.read_uncached
+    files.rename(".swap")
+
+    async def rename_and_read(*arguments):
+        files.rename("")
+        return await read(*arguments)
+
+    monkeypatch.setattr(node.disk, "read_uncached", rename_and_read)
+    (block,) = [each async for each in check_segment(node.log.segments, node.log.reader, 0)]
+    assert (len(block.headers), node.log.damage) == (2, "")
 
 
 async def test_wrong_offset_in_the_last_batch_of_a_compacted_log_is_damage(node):

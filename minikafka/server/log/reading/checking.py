@@ -61,11 +61,16 @@ def _locate(segments: LogSegments, offset: int) -> Steps[int]:
 
 
 async def _read(segment: Segment, position: int, size: int) -> bytes:
-    disk, path = segment.files.disk, segment.files.path(LOG_SUFFIX)
-    try:
-        return await disk.read_uncached(path, position, size)
-    except OSError:  # A log without another replica would stay damaged after a passing error.
-        return await disk.read_uncached(path, position, size)
+    """Read a range, and try again after a passing error or a rename that a shortage had delayed."""
+    failed_path = ""
+    while True:
+        path = segment.files.path(LOG_SUFFIX)
+        try:
+            return await segment.files.disk.read_uncached(path, position, size)
+        except OSError:
+            if path == failed_path == segment.files.path(LOG_SUFFIX):
+                raise
+            failed_path = path
 
 
 async def _read_block(segment: Segment, position: int, end: int) -> Block:
