@@ -366,14 +366,14 @@ async def test_truncation_into_lost_records_removes_them_from_the_producer_state
 
 async def test_segment_that_is_renamed_during_the_check_is_not_missing(node, monkeypatch):
     node.replicate(0, 1)
-    files, read = node.log.segments.active.files, node.disk.read_uncached
+    files, read = node.log.segments.active.files, type(node.disk).read_uncached
     files.rename(".swap")
 
     async def rename_and_read(*arguments):
         files.rename("")
         return await read(*arguments)
 
-    monkeypatch.setattr(node.disk, "read_uncached", rename_and_read)
+    monkeypatch.setattr(type(node.disk), "read_uncached", rename_and_read)
     (block,) = [each async for each in check_segment(node.log.segments, node.log.reader, 0)]
     assert (len(block.headers), node.log.damage) == (2, "")
 
