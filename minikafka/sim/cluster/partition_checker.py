@@ -156,6 +156,8 @@ class PartitionChecker:
         self.on_commit_by_id: list[Callable[[TopicIdPartition, str, Batch], None]] = []
         self.settings: Mapping[str, str] = {}
         self.emptied: dict[int, int] = {}
+        # This maps (broker, partition) to the end that a log had before a fault damaged it.
+        self.damaged_ends: dict[tuple[int, str], int] = {}
         self.ever_compacted: set[UUID] = set()
         metadata.after.append(lambda image, _: self._note_policies(image))
         self._nodes = nodes
@@ -296,6 +298,8 @@ class PartitionChecker:
             survives_crash = durable and len(self._nodes[member].log_dirs) == 1
             if is_emptied or (not survives_crash and self._unclean_shutdowns.has_died(member)):
                 continue  # The broker will leave the ISR before it serves again.
+            if batch.header.next_offset <= self.damaged_ends.get((member, name), 0):
+                continue  # The broker had stored the batch before the fault.
             disk, directory = self._files(member, name)
             if holds(disk, directory, batch, surely=durable) and (
                 not durable or has_durable_topic_id(disk, directory)
