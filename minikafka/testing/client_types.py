@@ -20,6 +20,7 @@ from minikafka.testing.client_drivers import KitDriver, KitOutbox, KitThread
 from minikafka.testing.read_timeouts import read_in_time
 from minikafka.testing.timing import Duration
 from minikafka_client import Admin, Consumer, Producer, ShareConsumer, blocking
+from minikafka_client.blocking.client import BlockingClient
 from minikafka_client.serialization.records import K, V
 
 _READS: Final = ("records", "batches", "next_batch", "poll")
@@ -193,7 +194,13 @@ _TYPES: Final[tuple[tuple[type[Any], type[KitClient]], ...]] = (
 def create_client(create: Callable[[], Any], until: ExitStack) -> Any:
     """Create an asyncio client in a new loop thread, and return its counterpart for tests."""
     thread = until.enter_context(closing(KitThread()))
-    client = _counterpart(thread, KitDriver(thread, None).evaluate(create))
+    target = KitDriver(thread, None).evaluate(create)
+    if isinstance(target, BlockingClient):
+        raise TypeError(
+            "connect() opens the asyncio clients of minikafka_client: pass such a class, or use "
+            f"the blocking {type(target).__name__} in a `with` statement without connect()"
+        )
+    client = _counterpart(thread, target)
     until.callback(client._latest.release)
     return client
 

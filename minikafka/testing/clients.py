@@ -106,7 +106,7 @@ def connect(client: Callable[..., Any], /, *arguments: Any, **options: Any) -> C
     kit's timeout. Set the consumer's `read_timeout` attribute to change that limit.
 
     Args:
-        client: The client class: `Producer`, `Consumer`, `ShareConsumer` or `Admin`.
+        client: The asyncio class: `Producer`, `Consumer`, `ShareConsumer` or `Admin`.
         *arguments: Positional arguments for the class, starting with the bootstrap servers.
         **options: Keyword arguments for the class. Type checkers infer the key and value types from
             `key_serializer` and `value_serializer`, or from `key_deserializer` and

@@ -82,6 +82,13 @@ def test_a_rebalance_does_not_wait_until_the_test_reads_again(one, producer):
             assert revoked[0] == ("t", 0)
 
 
+@pytest.mark.parametrize("kind", [blocking.Producer, blocking.Consumer, blocking.Admin])
+def test_connect_explains_that_a_blocking_class_does_not_need_it(one, kind):
+    advice = f"use the blocking {kind.__name__} in a `with` statement"
+    with pytest.raises(TypeError, match=advice), connect(kind, one.bootstrap):
+        pass
+
+
 def test_connect_accepts_subclasses_and_factories(one):
     class Topics(Admin):
         async def list_topics(self):
