@@ -304,8 +304,7 @@ class PartitionLog:
             with suppress(CorruptLogError):  # The segment is now marked as damaged.
                 yield from check_end(segments, each)
             if each is not segment:
-                each.forget_indexes()
-                each.close()
+                each.forget_indexes()  # Its file stays open, because compaction may be reading it.
         if not (yield from has_producer_batches(segments.all, offset)):
             return self.producers
         end_offset = min(offset, base_offset)

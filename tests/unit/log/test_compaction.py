@@ -13,6 +13,7 @@ from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.log.compaction.compaction_pass import compact
 from minikafka.server.log.compaction.dirty_range import dirty_span, is_due
 from minikafka.server.log.compaction.offset_map import ENTRY_BYTES, RECENT_KEYS_MAX, OffsetMap
@@ -357,6 +358,22 @@ async def test_truncation_during_a_pass_abandons_the_pass(bench: Bench) -> None:
         await bench.clean(pace=Cut())
     assert texts(bench.log) == ["0 a=1", "1 a=2"]
     assert not [name for name in bench.names() if ".cleaned" in name or ".swap" in name]
+
+
+async def test_pass_continues_while_a_truncation_is_being_prepared(bench: Bench) -> None:
+    put(bench.log, ("a", "1"))
+    put(bench.log, ("a", "2" * 100_000), roll=False)  # The next header needs another read.
+    put(bench.log, ("a", "3"))
+
+    class Preparing(NeverPausing):
+        def is_over(self, moved_bytes: int) -> bool:
+            return True
+
+        async def rest(self) -> None:
+            run_to_completion(bench.log.producers_after_truncation(0))
+
+    await bench.clean(pace=Preparing())
+    assert texts(bench.log) == ["2 a=3"]
 
 
 async def test_pass_continues_after_retention(bench: Bench) -> None:
