@@ -334,6 +334,36 @@ async def test_one_odd_timestamp_does_not_decide_when_lost_records_expire(node, 
     assert node.log.delete_old_segments(NOW_MS + 2_000_000, 2) == 1
 
 
+async def test_old_timestamp_after_a_missing_segment_does_not_expire_it(node):
+    node.options["settings"] = node.log.settings = settings(retention_ms=1_000_000)
+    for ages_ms in ((2_000_000,), (10,), (5_000_000, 0)):
+        node.device.wall_ms = lambda age_ms=ages_ms[-1]: NOW_MS - age_ms
+        node.log.roll(NOW_MS)
+        for age_ms in ages_ms:
+            append(node.log, batch(timestamp=NOW_MS - age_ms))
+    await node.checkpoint()
+    await node.stop(clean=True)
+    node.remove_segment(1)
+    node.start()
+    assert node.log.delete_old_segments(NOW_MS, 2) == 0
+    assert node.log.delete_old_segments(NOW_MS + 2_000_000, 2) == 1
+
+
+@pytest.mark.parametrize("removed_count", [1, 2])
+async def test_segments_that_are_removed_from_an_open_log_expire(node, removed_count):
+    node.device.wall_ms = lambda: NOW_MS
+    node.log.settings = settings(retention_ms=1_000_000)
+    for offset in range(2):
+        node.replicate(offset)
+        node.log.roll(NOW_MS)
+    for offset in range(removed_count):
+        node.disk.unlink(segment(offset))
+    with pytest.raises(CorruptLogError):
+        await anext(check_segment(node.log.segments, node.log.reader, 0))
+    assert node.log.delete_old_segments(NOW_MS + 2_000_000, 2) == 2
+    assert not node.log.damage
+
+
 @pytest.mark.parametrize("is_sealed", [True, False])
 async def test_truncation_into_lost_records_does_not_turn_them_into_a_gap(node, is_sealed):
     node.replicate(0, 1, 2)

@@ -90,19 +90,15 @@ def _newest_lost_ms(disk: Disk, damaged: Segment, segments: Sequence[Segment]) -
     """Return an upper estimate for the timestamps of the records that a segment has lost.
 
     They preceded the next segment's records. Files' ages and producers' timestamps can both be
-    misleading, so each estimate is limited by the other kind.
+    misleading, so the next segment counts as old if either of them is.
     """
-
-    def modified_ms(segment: Segment) -> int:
-        return disk.stat(segment.files.path(LOG_SUFFIX)).modified_ms
-
-    if damaged is segments[-1]:
-        return modified_ms(damaged)
-    following = segments[segments.index(damaged) + 1]
-    largest_ms, first_ms = largest_timestamp(disk, following), following.indexes.first_timestamp
-    in_this_file_ms = min(modified_ms(damaged), largest_ms)
-    in_missing_file_ms = min(modified_ms(following), first_ms if first_ms >= 0 else largest_ms)
-    return max(in_this_file_ms, in_missing_file_ms)
+    is_last = damaged is segments[-1]
+    newer = damaged if is_last else segments[segments.index(damaged) + 1]
+    try:
+        modified_ms = disk.stat(newer.files.path(LOG_SUFFIX)).modified_ms
+    except FileNotFoundError:  # The file was removed while the log was open.
+        return largest_timestamp(disk, newer)
+    return modified_ms if is_last else min(modified_ms, largest_timestamp(disk, newer))
 
 
 def load_ages(segments: LogSegments, log_start_offset: int, wall_ms: int) -> Steps[None]:
