@@ -17,7 +17,15 @@ from minikafka.records.batch import BatchHeader
 from minikafka.records.record import decode_records
 from minikafka.server.metadata.image import MetadataImage, PartitionImage
 from minikafka.sim.cluster.findings import Findings
-from minikafka.sim.cluster.log_files import Batch, LogReader, has_durable_topic_id, holds, log_end
+from minikafka.sim.cluster.log_files import (
+    Batch,
+    LogReader,
+    has_durable_topic_id,
+    holds,
+    intact_batches,
+    log_end,
+    segments,
+)
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 from minikafka.sim.disk import SimDisk
@@ -156,8 +164,8 @@ class PartitionChecker:
         self.on_commit_by_id: list[Callable[[TopicIdPartition, str, Batch], None]] = []
         self.settings: Mapping[str, str] = {}
         self.emptied: dict[int, int] = {}
-        # This maps (broker, partition) to the end that a log had before a fault damaged it.
-        self.damaged_ends: dict[tuple[int, str], int] = {}
+        # This maps (broker, partition) to the batches that a log had before a fault damaged it.
+        self._before_damage: dict[tuple[int, str], set[tuple[int, int, int]]] = {}
         self.ever_compacted: set[UUID] = set()
         metadata.after.append(lambda image, _: self._note_policies(image))
         self._nodes = nodes
@@ -202,6 +210,12 @@ class PartitionChecker:
         reader = self._readers.get((node_id, key))
         if reader is not None and reader.next_offset > log_end_offset:
             reader.rewind(log_end_offset)
+
+    def before_damage(self, node_id: int, name: str) -> None:
+        """Record the batches that a node has stored, because a fault is about to remove some."""
+        stored = self._before_damage.setdefault((node_id, name), set())
+        for _, file in segments(*self._files(node_id, name)):
+            stored.update(_identity(batch.header) for batch in intact_batches(file.undamaged()))
 
     def committed(
         self, node_id: int, key: TopicIdPartition, name: str, high_watermark: int, epoch: int
@@ -298,7 +312,7 @@ class PartitionChecker:
             survives_crash = durable and len(self._nodes[member].log_dirs) == 1
             if is_emptied or (not survives_crash and self._unclean_shutdowns.has_died(member)):
                 continue  # The broker will leave the ISR before it serves again.
-            if batch.header.next_offset <= self.damaged_ends.get((member, name), 0):
+            if _identity(batch.header) in self._before_damage.get((member, name), ()):
                 continue  # The broker had stored the batch before the fault.
             disk, directory = self._files(member, name)
             if holds(disk, directory, batch, surely=durable) and (

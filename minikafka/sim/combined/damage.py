@@ -22,7 +22,7 @@ from minikafka.server.replication.repair.replica_repairs import ReplicaRepairs
 from minikafka.sim import file_damage
 from minikafka.sim.cluster.branch_probes import Probe, count_branches, wrap
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
-from minikafka.sim.cluster.log_files import intact_batches, log_end, segments
+from minikafka.sim.cluster.log_files import intact_batches, segments
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.combined import storage_faults
@@ -143,8 +143,7 @@ def _damage_segment(world: World, random: Random, node_id: int, name: str) -> No
     position = batch.start if is_between_batches else pick(random, positions)
     world.log_event(f"{node.machine.name}: {damage.__name__} at byte {position} of {path}")
     world.is_damaged = True
-    ends = world.cluster.partitions.damaged_ends
-    ends[node_id, name] = max(ends.get((node_id, name), 0), log_end(node.disk, directory))
+    world.cluster.partitions.before_damage(node_id, name)
     damage(node.disk, path, position)
     if node.disk.names.find(f"{directory.rpartition('/')[0]}/{checkpoints.CLEAN_SHUTDOWN}") is None:
         world.cluster.unclean_shutdowns.damaged_after_crash(node_id)
