@@ -4,7 +4,6 @@ logs.
 
 import asyncio
 from random import Random
-from unittest.mock import Mock
 
 import pytest
 
@@ -156,15 +155,12 @@ def test_checker_still_sees_the_commits_of_a_log_that_was(change: str) -> None:
 def test_damage_excuses_only_the_batches_that_a_broker_had_stored(epoch: int) -> None:
     with simulation(1) as loop:
         nodes = {1: make_nodes(loop, TOPOLOGIES["1"], {}, dynamic_voters=False)[0]}
-        findings = Mock()
-        metadata = Mock(after=[], **{"image.topic_configs.return_value": {}})
-        metadata.image.topics_by_id = {bytes(16): Mock()}
+        findings = Findings(print, loop.time, ())
+        metadata = MetadataChecker(nodes, [1], findings)
         checker = PartitionChecker(nodes, metadata, UncleanShutdowns(nodes, metadata), findings)
         mount, segment = nodes[1].disk.mount(), f"{LOG_DIR}/t-0/{0:020}.log"
         mount.mkdir(f"{LOG_DIR}/t-0")
         mount.open(segment).append([batch(0, b"a").data])
         checker.before_damage(1, "t-0")
         mount.unlink(segment)
-        image = Mock(isr=(1,), replicas=(1,))
-        checker._require_isr_has_batch(2, "t-0", (bytes(16), 0), batch(0, b"a", epoch), image)
-        assert findings.violate.called == (epoch == 1)
+        assert checker.had_before_damage(1, "t-0", batch(0, b"a", epoch)) == (epoch == 0)

@@ -217,6 +217,9 @@ class PartitionChecker:
         for _, file in segments(*self._files(node_id, name)):
             stored.update(_identity(batch.header) for batch in intact_batches(file.undamaged()))
 
+    def had_before_damage(self, node_id: int, name: str, batch: Batch) -> bool:
+        return _identity(batch.header) in self._before_damage.get((node_id, name), ())
+
     def committed(
         self, node_id: int, key: TopicIdPartition, name: str, high_watermark: int, epoch: int
     ) -> None:
@@ -312,8 +315,8 @@ class PartitionChecker:
             survives_crash = durable and len(self._nodes[member].log_dirs) == 1
             if is_emptied or (not survives_crash and self._unclean_shutdowns.has_died(member)):
                 continue  # The broker will leave the ISR before it serves again.
-            if _identity(batch.header) in self._before_damage.get((member, name), ()):
-                continue  # The broker had stored the batch before the fault.
+            if self.had_before_damage(member, name, batch):
+                continue
             disk, directory = self._files(member, name)
             if holds(disk, directory, batch, surely=durable) and (
                 not durable or has_durable_topic_id(disk, directory)
