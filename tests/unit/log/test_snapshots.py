@@ -232,6 +232,16 @@ async def test_a_truncation_below_the_newest_snapshot_uses_the_previous_one(node
     assert node.log.producers.entries[1].last_sequence == COUNT + 14
 
 
+@pytest.mark.parametrize("removed", [COUNT + 10, COUNT + 20])
+async def test_a_truncation_tolerates_a_snapshot_that_was_removed_from_an_open_log(node, removed):
+    for count in (COUNT, 10, 10):
+        node.write(count)
+        await node.snapshot()
+    node.disk.unlink(f"/d/t-0/{removed:020}.snapshot")
+    await node.truncate(COUNT + 15)
+    assert node.log.producers.entries[1].last_sequence == COUNT + 14
+
+
 async def test_a_truncation_without_a_snapshot_takes_short_steps(node):
     node.write()
     assert max(await node.truncate(COUNT - 1)) < 500

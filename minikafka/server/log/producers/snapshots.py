@@ -14,6 +14,7 @@ at each segment's base offset, and the newest one or two.
 
 import logging
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import starmap
 from struct import Struct
 from struct import error as StructError
@@ -195,7 +196,7 @@ class ProducerSnapshots:
             path = self.path(offset)
             try:
                 entries = _decode(self._disk.read_bytes(path))
-            except ValueError as damage:
+            except (ValueError, FileNotFoundError) as damage:
                 _LOG.warning("%s: removed a damaged producer snapshot: %s", path, damage)
                 self._remove(offset)
                 continue
@@ -232,5 +233,6 @@ class ProducerSnapshots:
             self._remove(found)
 
     def _remove(self, offset: int) -> None:
-        self._disk.unlink(self.path(offset))
+        with suppress(FileNotFoundError):
+            self._disk.unlink(self.path(offset))
         self.offsets.remove(offset)
