@@ -213,6 +213,20 @@ def test_transaction_index_that_is_deleted_from_an_open_log_is_restored(tmp_path
     assert index.stat().st_size == ENTRY_BYTES
 
 
+def test_abort_of_a_transaction_without_batches_is_not_reported_as_missing(tmp_path, caplog):
+    """Compaction leaves such a marker without an index entry, and a crash without indexes."""
+    log = open_log(tmp_path)
+    for made in (sent(0), abort()):
+        append(log, made)
+        log.roll(NOW_MS)
+    log.close()
+    for path in (*tmp_path.glob(f"{0:020d}.*"), *tmp_path.glob("*index"), *tmp_path.glob("*crc")):
+        path.unlink(missing_ok=True)
+    aborted(open_log(tmp_path, clean=True), 1, 2)
+    assert (tmp_path / f"{1:020d}.txncrc").exists()
+    assert "rebuilding the transaction index" not in caplog.text
+
+
 @pytest.mark.parametrize("between", [[], [sent(0, 8), abort(8)]])
 def test_empty_snapshots_from_kafka_hide_no_abort(tmp_path, between):
     log = open_log(tmp_path)

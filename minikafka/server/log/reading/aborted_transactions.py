@@ -87,7 +87,11 @@ class TransactionIndexRebuilder(NamedTuple):
                 block = yield from self._read_block(segment, position)
                 for entry in _follow_transactions(block, ongoing):
                     derived.append(entry)
-                    if not fault and entry.last_offset < stored_end and _lacks(stored, entry):
+                    # Compaction drops an entry with the transaction's batches, but the producer
+                    # snapshot at the start of the segment still has that transaction.
+                    began_here = entry.first_offset >= segment.base_offset
+                    is_expected = began_here and entry.last_offset < stored_end
+                    if not fault and is_expected and _lacks(stored, entry):
                         fault = f"lacks {entry}"
                 position, offset = block.end, block.headers[-1][1].next_offset
             if following := self.segments.after(segment):
