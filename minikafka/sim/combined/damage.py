@@ -161,6 +161,10 @@ async def damage_checkpoints(world: World, random: Random) -> None:
         return
     async with stopped_broker(world, random, node_id=victims[0]) as node_id:
         node, name = world.cluster.nodes[node_id], pick(random, _CHECKPOINTS)
+        damaged = world.damaged_checkpoints[node_id]
+        if damaged | {name} >= {checkpoints.LOG_START_OFFSETS, checkpoints.LEADER_EPOCHS}:
+            return  # Lost start offsets are taken from the leader epochs, which have no checksum.
+        damaged.add(name)
         for path in files_of(node, name):
             damage = pick(random, (*(3 * [file_damage.flip_bit]), *_DAMAGES))
             data = node.disk.names.file(path).data

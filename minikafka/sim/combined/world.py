@@ -58,6 +58,7 @@ class World(Part):
         is_calm: Whether the faults are over.
         is_damaged: Whether a fault has damaged or deleted a file.
         harmed: The brokers whose logs a fault may have damaged or removed.
+        damaged_checkpoints: For each broker, the names of the checkpoints that a fault has damaged.
     """
 
     def __init__(self, cluster: SimCluster, parts: Collection[str], configs: Settings) -> None:
@@ -76,6 +77,7 @@ class World(Part):
         self.final_faults: list[Callable[[], Awaitable[None]]] = []
         self.is_calm = self.is_damaged = False
         self.harmed: set[int] = set()
+        self.damaged_checkpoints: defaultdict[int, set[str]] = defaultdict(set)
         self._configs = configs
         self._counts: Counter[str] = Counter()
         for node_id in self.brokers:
