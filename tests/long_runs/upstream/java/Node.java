@@ -25,6 +25,7 @@ import org.apache.kafka.common.requests.AbstractResponse;
 import org.apache.kafka.common.requests.RequestHeader;
 import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.image.MetadataImage;
+import org.apache.kafka.metadata.BrokerState;
 
 /** The minikafka node that runs in place of a Java server, on the directories that Kafka's harness has formatted. */
 public final class Node {
@@ -154,6 +155,12 @@ public final class Node {
 
     boolean isBrokerRunning() {
         return isBrokerStarted && !state("isRunning").isMissingNode();
+    }
+
+    /** A node that has exited by itself counts as shutting down until the test shuts its broker down. */
+    BrokerState brokerState() {
+        if (isBrokerRunning()) return BrokerState.RUNNING;
+        return isBrokerStarted ? BrokerState.SHUTTING_DOWN : BrokerState.NOT_RUNNING;
     }
 
     int port(ListenerName listener) {

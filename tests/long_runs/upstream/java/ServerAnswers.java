@@ -30,7 +30,6 @@ import org.apache.kafka.common.security.scram.internals.ScramMechanism;
 import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.controller.ResultOrError;
-import org.apache.kafka.metadata.BrokerState;
 import org.apache.kafka.metadata.KRaftMetadataCache;
 import org.apache.kafka.metadata.MetadataCache;
 import org.apache.kafka.raft.LeaderAndEpoch;
@@ -61,7 +60,7 @@ record ServerAnswers(Node node) implements StandIn.Answers {
     private Object server(StandIn.Call call) throws IOException {
         return switch (call.method()) {
             case "isShutdown" -> !node.isBrokerRunning();
-            case "brokerState" -> node.isBrokerRunning() ? BrokerState.RUNNING : BrokerState.NOT_RUNNING;
+            case "brokerState" -> node.brokerState();
             case "boundPort" -> node.port(call.arg(0));
             case "authorizerPlugin" -> authorizerPlugin();
             case "loader" -> node.ask("state").isMissingNode() ? null : StandIn.of(call.resultType(), this);
