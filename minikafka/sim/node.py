@@ -8,6 +8,7 @@ from typing import Final
 
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source
+from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN
 from minikafka.server.node.broker import Broker
 from minikafka.server.node.server import StartError
 from minikafka.server.settings.broker import BrokerSettings
@@ -155,6 +156,9 @@ class BrokerNode:
         if not self.down.is_set():
             self.machine.crash(power=False)
             self._mark_down()
+            markers = [self.disk.names.find(f"{path}/{CLEAN_SHUTDOWN}") for path in self.log_dirs]
+            if self.had_disk_fault and None in markers:
+                self.after_crash(False)  # As in Kafka, a failed directory makes a shutdown unclean.
 
     def _mark_down(self) -> None:
         self.broker = None
