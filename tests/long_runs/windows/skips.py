@@ -5,6 +5,7 @@ from fnmatch import fnmatchcase
 import pytest
 
 NEED_CRYPTOGRAPHY = (
+    "*/test_hosted_services.py::*",
     "*/test_kit_registry.py::test_registry_lives_as_long_as_its_cluster_also_with_security",
     "*/test_listeners.py::test_every_listener_serves_the_same_topics_with_the_same_acls",
     "*/test_listeners.py::test_each_listener_advertises_its_own_addresses",
