@@ -364,6 +364,18 @@ async def test_segments_that_are_removed_from_an_open_log_expire(node, removed_c
     assert not node.log.damage
 
 
+@pytest.mark.parametrize(("timestamp", "removed"), [(-1, [0]), (NOW_MS, [0, 1])])
+async def test_retention_keeps_a_removed_segment_whose_age_is_unknown(node, timestamp, removed):
+    node.log.settings = settings(retention_ms=1_000_000)
+    append(node.log, batch(timestamp=timestamp))
+    node.log.roll(NOW_MS)
+    for offset in removed:
+        node.disk.unlink(segment(offset))
+    with pytest.raises(CorruptLogError):
+        await anext(check_segment(node.log.segments, node.log.reader, 0))
+    assert node.log.delete_old_segments(NOW_MS + 2_000_000, 1) == 0
+
+
 @pytest.mark.parametrize("is_sealed", [True, False])
 async def test_truncation_into_lost_records_does_not_turn_them_into_a_gap(node, is_sealed):
     node.replicate(0, 1, 2)

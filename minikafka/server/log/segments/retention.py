@@ -75,22 +75,25 @@ def deletable_counts(
         def too_old(segment: Segment, end: int) -> bool:
             if not is_leader and end > log_start_offset:
                 return False
-            newest_ms = max(largest_timestamp(disk, segment), segment.written_ms)
-            is_old = wall_ms - newest_ms > settings.retention_ms
-            if segment.damage and (is_old or not segment.size):
-                # The other replicas may have newer records in these offsets.
-                return wall_ms - _newest_lost_ms(disk, segment, segments) > settings.retention_ms
-            return is_old
+            oldest_kept_ms = wall_ms - settings.retention_ms
+            with suppress(FileNotFoundError):
+                is_old = max(largest_timestamp(disk, segment), segment.written_ms) < oldest_kept_ms
+                if segment.damage and (is_old or not segment.size):
+                    # The other replicas may have newer records in these offsets.
+                    return _newest_lost_ms(disk, segment, segments) < oldest_kept_ms
+                return is_old
+            return False  # A segment with neither timestamps nor a file has no known age.
 
         take(f"they are older than retention.ms={settings.retention_ms}", too_old)
     return counts
 
 
 def _newest_lost_ms(disk: Disk, damaged: Segment, segments: Sequence[Segment]) -> int:
-    """Return an upper estimate for the timestamps of the records that a segment has lost.
+    """Estimate the newest timestamp of the records that a segment has lost.
 
-    They preceded the next segment's records. Files' ages and producers' timestamps can both be
-    misleading, so the next segment counts as old if either of them is.
+    They preceded the next segment's records, so they expire with that segment. A copied file looks
+    too new, and a producer's clock can be ahead, so use the earlier of that segment's modification
+    time and its largest timestamp. For the last segment, use its own modification time.
     """
     is_last = damaged is segments[-1]
     newer = damaged if is_last else segments[segments.index(damaged) + 1]
