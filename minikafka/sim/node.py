@@ -35,7 +35,8 @@ class BrokerNode:
         had_disk_fault: Whether the disk was full or faulty at any time during the current process.
         before_power_loss: Called just before a power loss changes the disk.
         after_crash: Called with `power` after a crash, when the disk is in the state that the next
-            process will find.
+            process will find. An exit after a disk fault counts as a crash if a log directory
+            lacks the marker of a clean shutdown.
     """
 
     def __init__(

@@ -9,6 +9,7 @@ import pytest
 
 from minikafka.records.batch import assign_offsets, read_header
 from minikafka.records.builder import build_batch
+from minikafka.server.log.formats.checkpoints import CLEAN_SHUTDOWN
 from minikafka.server.settings.broker import BrokerSettings, unknown_keys
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import Batch, LogReader, durable_end, log_end
@@ -20,7 +21,7 @@ from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.loop import simulation
-from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
+from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR, BrokerNode
 
 
 def batch(offset: int, value: bytes, epoch: int = 0) -> Batch:
@@ -164,3 +165,19 @@ def test_damage_excuses_only_the_batches_that_a_broker_had_stored(epoch: int) ->
         checker.before_damage(1, "t-0")
         mount.unlink(segment)
         assert checker.had_before_damage(1, "t-0", batch(0, b"a", epoch)) == (epoch == 0)
+
+
+@pytest.mark.parametrize("is_failing", [False, True])
+def test_stop_after_a_disk_fault_is_unclean_only_without_the_marker(is_failing: bool) -> None:
+    with simulation(1) as loop:
+        node, crashes = BrokerNode(loop, "broker", {}), list[bool]()
+        node.after_crash = crashes.append
+        node.start()
+        loop.run_until_complete(asyncio.sleep(5))
+        assert node.is_serving
+        node.had_disk_fault = True
+        if is_failing:
+            node.disk.fail("create", f"{LOG_DIR}/{CLEAN_SHUTDOWN}")
+        node.stop()
+        loop.run_until_complete(node.down.wait())
+        assert crashes == ([False] if is_failing else [])
