@@ -87,8 +87,8 @@ class TransactionIndexRebuilder(NamedTuple):
                 block = yield from self._read_block(segment, position)
                 for entry in _follow_transactions(block, ongoing):
                     derived.append(entry)
-                    # Compaction drops an entry with the transaction's batches, but the producer
-                    # snapshot at the start of the segment still has that transaction.
+                    # A transaction from the producer snapshot may have lost its batches and its
+                    # entry to compaction. Its entry is restored, but not reported as missing.
                     began_here = entry.first_offset >= segment.base_offset
                     is_expected = began_here and entry.last_offset < stored_end
                     if not fault and is_expected and _lacks(stored, entry):
