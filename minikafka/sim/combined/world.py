@@ -8,7 +8,7 @@ from functools import partial
 from itertools import combinations
 from typing import Any, Final
 
-from minikafka.server.metadata.image import PartitionImage
+from minikafka.server.metadata.image import MetadataImage, PartitionImage
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.metadata_checker import TopicIdPartition
 from minikafka.sim.cluster.parameters import Random, pick
@@ -85,6 +85,7 @@ class World(Part):
                 format_data_directory(cluster.nodes[node_id], node_id, path)
         cluster.fault_injector.reboots_after_failure = False
         cluster.unclean_shutdowns.at_risk = self._end_if_records_are_at_risk
+        cluster.metadata.after.append(lambda image, _: self._end_if_last_leader_is_empty(image))
         # The ledger is meaningless after a violation, and waiting for the time limits is slow.
         cluster.findings.on_violation = self.loop.interrupt
 
@@ -194,8 +195,20 @@ class World(Part):
         """End the run, because transactions and groups promise nothing once records are lost."""
         is_possible = "fsync" not in self.parts or self.harmed
         if offset < self.cluster.partitions.log(key).end_offset and is_possible:
-            self.findings.reach(ENDED_EARLY)
-            self.loop.interrupt()
+            self._end_early()
+
+    def _end_if_last_leader_is_empty(self, image: MetadataImage) -> None:
+        """End the run if only an operator's unclean election can give a partition a leader."""
+        emptied = self.cluster.partitions.emptied.keys()
+        if emptied and any(
+            not (partition.isr or partition.elr) and emptied & set(partition.last_known_elr)
+            for _, _, partition in image.partitions()
+        ):
+            self._end_early()
+
+    def _end_early(self) -> None:
+        self.findings.reach(ENDED_EARLY)
+        self.loop.interrupt()
 
 
 class Clients(Part):
