@@ -15,7 +15,7 @@ from long_runs.cluster_kills.run import TOPIC
 from minikafka.server.metadata.features import BOOTSTRAP_LEVELS
 from minikafka_client import Admin
 
-RELEASES = ("8d163eb", "be63304", "cba1dfb", "d23e514", "11ebf2d5", "5cb98d4d")
+RELEASES = ("8d163eb", "be63304", "cba1dfb", "d23e514", "11ebf2d5", "5cb98d4d", "2569cba1")
 """The commits of the releases, oldest first. `test_docs.py` compares them with the changelog."""
 
 
