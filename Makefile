@@ -40,7 +40,7 @@ quick: $(VENV)/.test  ## run the fast unit tests, for the edit loop; under a min
 	$(PYTEST) -p no:anyio -n 3 --dist loadfile -m 'not slow' tests/unit \
 		$(addprefix --ignore=tests/unit/,$(NOT_QUICK)) $(PYTEST_ARGS)
 
-test: $(VENV)/.test  ## run the tests, except for the slowest; five to six minutes
+test: $(VENV)/.test  ## run the tests, except for the slowest; seven to eight minutes
 	$(PARALLEL_PYTEST) -m 'not slow' $(PYTEST_ARGS)
 
 check: $(VENV)/.check  ## check formatting, lint, types, import layers, style rules and links
