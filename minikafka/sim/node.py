@@ -157,8 +157,7 @@ class BrokerNode:
         if not self.down.is_set():
             self.machine.crash(power=False)
             self._mark_down()
-            markers = [self.disk.names.find(f"{path}/{CLEAN_SHUTDOWN}") for path in self.log_dirs]
-            if self.had_disk_fault and None in markers:
+            if self.had_disk_fault and not all(map(self.has_shutdown_marker, self.log_dirs)):
                 self.after_crash(False)  # As in Kafka, a failed directory makes a shutdown unclean.
 
     def _mark_down(self) -> None:
@@ -192,6 +191,10 @@ class BrokerNode:
         mount.fsync_dir_now(LOG_DIR)
 
     # -- durability checks ------------------------------------------------------------------------
+
+    def has_shutdown_marker(self, log_dir: str) -> bool:
+        """Return whether a log directory contains the marker of a clean shutdown."""
+        return self.disk.names.find(f"{log_dir}/{CLEAN_SHUTDOWN}") is not None
 
     def partition_dir(self, log: str) -> str:
         """Return the path of the directory that holds a partition's log, such as `topic-0`.

@@ -64,7 +64,7 @@ _CHECKPOINTS: Final = (
     checkpoints.HIGH_WATERMARKS,
     checkpoints.CLEANER_OFFSETS,
     checkpoints.CLEAN_SHUTDOWN,
-    "leader-epoch-checkpoint",
+    checkpoints.LEADER_EPOCHS,
     CHECKPOINT,
 )
 _OFFSET: Final = re.compile(rb"^[^#\n]+ (\d+)$", re.MULTILINE)
@@ -145,7 +145,7 @@ def _damage_segment(world: World, random: Random, node_id: int, name: str) -> No
     world.is_damaged = True
     world.cluster.partitions.before_damage(node_id, name)
     damage(node.disk, path, position)
-    if node.disk.names.find(f"{directory.rpartition('/')[0]}/{checkpoints.CLEAN_SHUTDOWN}") is None:
+    if not node.has_shutdown_marker(directory.rpartition("/")[0]):
         world.cluster.unclean_shutdowns.damaged_after_crash(node_id)
 
 
