@@ -8,6 +8,7 @@ from functools import partial
 from itertools import combinations
 from typing import Any, Final
 
+from minikafka.server.metadata.directory_ids import is_online_directory
 from minikafka.server.metadata.image import MetadataImage, PartitionImage
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.metadata_checker import TopicIdPartition
@@ -199,12 +200,15 @@ class World(Part):
 
     def _end_if_last_leader_is_empty(self, image: MetadataImage) -> None:
         """End the run if only an operator's unclean election can give a partition a leader."""
-        emptied = self.cluster.partitions.emptied.keys()
-        if emptied and any(
-            not (partition.isr or partition.elr) and emptied & set(partition.last_known_elr)
-            for _, _, partition in image.partitions()
-        ):
-            self._end_early()
+        for broker_id in self.cluster.partitions.emptied:
+            for _, _, partition in image.partitions():
+                if partition.isr or partition.elr or broker_id not in partition.last_known_elr:
+                    continue
+                directory = partition.directory_of(broker_id)
+                if directory and not is_online_directory(
+                    directory, image.brokers[broker_id].log_dirs
+                ):
+                    self._end_early()
 
     def _end_early(self) -> None:
         self.findings.reach(ENDED_EARLY)
