@@ -20,7 +20,7 @@ class Watched:
         self.image = MetadataImage()
         self.host = host
         self.liveness = BrokerLiveness(
-            node_id=0,
+            own_broker_id=0,
             listener_name="PLAINTEXT",
             scope=scope,
             on_dead=lambda broker_id, epoch: self.news.put_nowait((broker_id, epoch)),

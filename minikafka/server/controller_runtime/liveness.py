@@ -72,12 +72,12 @@ class BrokerLiveness:
     def __init__(
         self,
         *,
-        node_id: int,
+        own_broker_id: int | None,
         listener_name: str,
         scope: Scope,
         on_dead: Callable[[int, int], None],
     ) -> None:
-        self._node_id = node_id
+        self._own_broker_id = own_broker_id
         self._listener_name = listener_name
         self._scope = scope
         self._on_dead = on_dead
@@ -104,7 +104,7 @@ class BrokerLiveness:
             task.cancel()
             del self._watches[broker_id]
             self.dead_brokers.pop(broker_id, None)
-        if broker is None or endpoint is None or broker_id == self._node_id:
+        if broker is None or endpoint is None or broker_id == self._own_broker_id:
             return
         watch = _Watch(broker_id, broker.epoch, endpoint, self._reached, self._refused)
         task = self._scope.spawn(watch.run(), f"watch broker {broker_id}")

@@ -180,7 +180,7 @@ class QuorumController:
                     break
 
     def _has_other_nodes(self) -> bool:
-        own_id = self._quorum.node_id
+        own_id = self._controller.state.settings.own_broker_id
         others = (broker_id for broker_id in self._controller.image.brokers if broker_id != own_id)
         return len(self._quorum.node.voters) > 1 or next(others, None) is not None
 

@@ -58,7 +58,7 @@ class ControllerServer:
         self.listeners = Listeners(settings, security)
         self.listeners.descriptor_quota.is_beside_broker = settings.is_broker
         self._liveness = BrokerLiveness(
-            node_id=settings.node_id,
+            own_broker_id=settings.own_broker_id,
             listener_name=settings.inter_broker_listener_name,
             scope=scope,
             on_dead=self.controller.fence_dead_broker,

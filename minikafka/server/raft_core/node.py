@@ -86,6 +86,7 @@ class RaftNode:
         own_endpoints: Sequence[VoterEndpoint] = (),
         listener_name: str = "CONTROLLER",
         fetch_sizes: FetchSizes | None = None,
+        is_controller: bool = True,
         auto_join: bool = False,
         lost_position: tuple[int, int] = (0, 0),
     ) -> None:
@@ -101,6 +102,7 @@ class RaftNode:
             own_endpoints=own_endpoints,
             fetch_sizes=fetch_sizes,
             lost_position=lost_position,
+            is_controller=is_controller,
         )
         self._leader = Leader(self._quorum)
         self._follower = Follower(self._quorum, bootstrap_ids)

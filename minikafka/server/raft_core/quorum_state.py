@@ -85,6 +85,7 @@ class QuorumState:
         random: Returns random numbers in [0, 1).
         next_offset: The log end offset after the current step's writes.
         flushed_offset: The offset up to which the log is on disk.
+        is_controller: False on a node that is only a broker, even if it is still in the voter set.
         can_write: False while a full disk keeps the node from voting and storing records.
         lost_position: The (epoch, end offset) that the log had reached before it was damaged.
         endpoints: Leader addresses learned from messages, for leaders outside the voter set.
@@ -104,6 +105,7 @@ class QuorumState:
         own_endpoints: Sequence[VoterEndpoint] = (),
         fetch_sizes: FetchSizes | None = None,
         lost_position: tuple[int, int] = (0, 0),
+        is_controller: bool = True,
     ) -> None:
         self.node_id = node_id
         self.directory_id = directory_id
@@ -115,6 +117,7 @@ class QuorumState:
         self.own_endpoints = tuple(own_endpoints)
         self.fetch_sizes = fetch_sizes or FetchSizes()
         self.now_ms = 0
+        self.is_controller = is_controller
         self.can_write = True
         self.lost_position = lost_position
         self.next_offset = log.log_end_offset
@@ -164,7 +167,8 @@ class QuorumState:
     def can_become_candidate(self) -> bool:
         """Whether this node may start an election when there is no leader."""
         return (
-            self.can_write
+            self.is_controller
+            and self.can_write
             and self.is_up_to_date(self.log.last_epoch, self.log.log_end_offset)
             and self.voter_set_history.may_still_be_voter(self.key, self.high_watermark)
         )

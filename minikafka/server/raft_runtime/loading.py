@@ -52,6 +52,7 @@ def load_node(
             else DEFAULT_FETCH_BYTES,
             settings.controller_quorum_fetch_snapshot_max_bytes,
         ),
+        is_controller=settings.is_controller,
         auto_join=settings.is_controller and settings.controller_quorum_auto_join_enable,
         random=random.random,
         own_endpoints=endpoints,

@@ -143,6 +143,14 @@ class BrokerSettings(NodeSettings):
         return "controller" in self.process_roles
 
     @property
+    def own_broker_id(self) -> int | None:
+        """The id of the broker in this process, or None if the node has no broker role.
+
+        The metadata may still hold a broker with this node's id from a time when it had that role.
+        """
+        return self.node_id if self.is_broker else None
+
+    @property
     def metadata_directory(self) -> str:
         """The directory of the metadata log, which is the first log directory by default."""
         return self.metadata_log_dir or self.log_dirs[0]

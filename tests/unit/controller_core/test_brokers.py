@@ -200,6 +200,15 @@ def test_expired_session_fences_the_broker(bench: Any) -> None:
     assert not bench.periodic()
 
 
+def test_controller_fences_the_broker_that_its_node_used_to_be(make_bench: Any) -> None:
+    bench = make_bench(process_roles="controller", listeners="CONTROLLER://localhost:9093")
+    bench.activate()
+    bench.up(1)
+    bench.now_ms += 9_000
+    assert bench.periodic()
+    assert bench.image.brokers[1].fenced
+
+
 def test_controlled_shutdown_waits_for_other_brokers_to_catch_up(bench: Any) -> None:
     bench.up(2)
     create_topic(bench, "orders", 4, 2)

@@ -31,12 +31,12 @@ class _Session:
 class BrokerSessions:
     """Records when each broker last sent a heartbeat, in milliseconds of event loop time.
 
-    `own_id` is the id of the broker that runs in the controller's process.
+    `own_id` is the id of the broker that runs in the controller's process, if there is one.
     """
 
     __slots__ = ("_own_id", "_sessions", "_timeout_ms")
 
-    def __init__(self, timeout_ms: int, own_id: int) -> None:
+    def __init__(self, timeout_ms: int, own_id: int | None) -> None:
         self._timeout_ms = timeout_ms
         self._own_id = own_id
         self._sessions: dict[int, _Session] = {}
