@@ -2,7 +2,8 @@
 
 A partition becomes dirty when a request adds or updates it, or when the partition's state changes.
 It stays dirty until a read finds nothing new. An incremental fetch reads only the dirty partitions,
-so ten thousand idle partitions cost nothing.
+so ten thousand idle partitions cost nothing. In a follower's session, a partition is also dirty
+from when another request reports that follower's offset until this session has reported it again.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ class PartitionFetch(RequestedPartition):
     reads.
 
     It also remembers the high watermark and log start offset that were last sent to the client.
-    `has_read_all` is true if the last read found no more data for this client. `log_start_offset`
+    `has_read_all` is true if the last read left nothing for the next one to do. `log_start_offset`
     is the follower's own log start offset. In an implicit session, `quiet_response` caches the
     partition's encoded response until the partition or the client's request for it changes.
     `pending` is the read that had to pause, until its result has been sent.

@@ -186,20 +186,19 @@ class PartitionReader:
             if elsewhere is not None:
                 return elsewhere
         # A retried fetch acknowledges nothing new, unless this broker has just become the leader.
-        is_new = is_first_try or partition.followers[replica_id].log_end_offset == UNKNOWN
+        follower = partition.followers[replica_id]
+        is_new = is_first_try or follower.log_end_offset == UNKNOWN
         if is_new and log.log_start_offset <= offset <= bound:
-            fetches.update_fetch_state(
-                partition,
-                replica_id,
-                offset,
-                broker_epoch=params.broker_epoch,
-                log_start_offset=fetch.log_start_offset,
-            )
+            fetches.update_fetch_state(partition, follower, fetch, params.broker_epoch)
         if partition.throttled_as_leader and fetches.should_throttle(partition, replica_id):
             fetch.has_read_all = False
             if log.log_start_offset <= offset <= bound:
                 return None
-        return self._read_log(partition, fetch, params, bound, answer_bytes)
+        read = self._read_log(partition, fetch, params, bound, answer_bytes)
+        if follower.reported_by is not fetch:
+            # Another request arrived while this one waited, so the next one must report again.
+            fetch.has_read_all = False
+        return read
 
     def _preferred_replica_redirect(
         self, partition: Partition, fetch: PartitionFetch, rack: str

@@ -2,6 +2,11 @@
 
 A follower fetches from its log end offset, which acknowledges all earlier records. That can advance
 the high watermark and bring the follower into the ISR.
+
+The last fetch to arrive is not always the last one sent, because TCP can still deliver a request
+from a connection that the follower has abandoned. The leader cannot tell which is newer, and an
+offset can really fall, so it believes every fetch. A fetch session may therefore skip an idle
+partition only while the follower's state is the one that this session has reported (ADR 49).
 """
 
 from __future__ import annotations
@@ -15,7 +20,9 @@ from minikafka.server.replication.throttling import ReplicationQuota
 
 if TYPE_CHECKING:
     from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.replication.fetched_partitions import PartitionFetch
     from minikafka.server.replication.leader.follower_fetch_waits import FollowerFetchWaits
+    from minikafka.server.replication.leader.follower_state import Follower
     from minikafka.server.replication.leader.isr_manager import IsrManager
     from minikafka.server.replication.partition import Partition
     from minikafka.server.replication.purgatory import Purgatory
@@ -67,22 +74,21 @@ class FollowerFetches:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def update_fetch_state(
-        self,
-        partition: Partition,
-        replica_id: int,
-        fetch_offset: int,
-        *,
-        broker_epoch: int,
-        log_start_offset: int,
+        self, partition: Partition, follower: Follower, fetch: PartitionFetch, broker_epoch: int
     ) -> None:
         """Record a follower's fetch offset, and update the high watermark and the ISR if needed."""
+        replica_id = follower.replica_id
+        if follower.reported_by is not fetch:
+            # This comes first, so that the former session can still vouch for its idle time.
+            _report_again(partition, follower)
+            follower.reported_by = fetch
         self._waits.fetched(partition, replica_id)
         high_watermark_moved = partition.follower_fetched(
             replica_id,
-            fetch_offset,
+            fetch.fetch_offset,
             loop_time_ms(),
             broker_epoch=broker_epoch,
-            log_start_offset=log_start_offset,
+            log_start_offset=fetch.log_start_offset,
         )
         if high_watermark_moved:
             self._purgatory.committed(partition)
@@ -117,3 +123,12 @@ class FollowerFetches:
         """
         broker = self._image.brokers.get(broker_id)
         return None if broker is None or broker.fenced else broker.rack
+
+
+def _report_again(partition: Partition, follower: Follower) -> None:
+    """Make the session that last reported a follower's state read the partition in its next fetch,
+    because another request is about to overwrite that state.
+    """
+    for session, fetch in partition.replica_watchers.items():
+        if fetch is follower.reported_by:
+            session.changed(fetch)

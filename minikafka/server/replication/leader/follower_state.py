@@ -17,7 +17,8 @@ class Follower:
     """The leader's state for one follower of a partition, during one leader epoch.
 
     The offsets are -1 until the follower's first fetch. `broker_epoch` also stays -1 if the fetches
-    do not include it. Times are on the event loop's clock.
+    do not include it. Times are on the event loop's clock. `reported_by` is the entry of the Fetch
+    request or fetch session from which these values were last taken.
     """
 
     __slots__ = (
@@ -28,6 +29,7 @@ class Follower:
         "log_end_offset",
         "log_start_offset",
         "replica_id",
+        "reported_by",
     )
 
     def __init__(self, replica_id: int, last_caught_up_ms: int) -> None:
@@ -38,6 +40,7 @@ class Follower:
         self.last_caught_up_ms = last_caught_up_ms
         self.last_fetch_ms = NEVER_MS
         self.last_fetch_leader_end_offset = UNKNOWN
+        self.reported_by: object = None
 
     def __repr__(self) -> str:
         return f"<Follower {self.replica_id} at {self.log_end_offset}>"
