@@ -7,7 +7,7 @@ version is `PYTHONPATH=tests python -m long_runs.crashes`.
 import asyncio
 
 import pytest
-from hypothesis import HealthCheck, Phase, given, settings
+from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 from long_runs.crashes.scenarios import AROUND_SNAPSHOTS, STEPS, scenario
 from long_runs.crashes.trial import every_crash
@@ -48,6 +48,19 @@ _STEPS = st.tuples(st.sampled_from(STEPS), st.integers(0, 999), st.integers(0, 9
     steps=st.lists(_STEPS, min_size=5, max_size=20),
     every_append=st.booleans(),
     stride=st.integers(5, 13),
+)
+# Power fails after a full truncation has deleted the last segment, and again during the recovery.
+@example(
+    seed=500,
+    steps=[
+        ("flush", 0, 0),
+        ("restart_at", 0, 0),
+        ("append", 0, 0),
+        ("snapshot", 1, 0),
+        ("restart_at", 260, 0),
+    ],
+    every_append=True,
+    stride=5,
 )
 @settings(
     max_examples=15,

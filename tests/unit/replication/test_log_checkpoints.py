@@ -163,7 +163,9 @@ async def test_records_after_a_truncation_are_not_flushed_committed_or_compacted
         assert node.log.may_have_gaps
         assert node.log.log_end_offset == 70 or max(node.saved()) <= 20
     # A power failure can also keep the deletion of the old segments, and lose the new one.
-    assert node.saved() == ([3, 3, 3, 0] if node.log.log_end_offset == 3 else [20, 3, 20, 20])
+    flushed = 20 if method == "truncate_log" else 0
+    is_empty = node.log.log_end_offset == 3
+    assert node.saved() == ([0, 3, 3, 0] if is_empty else [flushed, 3, 20, 20])
 
 
 async def test_periodic_checkpoints_do_not_starve_or_undo_a_truncation():

@@ -362,17 +362,17 @@ class LogDirectory:
     ) -> None:
         """Delete all data of a log and restart the log at `offset`.
 
-        The log's checkpointed offsets are first lowered to at most `offset`. If `is_wanted` returns
-        false after that, the log is left unchanged.
+        The log's checkpointed offsets are first lowered to at most `offset`, and its recovery point
+        to 0. If `is_wanted` returns false after that, the log is left unchanged.
         """
-        limits = LogOffsets(offset, offset, offset, offset)
+        # Until the next flush, a power failure can bring back the old log, a part of it or no
+        # segment at all. Recovery must not take any of these for a loss of flushed records.
+        limits = LogOffsets(0, offset, offset, offset)
         async with self.checkpoints.lowered((topic, partition), limits):
             if is_wanted():
                 log = self.logs[topic, partition]
-                # Until the next flush, a power failure can bring the old, shorter log back.
-                flushed_end = min(log.recovery_point, offset)
                 log.truncate_fully_and_start_at(offset)
-                log.recovery_point = flushed_end
+                log.recovery_point = 0
 
     def schedule_delete(
         self, topic: str, partition: int, unique: UUID, *, wall_ms: int, delay_ms: int
