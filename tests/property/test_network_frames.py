@@ -5,7 +5,7 @@ from collections.abc import Coroutine
 from random import Random
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from unit.network.rig import PRODUCE, framed
 from unit.network.wire import Wire
@@ -158,6 +158,8 @@ def test_answers_keep_the_order_whatever_completes_first(
     ),
     dies=st.integers(-1, 7),
 )
+# The budget has room for one request, so the connections take turns, one request at a time.
+@example(requests=[[1], [4093, 4093, 4093], [1, 4093, 4093]], budget=400, steps=[(2, 4)], dies=0)
 def test_memory_stays_within_its_budget_and_everybody_completes(
     requests: list[list[int]], budget: int, steps: list[tuple[int, int]], dies: int
 ) -> None:
@@ -189,9 +191,10 @@ def test_memory_stays_within_its_budget_and_everybody_completes(
             requests.pop(dies)
         for wire, stream in zip(wires, streams, strict=True):
             wire.feed(stream)
-        for _ in wires:
-            for wire in wires:
+        while readable := [wire for wire in wires if wire.inbox and not wire.paused]:
+            for wire in readable:
                 wire.read()
+                assert not wire.closing
         for wire, sizes in zip(wires, requests, strict=True):
             assert seen[wire.connection] == sizes
             assert not wire.paused
