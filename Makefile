@@ -1,11 +1,17 @@
 # Each target installs what it needs, so `make run` and `make test` work on a fresh machine with
-# Python ≥ 3.11 and make. The virtual environment is updated when pyproject.toml changes.
+# Python ≥ 3.11 and make. The virtual environment is updated when the requirements change.
 PYTHON ?= $(firstword $(foreach name,python3 python3.13 python3.12 python3.11 python3.14 python3.15,\
 	$(shell $(name) -c 'import sys; print("$(name)" if sys.version_info >= (3, 11) else "")' 2>/dev/null)))
 VENV := .venv
 BIN := $(VENV)/bin
-INSTALL := $(BIN)/python -m pip install --quiet --disable-pip-version-check $(PIP_ARGS)
-PYTEST := $(BIN)/python -m pytest --quiet
+# With recorded versions, a new release of a tool cannot fail an unchanged tree.
+CONSTRAINTS := tests/constraints.txt
+REQUIREMENTS := pyproject.toml $(CONSTRAINTS)
+INSTALL := $(BIN)/python -m pip install --quiet --disable-pip-version-check -c $(CONSTRAINTS) $(PIP_ARGS)
+# The hash seed fixes the order of sets, which tests and their examples may depend on.
+PYTEST := PYTHONHASHSEED=0 $(BIN)/python -m pytest --quiet
+# Only the command line selects an area, because the environment may have an unrelated AREA.
+IN_AREA := $(if $(filter command line,$(origin AREA)),--area=$(AREA))
 # Many tests wait for broker processes, so four workers keep two cores busy.
 WORKERS := -p no:anyio -n 4 --dist loadfile --no-loadscope-reorder
 PARALLEL_PYTEST := $(PYTEST) $(WORKERS)
@@ -23,9 +29,11 @@ MYPY_FOR = $(BIN)/mypy --platform $(1) --cache-dir .mypy_cache/$(1) --follow-imp
 
 # The tests start many processes, which are much faster with cached bytecode.
 unexport PYTHONDONTWRITEBYTECODE
+# These take effect before tests/harness/environment.py can remove them.
+unexport PYTEST_ADDOPTS PYTHONOPTIMIZE PYTHONPATH PYTHONWARNINGS
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
+.PHONY: help run quick test test-slow check format constraints search sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
 
 ##@ Every day
 
@@ -40,8 +48,8 @@ quick: $(VENV)/.test  ## run the fast unit tests, for the edit loop; under a min
 	$(PYTEST) -p no:anyio -n 3 --dist loadfile -m 'not slow' tests/unit \
 		$(addprefix --ignore=tests/unit/,$(NOT_QUICK)) $(PYTEST_ARGS)
 
-test: $(VENV)/.test  ## run the tests, except for the slowest; seven to eight minutes
-	$(PARALLEL_PYTEST) -m 'not slow' $(PYTEST_ARGS)
+test: $(VENV)/.test  ## run the tests, except for the slowest; seven to eight minutes; AREA=log selects a subject
+	$(PARALLEL_PYTEST) -m 'not slow' $(IN_AREA) $(PYTEST_ARGS)
 
 check: $(VENV)/.check  ## check formatting, lint, types, import layers, style rules and links
 	$(BIN)/ruff format --check .
@@ -50,7 +58,7 @@ check: $(VENV)/.check  ## check formatting, lint, types, import layers, style ru
 	$(call MYPY_FOR,darwin)
 	$(call MYPY_FOR,win32)
 	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -m test_tidy \
-		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison metrics upstream pypy)
+		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison property_search metrics upstream pypy)
 	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples
 	PYTHONPATH=tests $(BIN)/python -m harness.page_checks
 	$(BIN)/lint-imports
@@ -62,6 +70,14 @@ format: $(VENV)/.check  ## format the code and apply safe lint fixes
 	PYTHONPATH=tests $(BIN)/python -m harness.page_checks --write
 	PYTHONPATH=tests $(BIN)/python -m harness.tour_links
 
+# The overrides keep the upper bounds for old versions of PyPy from applying to CPython.
+constraints: $(VENV)/.made  ## record the newest versions of the tools and the test dependencies
+	$(INSTALL) uv
+	printf '%s\n' cramjam cryptography > $(VENV)/overrides.txt
+	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --no-annotate \
+		--custom-compile-command 'make constraints' --overrides $(VENV)/overrides.txt pyproject.toml \
+		--all-extras --group dev --group browser --group coverage --no-emit-package pip -o $(CONSTRAINTS)
+
 clean:  ## remove everything that was built, but keep ./data
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
 	rm -rf bench/results build dist
@@ -70,7 +86,7 @@ clean:  ## remove everything that was built, but keep ./data
 ##@ Before a merge (.ci/run runs these, after check and test)
 
 test-slow: $(VENV)/.test  ## run the tests that `make test` leaves out
-	$(PARALLEL_PYTEST) -m slow --timeout=600 $(PYTEST_ARGS)
+	$(PARALLEL_PYTEST) -m slow --timeout=600 $(IN_AREA) $(PYTEST_ARGS)
 
 sdk-pythons: $(VENV)/.test  ## run the SDK's quick tests on the oldest and newest Python found, on each event loop
 	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_pythons $(SDK_PYTHONS_ARGS)
@@ -88,6 +104,10 @@ browser: $(VENV)/.browser  ## test every page of the console and four scenes in 
 	$(PYTEST) --timeout=600 tests/browser $(PYTEST_ARGS)
 
 ##@ Long runs, minutes to half an hour each (see tests/README.md)
+
+search: $(VENV)/.test  ## give the property tests new examples for MINUTES (default 10) on JOBS cores (default all)
+	PYTHONPATH=tests $(BIN)/python -m long_runs.property_search \
+		--minutes $(or $(MINUTES),10) --jobs $(or $(JOBS),0) $(IN_AREA) $(PYTEST_ARGS)
 
 robustness: $(VENV)/.test  ## send 100,000 malformed requests across all APIs
 	PYTHONPATH=tests $(BIN)/python -m long_runs.robustness --frames 100000 $(ROBUSTNESS_ARGS)
@@ -186,15 +206,15 @@ $(VENV)/.made:
 	$(PYTHON) -m venv $(VENV)
 	@touch $@
 
-$(VENV)/.run: pyproject.toml | $(VENV)/.made
+$(VENV)/.run: $(REQUIREMENTS) | $(VENV)/.made
 	$(INSTALL) --editable '.[compression]'
 	@touch $@
 
-$(VENV)/.test: pyproject.toml | $(VENV)/.made
+$(VENV)/.test: $(REQUIREMENTS) | $(VENV)/.made
 	$(INSTALL) --editable '.[compression,test]'
 	@touch $@ $(VENV)/.run
 
-$(VENV)/.bench: pyproject.toml | $(VENV)/.made
+$(VENV)/.bench: $(REQUIREMENTS) | $(VENV)/.made
 	@echo "Installing the benchmark's dependencies. The benchmark then prints its plan and duration."
 	$(INSTALL) --editable '.[bench,test]'
 	@touch $@ $(VENV)/.run

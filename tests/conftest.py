@@ -1,34 +1,32 @@
-"""Tunes the test run for speed and for busy machines, and detects leaked file descriptors."""
+"""Makes the test run repeatable, tunes it for speed, and detects leaked file descriptors."""
 
 import gc
+import os
 import sys
 from itertools import chain, zip_longest
 
 import pytest
 from harness.descriptors import closing_disks, open_files
+from harness.environment import normalized
 
 from minikafka.runtime.system import raise_descriptor_limit
+
+pytest_plugins = ["harness.areas", "harness.examples"]
 
 LASTING_FILES_MAX = 2
 """A module may be the first to open the port reservations or the lock of a shared cluster."""
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_configure(config):
+    environment = normalized(os.environ)
+    for name in os.environ.keys() - environment.keys():
+        del os.environ[name]
+    os.environ.update(environment)
     # The tests run brokers in this process, so it raises the limit as a broker process does. With
     # macOS's default of 256, a broker would not use sendfile.
     raise_descriptor_limit()
     gc.set_threshold(20_000, 10, 10)
-    if config.pluginmanager.has_plugin("hypothesispytest"):  # Not in `make sdk-pythons`.
-        from hypothesis import HealthCheck, settings
-
-        # The deadline and this health check measure wall time, so they fail on a busy machine.
-        settings.register_profile(
-            "unhurried",
-            settings.default,
-            deadline=None,
-            suppress_health_check=[HealthCheck.too_slow],
-        )
-        settings.load_profile("unhurried")
 
 
 def pytest_collection_modifyitems(items):
@@ -41,14 +39,8 @@ def pytest_collection_modifyitems(items):
     items[:] = chain.from_iterable(chain.from_iterable(pairs))
 
 
-def pytest_collection_finish(session):
+def pytest_collection_finish():
     """Freeze the collected tests, which every full garbage collection would otherwise scan."""
-    if session.config.pluginmanager.has_plugin("hypothesispytest"):
-        from hypothesis import find, settings, strategies
-
-        # On its first use, Hypothesis checks with `gc.get_referrers` that its random generator is
-        # referenced. That check cannot see frozen objects, so it must run before the freeze.
-        find(strategies.booleans(), bool, settings=settings(database=None))
     gc.collect()
     gc.freeze()
 

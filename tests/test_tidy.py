@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from harness import tidy_rules as rules
+from harness.areas import AREAS, patterns_matching
 from harness.tidy_rules import Module, Offence, Project, Rule
 
 ROOT = Path(__file__).parents[1]
@@ -282,6 +283,15 @@ def test_nothing_names_a_private_place() -> None:
             text = content.decode(errors="replace")
             found += [f"{name}:{line}: {what}" for line, what in rules.private_names(text)]
     assert found == []
+
+
+def test_the_areas_cover_all_tests(pytestconfig: pytest.Config) -> None:
+    suites = [ROOT / suite for suite in pytestconfig.getini("testpaths")]
+    matches = {path: patterns_matching(path) for s in suites for path in s.rglob("test_*.py")}
+    uncovered = [str(path.relative_to(ROOT)) for path, found in matches.items() if not found]
+    assert not uncovered, "add these files to an area in tests/harness/areas.py"
+    declared = {(area, pattern) for area, patterns in AREAS.items() for pattern in patterns.split()}
+    assert not declared.difference(*matches.values()), "these patterns match no test"
 
 
 def test_every_excuse_is_still_needed(found: dict[str, list[tuple[Rule, Offence]]]) -> None:

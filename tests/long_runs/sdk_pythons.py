@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
+CONSTRAINTS = ROOT / "tests/constraints.txt"
 OLDEST_SUPPORTED = (3, 11)
 QUICK_TESTS = (
     "tests/unit/runtime/test_tasks.py",
@@ -79,18 +80,26 @@ def find_pythons(paths: list[Path]) -> dict[Version, Path]:
 def environment(version: Version, python: Path, everything: bool) -> Path:
     """Return the Python of an environment with the test packages.
 
-    The environment is rebuilt when pyproject.toml has changed.
+    The environment is rebuilt when pyproject.toml or the recorded versions have changed.
     """
     if python == Path(sys.executable):
         return python
     folder = ROOT / ".venv/pythons" / f"{version[0]}.{version[1]}"
     made, stamp = folder / "bin/python", folder / (".all" if everything else ".quick")
-    if not stamp.exists() or stamp.stat().st_mtime < (ROOT / "pyproject.toml").stat().st_mtime:
+    changed_s = max(path.stat().st_mtime for path in (ROOT / "pyproject.toml", CONSTRAINTS))
+    if not stamp.exists() or stamp.stat().st_mtime < changed_s:
         subprocess.run([python, "-m", "venv", "--clear", "--without-pip", folder], check=True)
         few = [".[compression]", *QUICK_PACKAGES, *HARNESS_PACKAGES]
         packages = [".[compression,test]"] if everything else few
         pip = [sys.executable, "-m", "pip", "--python", str(made), "--disable-pip-version-check"]
-        install = ["install", "--quiet", "--no-compile", "--editable", *packages]
+        install = [
+            "install",
+            "--quiet",
+            "--no-compile",
+            f"-c{CONSTRAINTS}",
+            "--editable",
+            *packages,
+        ]
         subprocess.run([*pip, *install], cwd=ROOT, check=True)
         stamp.touch()
     return made

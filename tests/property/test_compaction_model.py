@@ -1,12 +1,10 @@
 """Compares log compaction with a dict, with a crash at any file operation of a cleaner pass.
 
-`unit/log/compaction_world.py` describes the steps and the invariants. Set COMPACTION_STORIES to run
-more random histories than the default.
+`unit/log/compaction_world.py` describes the steps and the invariants.
 """
 
 import asyncio
 import logging
-import os
 from collections.abc import Iterator
 from itertools import count
 from random import Random
@@ -20,7 +18,6 @@ from unit.log.compaction_world import World, story
 from minikafka.sim.disk import CrashTiming
 from minikafka.sim.errors import ProcessGone
 
-STORIES = int(os.environ.get("COMPACTION_STORIES", "80"))
 PASSES = 6
 
 
@@ -34,7 +31,7 @@ def without_log_lines() -> Iterator[None]:
 
 
 @pytest.mark.slow
-@settings(max_examples=STORIES, suppress_health_check=list(HealthCheck))
+@settings(max_examples=80, suppress_health_check=list(HealthCheck))
 @given(st.randoms(use_true_random=False))
 def test_readers_see_the_newest_of_each_key_whatever_happens(random: Random) -> None:
     asyncio.run(story(random))
