@@ -21,6 +21,7 @@ from minikafka.channel.errors import (
     UnsupportedApi,
 )
 from minikafka.channel.frame_receiver import FrameReceiver
+from minikafka.channel.identity import IdentityCheck
 from minikafka.protocol.apis import ApiKey, first_flexible, response_header_version, valid_versions
 from minikafka.protocol.codec import decoder, encode_parts
 from minikafka.protocol.errors import MalformedMessage, ProtocolError
@@ -69,6 +70,8 @@ class Channel(FrameReceiver):
     """A connection to a broker. Create one with `open_channel`.
 
     `closed` is None while the channel is open, and afterwards holds the reason why it closed.
+    `identity` is set if the channel was opened for a certain node. If a response shows another
+    node, the channel closes and passes the reason to `on_wrong_node`.
     """
 
     _transport: asyncio.Transport
@@ -78,6 +81,8 @@ class Channel(FrameReceiver):
         self.address = address
         self.closed: ChannelError | None = None
         self.on_close: Callable[[ChannelError], None] | None = None
+        self.identity: IdentityCheck | None = None
+        self.on_wrong_node: Callable[[str], None] | None = None
         self._loop = asyncio.get_running_loop()
         self._in_flight: deque[_InFlightRequest] = deque()
         self._timer: asyncio.TimerHandle | None = None
@@ -150,11 +155,14 @@ class Channel(FrameReceiver):
             if frame is not None:
                 # The response is decoded even if the caller was cancelled.
                 answer = read(frame, position)[0]
-                if not future.done():
-                    future.set_result(answer)
-            elif not future.done():
-                assert failure is not None
-                future.set_exception(failure)
+                if self.check_identity(answer):
+                    if not future.done():
+                        future.set_result(answer)
+                    return
+            if not future.done():
+                error = failure or self.closed
+                assert error is not None
+                future.set_exception(error)
 
         self.submit(api_key, version, body, timeout_s, deliver)
         return future
@@ -199,6 +207,23 @@ class Channel(FrameReceiver):
             self._transport.write(b"".join((head, tail, *body)))
         else:
             self._transport.writelines([head + tail, *body])
+
+    def check_identity(self, response: Message) -> bool:
+        """Close the connection if a response shows the wrong node. Callers of `submit` call this.
+
+        Return whether the response may be used, which is true unless it describes another cluster.
+        """
+        identity = self.identity
+        if identity is None or identity.is_confirmed:
+            return True
+        other_cluster = identity.other_cluster(response)
+        evidence = other_cluster or identity.other_node(response, self._loop.time())
+        if evidence is not None:
+            reason = identity.expected.mismatch(evidence)
+            if self.on_wrong_node is not None:
+                self.on_wrong_node(reason)
+            self.close(reason)
+        return other_cluster is None
 
     def close(self, reason: str = "closed by the client") -> None:
         """Close the connection immediately. Requests in flight fail with ConnectionLost."""

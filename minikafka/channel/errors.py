@@ -3,6 +3,8 @@
     Exception
     └── ChannelError
         ├── ConnectFailed      the connection was refused, timed out, or reached no Kafka broker
+        │   ├── LookupFailed   the host name could not be resolved
+        │   └── WrongNode      the address leads to another node than the expected one
         ├── ConnectionLost     either side closed the connection before the response arrived
         ├── RequestTimedOut    the response did not arrive in time, so the channel was closed
         └── UnsupportedApi     the two sides have no version of the API in common
@@ -34,6 +36,14 @@ class ConnectFailed(ChannelError):
     def __init__(self, text: str, *, refused: bool = False) -> None:
         super().__init__(text)
         self.refused = refused
+
+
+class LookupFailed(ConnectFailed):
+    """The host name could not be resolved, so nothing is known about the broker."""
+
+
+class WrongNode(ConnectFailed):
+    """The handshake showed that the address leads to another node than the expected one."""
 
 
 class ConnectionLost(ChannelError):

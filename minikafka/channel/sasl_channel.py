@@ -40,6 +40,9 @@ class SaslChannel(Channel):
         """Start a SASL session that must be renewed after `renew_after_s` seconds, and send the
         requests that were queued during authentication.
         """
+        if self.identity is not None:
+            # Kafka does not compare the ids of an ApiVersions request that precedes authentication.
+            self.identity.is_confirmed = False
         self._renew_at = self._loop.time() + renew_after_s
         held, self._held = self._held, []
         for request in held:

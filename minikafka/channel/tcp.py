@@ -9,6 +9,7 @@ from ipaddress import ip_address
 from typing import Any, TypeVar
 
 from minikafka.channel.errors import is_refusal
+from minikafka.runtime.name_lookups import look_up
 
 P = TypeVar("P", bound=asyncio.BaseProtocol)
 
@@ -21,12 +22,9 @@ async def resolve(host: str, port: int) -> list[str]:
     with suppress(ValueError):
         ip_address(host)
         return [host]
-    found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    # The fourth item of an IPv6 socket address is the interface of a link-local address.
-    ips = (f"{at[0]}%{at[3]}" if len(at) == 4 and at[3] else str(at[0]) for *_, at in found)
     # As in Java, 127.0.0.1 comes before ::1. Local brokers often listen only there, and Windows
     # needs two seconds to report that ::1 has refused a connection.
-    ordered = sorted(dict.fromkeys(ips), key=lambda ip: ip == "::1")
+    ordered = sorted(await look_up(host, port), key=lambda ip: ip == "::1")
     # Containers without IPv6 still list ::1 for localhost. Its error would hide a refusal.
     return ordered[:-1] if "::1" in ordered[1:] and _lacks_ipv6_loopback() else ordered
 
@@ -41,20 +39,28 @@ def _lacks_ipv6_loopback() -> bool:
 
 
 async def connect_tcp(
-    new_protocol: Callable[[], P], host: str, port: int, **options: Any
+    new_protocol: Callable[[], P],
+    host: str,
+    port: int,
+    *,
+    timeout_s: float | None = None,
+    **options: Any,
 ) -> tuple[asyncio.Transport, P]:
     """Connect to the first address of a host that accepts. `options` go to `create_connection`.
 
-    Raises `OSError` on failure. That error is a refusal only if every address has refused.
+    The timeout starts after the lookup of the name. Raises `OSError` on failure. That error is a
+    refusal only if every address has refused.
     """
     loop = asyncio.get_running_loop()
+    ips = await resolve(host, port)
     errors = []
     try:
-        for ip in await resolve(host, port):
-            try:
-                return await loop.create_connection(new_protocol, ip, port, **options)
-            except OSError as error:
-                errors.append(error)
+        async with asyncio.timeout(timeout_s):
+            for ip in ips:
+                try:
+                    return await loop.create_connection(new_protocol, ip, port, **options)
+                except OSError as error:
+                    errors.append(error)
         raise min(errors, key=is_refusal)
     finally:
         errors.clear()  # Their tracebacks refer to this frame, which would form a cycle.

@@ -16,7 +16,7 @@ from typing import Any, TypeVar, TypeVarTuple
 
 from minikafka.runtime.event_loop import SelectorLoop
 from minikafka.runtime.threads import SimpleQueue, ThreadFuture, Waiter, result_of, start_thread
-from minikafka.runtime.unpatched import monotonic_s, without_gevent
+from minikafka.runtime.unpatched import monotonic_s
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
@@ -41,12 +41,6 @@ class _BackgroundLoop(SelectorLoop):
 
     def time(self) -> float:
         return monotonic_s()
-
-    async def getaddrinfo(self, host: Any, port: Any, **options: Any) -> Any:
-        # Python imports the codec on first use, which must not happen in a thread during a fork.
-        "".encode("idna")
-        resolve = partial(without_gevent("socket", "getaddrinfo"), host, port, **options)
-        return await self.run_in_executor(None, resolve)
 
     def run_in_executor(
         self, executor: Any, func: Callable[[*Ts], T], *args: *Ts

@@ -23,8 +23,9 @@ NO_NODE = -1
 class KnownLeader:
     """A stand-in for the quorum of another node. It holds the leader's id and endpoint."""
 
-    def __init__(self, node_id: int) -> None:
+    def __init__(self, node_id: int, cluster_id: str) -> None:
         self.node_id = node_id
+        self.cluster_id = cluster_id
         self.is_leader = False
         self.channel_builder = ChannelBuilder()
         self.leader_id = NO_NODE
@@ -48,7 +49,7 @@ class ControllerStage:
 
     def __init__(self, node: Any) -> None:
         self.node = node
-        self.known = KnownLeader(2)
+        self.known = KnownLeader(2, node.storage.cluster_id)
         self.to_controller = NodeToControllerChannel(
             own=None,
             quorum=self.known,  # type: ignore[arg-type]  # a partial stand-in

@@ -205,6 +205,7 @@ class Node:
         replicas.isr_manager.start(gateway, lambda: self.broker_epoch, scope, random)
         replicas.fetcher_manager.start(
             FetcherContext(
+                cluster_id=services.cluster_id,
                 settings=settings,
                 image=self.image,
                 channel_builder=services.security.to_brokers,

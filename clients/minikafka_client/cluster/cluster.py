@@ -55,7 +55,7 @@ class Cluster:
         self.started_at = self._loop.time()
         self._lifetime = lifetime = Lifetime()
         self._metadata = metadata = Metadata()
-        self._connections = Connections(config, metadata.nodes, lifetime, self.metrics, self.random)
+        self._connections = Connections(config, metadata, lifetime, self.metrics, self.random)
         ask = partial(self.ask, response_timeout_s=config.request_timeout_s)
         self._updater = MetadataUpdater(
             config, metadata, self._connections, lifetime, self.random, ask

@@ -3,7 +3,8 @@
 After a failed attempt, the client waits before it connects to the same broker again. The wait
 doubles from `reconnect_backoff_ms` up to `reconnect_backoff_max_ms`. A request that any broker can
 serve falls back to the bootstrap addresses, so the client finds a cluster again even if all its
-brokers have moved (KIP-899).
+brokers have moved (KIP-899). A connection to a broker's advertised address checks that it has
+reached that broker (KIP-1242), while a bootstrap address may lead to any node.
 """
 
 from __future__ import annotations
@@ -15,10 +16,11 @@ from random import Random
 from typing import Final
 
 from minikafka.channel.backoff import Backoff
+from minikafka.channel.identity import ExpectedNode
 from minikafka_client.cluster.client_channel import ClientChannel
 from minikafka_client.cluster.dialer import Dialer
 from minikafka_client.cluster.lifetime import Lifetime
-from minikafka_client.cluster.metadata import Node
+from minikafka_client.cluster.metadata import Metadata
 from minikafka_client.cluster.reachability import Address, Reachability
 from minikafka_client.config import ClientConfig
 from minikafka_client.errors import AuthenticationError, ClientError, NotConnected
@@ -41,8 +43,8 @@ address.
 class Connections:
     """A client's open broker connections and its connection attempts in progress.
 
-    `nodes` maps the broker ids to the brokers of the latest metadata. The callback `on_lost` is
-    called when a connection closes, and `on_unreachable` when a broker cannot be reached.
+    The callback `on_lost` is called when a connection closes, and `on_unreachable` when a broker
+    cannot be reached.
     """
 
     on_lost: Callable[[], None]
@@ -51,14 +53,15 @@ class Connections:
     def __init__(
         self,
         config: ClientConfig,
-        nodes: Mapping[int, Node],
+        metadata: Metadata,
         lifetime: Lifetime,
         metrics: Metrics,
         random: Random,
     ) -> None:
         self.reachability = Reachability()
         self._config = config
-        self._nodes = nodes
+        self._metadata = metadata
+        self._nodes = metadata.nodes
         self._lifetime = lifetime
         self._random = random
         self._dialer = Dialer(config, lifetime, self.reachability, metrics)
@@ -121,7 +124,10 @@ class Connections:
         """Close the connections to brokers that have left the cluster or changed their address."""
         for key, channel in list(self._channels.items()):
             node = self._nodes.get(_node_id(key))
-            if key != _ANY and (node is None or (node.host, node.port) != channel.address):
+            has_moved = node is None or (node.host, node.port) != channel.address
+            identity = channel.identity
+            was_replaced = identity and identity.expected.cluster_id != self._metadata.cluster_id
+            if key != _ANY and (has_moved or was_replaced):
                 del self._channels[key]
                 channel.close("the broker has left the cluster or changed its address")
         earlier, self._listed = self._listed, {(n.host, n.port) for n in self._nodes.values()}
@@ -180,7 +186,7 @@ class Connections:
             node = self._nodes.get(_node_id(key))
             if node is None:
                 raise NotConnected(f"broker {_node_id(key)} is not in the cluster's metadata")
-            channel = await self._dial((node.host, node.port))
+            channel = await self._dial((node.host, node.port), node.node_id)
         except ClientError:
             self._backoffs[key] = (backoff, self._loop.time() + backoff.next_delay_s())
             self.on_unreachable()
@@ -190,15 +196,35 @@ class Connections:
 
     async def _open_any(self) -> ClientChannel:
         connected = [channel.address for channel in self._by_load()]
-        known = [(node.host, node.port) for node in self._nodes.values()]
-        preferred = known if self._prefers_listed else []
-        addresses = dict.fromkeys((*connected, *preferred, *self._bootstrap, *known))
-        untried = sorted(addresses, key=self.reachability.is_down)
+        known = {(node.host, node.port): node.node_id for node in self._nodes.values()}
+        preferred = known if self._prefers_listed else {}
+        misleading = self.reachability.misleading()
+        candidates = {
+            address: None if address in self._bootstrap else known.get(address)
+            for address in (*connected, *preferred, *self._bootstrap, *known)
+            if address in self._bootstrap or address not in misleading
+        }
+        try:
+            return await self._open_first(candidates)
+        except NotConnected:
+            others = [
+                each for each in self.reachability.misleading() if each not in self._bootstrap
+            ]
+            if not others:
+                raise
+        # Only other nodes answer, so the cluster was replaced or its brokers have moved.
+        return await self._open_first(dict.fromkeys(others))
+
+    async def _open_first(self, node_ids: Mapping[Address, int | None]) -> ClientChannel:
+        """Return the first connection that opens to any address, with the broker expected there."""
+        untried = sorted(node_ids, key=self.reachability.is_down)
         winner: asyncio.Future[ClientChannel] = self._loop.create_future()
         attempts: list[asyncio.Task[None]] = []
         while not winner.done():
             if untried:
-                attempts.append(self._lifetime.spawn(self._race(untried.pop(0), winner), "connect"))
+                address = untried.pop(0)
+                race = self._race(address, node_ids[address], winner)
+                attempts.append(self._lifetime.spawn(race, "connect"))
             pending = [attempt for attempt in attempts if not attempt.done()]
             if not pending:
                 failures = [error for each in attempts if (error := each.exception()) is not None]
@@ -207,14 +233,16 @@ class Connections:
             await asyncio.wait(pending, timeout=head_start_s, return_when=asyncio.FIRST_COMPLETED)
         return winner.result()
 
-    async def _race(self, address: Address, winner: asyncio.Future[ClientChannel]) -> None:
+    async def _race(
+        self, address: Address, node_id: int | None, winner: asyncio.Future[ClientChannel]
+    ) -> None:
         """Connect to one of several broker addresses that the client is trying concurrently.
 
         If this connection is the first to open, it becomes the result of the future `winner`.
         Otherwise it is closed. Slower attempts are not cancelled, so that the log reports
         accurately whether their addresses are reachable.
         """
-        channel = await self._dial(address)
+        channel = await self._dial(address, node_id)
         if winner.done():
             channel.close()
         else:
@@ -228,16 +256,20 @@ class Connections:
             replaced.close("no answer")
         return channel
 
-    async def _dial(self, address: Address) -> ClientChannel:
+    async def _dial(self, address: Address, node_id: int | None) -> ClientChannel:
+        """Connect to an address, and check that broker `node_id` answers unless that is None."""
         label = f"{address[0]}:{address[1]}"
         for node in self._nodes.values():
-            if (node.host, node.port) == address:
+            if (node.host, node.port) == address and node_id in (None, node.node_id):
                 # Name the origin of an advertised address, which users will not find in their own
                 # settings.
                 origin = "" if address in self._bootstrap else " (its advertised.listeners)"
                 label = f"broker {node.node_id} at {label}{origin}"
                 break
-        channel = await self._dialer.dial(address, label)
+        expected = None
+        if node_id is not None and (cluster_id := self._metadata.cluster_id):
+            expected = ExpectedNode(cluster_id, node_id, self._config.to_controllers)
+        channel = await self._dialer.dial(address, label, expected)
         channel.on_stall = partial(self._stalled, label)
         return channel
 

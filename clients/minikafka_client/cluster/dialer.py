@@ -8,9 +8,9 @@ from functools import partial
 from typing import Final
 
 from minikafka import __version__
-from minikafka.channel.connector import connect
-from minikafka.channel.errors import ConnectFailed
-from minikafka.channel.tcp import resolve
+from minikafka.channel.connector import connect, find_ips, share_timeout
+from minikafka.channel.errors import ConnectFailed, LookupFailed, WrongNode
+from minikafka.channel.identity import ExpectedNode
 from minikafka_client.cluster.client_channel import ClientChannel, Traffic
 from minikafka_client.cluster.lifetime import Lifetime
 from minikafka_client.cluster.reachability import Address, Reachability
@@ -23,10 +23,6 @@ logger = logging.getLogger("minikafka_client")
 
 SOFTWARE: Final = ("minikafka-client", __version__)
 _PROBE_INTERVAL_S: Final = 10.0
-_MIN_SHARE_S: Final = 2.0
-"""The minimum time that the client allows for connecting to one of a host's IP addresses before it
-tries the next, provided that twice this time remains. It is long enough for a TLS handshake.
-"""
 
 
 class Dialer:
@@ -49,44 +45,56 @@ class Dialer:
         self._rejected = metrics.counter("failed-authentication-total")
         self._renewed = metrics.counter("successful-reauthentication-total")
 
-    async def dial(self, address: Address, label: str) -> ClientChannel:
+    async def dial(
+        self, address: Address, label: str, expected: ExpectedNode | None
+    ) -> ClientChannel:
         """Connect to a broker, authenticate if SASL is configured, and return the connection.
 
         `label` identifies the address in messages. Raise NotConnected or AuthenticationError on
-        failure.
+        failure, which includes that another node than the `expected` one answers.
         """
         self._reachability.trying(address, label)
         try:
-            channel = await self._connect(address)
+            channel = await self._connect(address, expected)
             await self._authenticate(channel)
         except (NotConnected, AuthenticationError) as error:
             (self._failed if error.retriable else self._rejected).value += 1
-            self._reachability.failed(address, str(error))
+            if isinstance(error.__cause__, WrongNode):
+                self._reachability.reached(address)
+                self._reachability.wrong_node(address, label, str(error))
+            else:
+                self._reachability.failed(address, str(error))
             raise type(error)(f"{label}: {error}") from error.__cause__
         self._reachability.reached(address)
+        if (identity := channel.identity) is not None:
+            channel.on_wrong_node = partial(self._reachability.wrong_node, address, label)
+            if identity.is_confirmed:
+                self._reachability.right_node(label)
         self._created.value += 1
         max_idle_s = (self._config.connections_max_idle_ms or 0) / 1000
         channel.configure_idle_handling(max_idle_s, keepalive=self._config.socket_keepalive_enable)
         return channel
 
-    async def _connect(self, address: Address) -> ClientChannel:
+    async def _connect(
+        self, address: Address, expected: ExpectedNode | None = None
+    ) -> ClientChannel:
         """Connect to a broker by trying each IP address of its host name in turn (KIP-302).
 
-        The connect timeout is divided among the IP addresses.
+        The connect timeout starts after the lookup of the name, and is divided among the IP
+        addresses.
         """
         config, tls, now = self._config, self._config.security.tls, asyncio.get_running_loop().time
         new_channel = partial(ClientChannel, address, config.client_id, self._traffic)
-        deadline = now() + config.connect_timeout_s
         ips = sorted(
-            await _resolve(address, deadline), key=lambda ip: ip != self._last_ips.get(address)
+            await self._find_ips(address), key=lambda ip: ip != self._last_ips.get(address)
         )
         failures: list[ConnectFailed] = []
-        for index, ip in enumerate(ips):
+        for ip, share_s in share_timeout(ips, config.connect_timeout_s):
             began = now()
-            left_s = deadline - began
-            share_s = round(max(left_s / (len(ips) - index), min(left_s / 2, _MIN_SHARE_S), 0), 2)
             try:
-                channel = await connect(new_channel, address, share_s, SOFTWARE, tls, ip=ip)
+                channel = await connect(
+                    new_channel, address, share_s, SOFTWARE, tls, ips=[ip], expected=expected
+                )
             except ConnectFailed as error:
                 failures.append(error)
             else:
@@ -100,6 +108,13 @@ class Dialer:
         reasons = {diagnose(each, address, uses_tls=tls is not None): each for each in failures}
         reason = min(reasons, key=lambda each: each.retriable)
         raise reason from reasons[reason]
+
+    async def _find_ips(self, address: Address) -> list[str]:
+        with self._reachability.looking_up(address):
+            try:
+                return await find_ips(address)
+            except LookupFailed as error:
+                raise diagnose(error, address, uses_tls=False) from error.__cause__
 
     async def _authenticate(self, channel: ClientChannel, busy_s: float = 0) -> None:
         if self._authenticator is None:
@@ -145,13 +160,3 @@ class Dialer:
             self._reachability.reached(address)
         await asyncio.sleep(_PROBE_INTERVAL_S)
         self._probed.discard(address)
-
-
-async def _resolve(address: Address, deadline: float) -> list[str]:
-    """Resolve a host name to IP addresses, without caching. Raise NotConnected on failure."""
-    try:
-        async with asyncio.timeout_at(deadline):
-            return await resolve(*address)
-    except (OSError, UnicodeError) as error:
-        reason = getattr(error, "strerror", None) or str(error) or "no answer"
-        raise NotConnected(f"the host name cannot be resolved ({reason})") from error

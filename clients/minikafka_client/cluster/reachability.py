@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from typing import Final
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final, NamedTuple
 
 logger = logging.getLogger("minikafka_client")
 
@@ -12,6 +14,8 @@ _WARN_AFTER_S: Final = 1.0
 """The delay before an unreachable address is logged. A restarting broker is often back by then."""
 _FORGOTTEN_AFTER_S: Final = 60.0
 """An address that has not been tried for this long is no longer mentioned in error messages."""
+_NO_ANSWER: Final = "no answer"
+_SLOW_LOOKUP: Final = "the lookup of the host name has not finished"
 
 Address = tuple[str, int]
 
@@ -26,9 +30,15 @@ class _Outage:
 
     def __init__(self, label: str, timer: asyncio.TimerHandle) -> None:
         self.label = label
-        self.reason = "no answer"
+        self.reason = _NO_ANSWER
         self.timer: asyncio.TimerHandle | None = timer
         self.tried_at = 0.0
+
+
+class _WrongNode(NamedTuple):
+    address: Address
+    reason: str
+    logged_at: float
 
 
 class Reachability:
@@ -37,6 +47,7 @@ class Reachability:
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._outages: dict[Address, _Outage] = {}
+        self._wrong_nodes: dict[str, _WrongNode] = {}
         self._handshakes_s: dict[Address, float] = {}
 
     @property
@@ -58,6 +69,19 @@ class Reachability:
             self._outages[address] = _Outage(label, timer)
         self._outages[address].tried_at = self._loop.time()
 
+    @contextmanager
+    def looking_up(self, address: Address) -> Iterator[None]:
+        """Blame the lookup of the host name while the block runs, unless a failure is known."""
+        self._replace_reason(address, _NO_ANSWER, _SLOW_LOOKUP)
+        try:
+            yield
+        finally:
+            self._replace_reason(address, _SLOW_LOOKUP, _NO_ANSWER)
+
+    def _replace_reason(self, address: Address, old: str, new: str) -> None:
+        if (outage := self._outages.get(address)) is not None and outage.reason == old:
+            outage.reason = new
+
     def failed(self, address: Address, reason: str) -> None:
         if address in self._outages:
             self._outages[address].reason = reason
@@ -74,6 +98,25 @@ class Reachability:
         else:
             outage.timer.cancel()
 
+    def wrong_node(self, address: Address, label: str, reason: str) -> None:
+        """Log that a broker's address leads to another node, at most once a minute.
+
+        The address does not count as down, because the node that answers there may be in use.
+        """
+        self._forget_old()
+        if label not in self._wrong_nodes:
+            self._wrong_nodes[label] = _WrongNode(address, reason, self._loop.time())
+            logger.warning("%s: %s", label, reason)
+
+    def right_node(self, label: str) -> None:
+        """Record that a broker has confirmed its id."""
+        self._wrong_nodes.pop(label, None)
+
+    def misleading(self) -> list[Address]:
+        """Return the advertised addresses that have recently led to another node."""
+        self._forget_old()
+        return [each.address for each in self._wrong_nodes.values()]
+
     def is_down(self, address: Address) -> bool:
         """Return whether a broker address has been logged as unreachable and has not responded
         since.
@@ -87,7 +130,9 @@ class Reachability:
         Each message names the address and the reason for the failure.
         """
         self._forget_old()
-        return [f"{outage.label}: {outage.reason}" for outage in self._outages.values()]
+        return [f"{each.label}: {each.reason}" for each in self._outages.values()] + [
+            f"{label}: {each.reason}" for label, each in self._wrong_nodes.items()
+        ]
 
     def close(self) -> None:
         for outage in self._outages.values():
@@ -96,6 +141,9 @@ class Reachability:
 
     def _forget_old(self) -> None:
         oldest = self._loop.time() - _FORGOTTEN_AFTER_S
+        self._wrong_nodes = {
+            label: each for label, each in self._wrong_nodes.items() if each.logged_at >= oldest
+        }
         for address, outage in list(self._outages.items()):
             if outage.timer is None and outage.tried_at < oldest:
                 del self._outages[address]

@@ -295,6 +295,7 @@ class Sender:
     ) -> None:
         if frame is not None:
             answer = decoder(ProduceResponse, version)(frame, position)[0]
+            channel.check_identity(answer)
             if answer.throttle_time_ms:
                 channel.note_throttle(answer.throttle_time_ms)
             for topic in answer.responses:

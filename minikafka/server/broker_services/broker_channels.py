@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ChannelError, ConnectFailed, UnsupportedApi
+from minikafka.channel.identity import ExpectedNode
 from minikafka.protocol.apis import response_class
 from minikafka.protocol.errors import UnsupportedVersion
 from minikafka.protocol.types import Message
@@ -51,11 +52,13 @@ class BrokerChannels:
 
     def __init__(
         self,
+        cluster_id: str,
         settings: BrokerSettings,
         image: MetadataImage,
         builder: ChannelBuilder,
         scope: Scope,
     ) -> None:
+        self._cluster_id = cluster_id
         self._settings = settings
         self._image = image
         self._builder = builder
@@ -90,7 +93,10 @@ class BrokerChannels:
         key = broker_id, for_produce
         if key not in self._connections:
             self._connections[key] = _Connection(
-                broker_id, self._settings, self._image, self._builder
+                ExpectedNode(self._cluster_id, broker_id),
+                self._settings,
+                self._image,
+                self._builder,
             )
         return self._connections[key]
 
@@ -178,12 +184,13 @@ class _Connection:
 
     def __init__(
         self,
-        broker_id: int,
+        broker: ExpectedNode,
         settings: BrokerSettings,
         image: MetadataImage,
         builder: ChannelBuilder,
     ) -> None:
-        self._broker_id = broker_id
+        self._expected = broker
+        self._broker_id = broker.node_id
         self._settings = settings
         self._image = image
         self._broker_epoch = -1
@@ -214,6 +221,7 @@ class _Connection:
                 endpoint.port,
                 client_id=f"broker-{self._settings.node_id}",
                 timeout_s=timeout_s,
+                expected=self._expected,
             )
             return self._channel
 

@@ -78,6 +78,7 @@ class DepartedBrokers:
         if endpoint is None:
             return False
         try:
+            # A lookup that hangs must not keep the broker listed, so this deadline includes it.
             async with asyncio.timeout(_CONNECT_TIMEOUT_S):
                 transport, _ = await connect_tcp(asyncio.Protocol, endpoint.host, endpoint.port)
         except OSError as error:  # This includes TimeoutError.

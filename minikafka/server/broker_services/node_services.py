@@ -174,7 +174,7 @@ class BrokerServices(NodeServices):
             age_clock=self.age_clock,
         )
         self.channels = BrokerChannels(
-            self.settings, self.image, self.security.to_brokers, self.scope
+            self.cluster_id, self.settings, self.image, self.security.to_brokers, self.scope
         )
         self.share_coordinators = ShareCoordinators(self.settings, parts)
         self.groups = group_coordinators(self.settings, self.random, parts)

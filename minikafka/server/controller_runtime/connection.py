@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ConnectFailed
+from minikafka.channel.identity import ExpectedNode
 from minikafka.protocol.types import Message
 
 if TYPE_CHECKING:
@@ -72,8 +73,15 @@ class ControllerConnection:
             if channel is not None and channel.closed is None:
                 return channel
             host, port = endpoint
+            leader = ExpectedNode(
+                self._quorum.cluster_id, self._quorum.leader_id, is_controller=True
+            )
             self._channel = await self._connector.open(
-                host, port, client_id=str(self._quorum.node_id), timeout_s=self._timeout_s
+                host,
+                port,
+                client_id=str(self._quorum.node_id),
+                timeout_s=self._timeout_s,
+                expected=leader,
             )
             return self._channel
 

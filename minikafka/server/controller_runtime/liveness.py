@@ -169,8 +169,7 @@ class _Watch:
 
     async def _connect(self) -> tuple[asyncio.Transport, _IdleConnection]:
         host, port = self.endpoint.host, self.endpoint.port
-        async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            return await connect_tcp(_IdleConnection, host, port)
+        return await connect_tcp(_IdleConnection, host, port, timeout_s=CONNECT_TIMEOUT_S)
 
     async def _not_reached(self, *, is_refused: bool) -> None:
         self._refusals = self._refusals + 1 if self._was_reached and is_refused else 0

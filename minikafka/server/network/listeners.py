@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
-import socket
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
 from minikafka.protocol.hosts import WILDCARD_HOSTS, is_loopback
 from minikafka.runtime.host_name import own_host_name
+from minikafka.runtime.name_lookups import look_up
 from minikafka.server.network.limits import (
     LISTEN_BACKLOG,
     OS_DEFAULT,
@@ -271,11 +270,10 @@ def _sharing_port(listener: Listener, others: Iterable[Listener]) -> list[Listen
 
 
 async def _by_address(limits: Mapping[str, int]) -> dict[str, int]:
-    loop = asyncio.get_running_loop()
     found: dict[str, int] = {}
     for host, limit in limits.items():
         try:
-            addresses = await loop.getaddrinfo(host.strip("[]"), None, type=socket.SOCK_STREAM)
+            addresses = await look_up(host.strip("[]"))
         except (OSError, UnicodeError) as error:  # The host is unknown or its name is invalid.
             logger.warning(
                 "ignoring the connection limit for host %s, which cannot be resolved: %s",
@@ -283,7 +281,7 @@ async def _by_address(limits: Mapping[str, int]) -> dict[str, int]:
                 error,
             )
             continue
-        found |= dict.fromkeys((str(address[4][0]) for address in addresses), limit)
+        found |= dict.fromkeys((ip.partition("%")[0] for ip in addresses), limit)
     return found
 
 

@@ -270,6 +270,7 @@ def _start_replication(services: BrokerServices, lifecycle: BrokerLifecycleManag
     )
     replicas.alter_log_dirs.start(services.scope)
     context = FetcherContext(
+        cluster_id=services.cluster_id,
         settings=services.settings,
         image=services.image,
         channel_builder=services.security.to_brokers,

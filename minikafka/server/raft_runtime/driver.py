@@ -307,6 +307,7 @@ class RaftDriver:
         """
         if self._connected_peers is None:
             self._connected_peers = QuorumPeers(
+                cluster_id=self._cluster_id,
                 node_id=self._node.node_id,
                 channel_builder=self._channel_builder,
                 timeout_s=self._request_timeout_s,

@@ -108,6 +108,7 @@ class RaftManager:
         self._scope = scope
         self._controller = controller
         self.node_id = settings.node_id
+        self.cluster_id = storage.cluster_id
         self._random = random
         self._age_clock = age_clock
         self.channel_builder = channel_builder

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ChannelError, ConnectFailed, UnsupportedApi
+from minikafka.channel.identity import ExpectedNode
 from minikafka.protocol.apis import response_class
 from minikafka.protocol.codec import decoder, encode_parts
 from minikafka.protocol.errors import UnsupportedVersion
@@ -46,6 +47,7 @@ class QuorumPeers:
     def __init__(
         self,
         *,
+        cluster_id: str,
         node_id: int,
         channel_builder: ChannelBuilder,
         timeout_s: float,
@@ -54,6 +56,7 @@ class QuorumPeers:
         on_outcome: Outcome,
         traffic: QuorumTraffic,
     ) -> None:
+        self._cluster_id = cluster_id
         self._client_id = f"raft-client-{node_id}"
         self._channel_builder = channel_builder
         self._timeout_s = timeout_s
@@ -90,8 +93,12 @@ class QuorumPeers:
         address = self._address_of(node_id)
         if address is None:
             raise ChannelError(f"node {node_id} has no known address")
+        return await self._open(node_id, *address)
+
+    async def _open(self, node_id: int, host: str, port: int) -> Channel:
+        expected = ExpectedNode(self._cluster_id, node_id, is_controller=True)
         return await self._channel_builder.open(
-            *address, client_id=self._client_id, timeout_s=self._timeout_s
+            host, port, client_id=self._client_id, timeout_s=self._timeout_s, expected=expected
         )
 
     def send_api_versions(self, requested: SendApiVersions) -> None:
@@ -106,9 +113,7 @@ class QuorumPeers:
     async def _find_kraft_versions(self, requested: SendApiVersions) -> None:
         found = None
         try:
-            channel = await self._channel_builder.open(
-                requested.host, requested.port, client_id=self._client_id, timeout_s=self._timeout_s
-            )
+            channel = await self._open(requested.voter_id, requested.host, requested.port)
         except ChannelError as error:
             _LOG.info("node %d cannot become a voter: %s", requested.voter_id, error)
         else:
@@ -128,11 +133,8 @@ class QuorumPeers:
         asyncio.get_running_loop().call_soon(self._report, RequestFailed(node_id, message))
 
     async def _connect(self, peer: _Peer) -> None:
-        host, port = peer.address
         try:
-            channel = await self._channel_builder.open(
-                host, port, client_id=self._client_id, timeout_s=self._timeout_s
-            )
+            channel = await self._open(peer.node_id, *peer.address)
         except ConnectFailed as error:
             self.failures[peer.node_id] = "refuses connections" if error.refused else str(error)
             waiting, peer.waiting = peer.waiting, []
@@ -170,7 +172,11 @@ class QuorumPeers:
             else:
                 self._traffic.responses += 1
                 self._traffic.response_bytes += len(frame) - position
-                self._report(ResponseReceived(peer.node_id, message, read(frame, position)[0]))
+                response = read(frame, position)[0]
+                self._report(ResponseReceived(peer.node_id, message, response))
+                channel.check_identity(response)
+                if channel.closed is not None:
+                    self.failures[peer.node_id] = str(channel.closed)
 
         self._traffic.requests += 1
         self._traffic.request_bytes += sum(map(len, body))

@@ -10,16 +10,21 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from minikafka.channel.channel import Channel
-from minikafka.channel.connector import NODE_SOFTWARE, connect
-from minikafka.channel.errors import ChannelError, ConnectFailed
+from minikafka.channel.connector import NODE_SOFTWARE, connect, find_ips
+from minikafka.channel.errors import ChannelError, ConnectFailed, LookupFailed, WrongNode
 from minikafka.channel.sasl_channel import SaslChannel
 from minikafka.server.security.errors import tls_reason
 
 if TYPE_CHECKING:
+    from minikafka.channel.identity import ExpectedNode
     from minikafka.server.security.sasl.node_login import NodeLogin
     from minikafka.server.security.tls.factory import SslFactory
 
 logger = logging.getLogger("minikafka.security")
+connection_logger = logging.getLogger("minikafka.connections")
+
+_SLOW_LOOKUP_S = 2.0
+_REPORT_AGAIN_AFTER_S = 60.0
 
 C = TypeVar("C", bound=Channel)
 
@@ -35,16 +40,26 @@ class ChannelBuilder:
         self._login = login
         self._tls = tls
         self._tls_failures: dict[tuple[str, int], str] = {}
+        self._reported_at: dict[tuple[tuple[str, int], str], float] = {}
 
-    async def open(self, host: str, port: int, *, client_id: str, timeout_s: float) -> Channel:
+    async def open(
+        self,
+        host: str,
+        port: int,
+        *,
+        client_id: str,
+        timeout_s: float,
+        expected: ExpectedNode | None = None,
+    ) -> Channel:
         """Open a connection to another node, negotiate API versions, and authenticate if the
         listener uses SASL.
 
-        Each step may take up to `timeout_s`. Raises `ConnectFailed` if any step fails.
+        Each step after the lookup of the name may take up to `timeout_s`. Raises `ConnectFailed` if
+        any step fails, or if another node than the `expected` one answers.
         """
         if self._login is None:
-            return await self._connect(Channel, (host, port), client_id, timeout_s)
-        channel = await self._connect(SaslChannel, (host, port), client_id, timeout_s)
+            return await self._connect(Channel, (host, port), client_id, timeout_s, expected)
+        channel = await self._connect(SaslChannel, (host, port), client_id, timeout_s, expected)
         with ExitStack() as on_failure:
             on_failure.callback(channel.close, "authentication did not complete")
             try:
@@ -60,17 +75,48 @@ class ChannelBuilder:
         return channel
 
     async def _connect(
-        self, kind: type[C], address: tuple[str, int], client_id: str, timeout_s: float
+        self,
+        kind: type[C],
+        address: tuple[str, int],
+        client_id: str,
+        timeout_s: float,
+        expected: ExpectedNode | None,
     ) -> C:
         new_channel = partial(kind, address, client_id)
         context = None if self._tls is None else self._tls.contexts.client
         try:
-            channel = await connect(new_channel, address, timeout_s, NODE_SOFTWARE, context)
+            ips = await self._find_ips(address)
+            channel = await connect(
+                new_channel, address, timeout_s, NODE_SOFTWARE, context, ips=ips, expected=expected
+            )
+        except (LookupFailed, WrongNode) as error:
+            self._report(address, str(error).removeprefix(f"{address[0]}:{address[1]}: "))
+            raise
         except ConnectFailed as error:
             self._report_tls_failure(address, error)
             raise
         self._tls_failures.pop(address, None)
+        channel.on_wrong_node = partial(self._report, address)
         return channel
+
+    async def _find_ips(self, address: tuple[str, int]) -> list[str]:
+        problem = f"the lookup of the host name takes more than {_SLOW_LOOKUP_S:g} s"
+        loop = asyncio.get_running_loop()
+        timer = loop.call_later(_SLOW_LOOKUP_S, self._report, address, problem)
+        try:
+            return await find_ips(address)
+        finally:
+            timer.cancel()
+
+    def _report(self, address: tuple[str, int], problem: str) -> None:
+        """Log a problem with an address or its name, unless it has just been logged."""
+        now = asyncio.get_running_loop().time()
+        self._reported_at = {
+            key: at for key, at in self._reported_at.items() if now - at < _REPORT_AGAIN_AFTER_S
+        }
+        if (address, problem) not in self._reported_at:
+            self._reported_at[address, problem] = now
+            connection_logger.warning("connection to %s:%d: %s", *address, problem)
 
     def _report_tls_failure(self, address: tuple[str, int], error: BaseException) -> None:
         """Log a failed connection attempt if it was caused by a TLS error that differs from the

@@ -123,7 +123,7 @@ async def test_response_of_a_leader_that_removed_itself_is_awaited(stage: Contro
 
     async def resign_and_respond(request: Any, version: int) -> RemoveRaftVoterResponse:
         if codes[0] is ErrorCode.NONE:
-            stage.known.learn(3, stage.port)
+            stage.known.learn(1, stage.port)  # The stage has only one node to elect.
         return RemoveRaftVoterResponse(error_code=codes.pop(0))
 
     stage.node.quorum.serve = resign_and_respond

@@ -8,6 +8,7 @@ sends a v0 response with UNSUPPORTED_VERSION and the supported version range of 
 
 from __future__ import annotations
 
+import logging
 import re
 from typing import TYPE_CHECKING
 
@@ -28,6 +29,9 @@ if TYPE_CHECKING:
     from minikafka.server.dispatch.context import NodeContext
     from minikafka.server.metadata.image import MetadataImage
 
+logger = logging.getLogger("minikafka.connections")
+
+_OWN_SOFTWARE = ("minikafka", "minikafka-client")
 _SOFTWARE_WORD = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 _VERSION_OF_SOFTWARE_NAMES = 3
 _VERSION_OF_LEVEL_ZERO = 4
@@ -56,7 +60,7 @@ def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersio
 
     Raises INVALID_REQUEST if the client's software name or version is malformed (v3 and later), or
     if the request has only one of the cluster id and the node id. Raises REBOOTSTRAP_REQUIRED if
-    the client expected another broker.
+    the client expected another node.
     """
     if context.version >= _VERSION_OF_SOFTWARE_NAMES:
         for word in (request.client_software_name, request.client_software_version):
@@ -67,11 +71,15 @@ def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersio
     on_controller = context.listener in services.settings.controller_listener_names
     if (request.cluster_id is None) != (request.node_id == _ANY_NODE):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
-    # As in Kafka, a controller listener does not compare the ids.
-    if request.cluster_id is not None and not on_controller:
-        own = services.cluster_id, services.settings.node_id
-        if (request.cluster_id, request.node_id) != own:
-            raise KafkaError(ErrorCode.REBOOTSTRAP_REQUIRED)
+    if request.cluster_id is not None and _is_misrouted(context, request, on_controller):
+        logger.info(
+            "a client expected node %d of cluster %s, but reached node %d of cluster %s",
+            request.node_id,
+            request.cluster_id,
+            services.settings.node_id,
+            services.cluster_id,
+        )
+        raise KafkaError(ErrorCode.REBOOTSTRAP_REQUIRED)
     served = served_apis(controller=on_controller)
     return ApiVersionsResponse(
         api_keys=[_entry(key, lowest, highest) for key, (lowest, highest) in served.items()],
@@ -79,6 +87,16 @@ def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersio
         finalized_features_epoch=image.offset,
         finalized_features=_finalized(image),
     )
+
+
+def _is_misrouted(context: NodeContext, request: ApiVersionsRequest, on_controller: bool) -> bool:
+    is_own_cluster = request.cluster_id == context.services.cluster_id
+    is_own_id = request.node_id == context.services.settings.node_id
+    if not on_controller:
+        return not (is_own_cluster and is_own_id)
+    # Kafka's controller listener accepts any ids, so only minikafka's own connections are refused.
+    # A node of another cluster is let in, because INCONSISTENT_CLUSTER_ID tells it more.
+    return request.client_software_name in _OWN_SOFTWARE and is_own_cluster and not is_own_id
 
 
 def _entry(key: int, lowest: int, highest: int) -> ApiVersion:

@@ -24,6 +24,7 @@ class FetcherContext(NamedTuple):
     throttled replicas. `broker_epoch` returns this broker's current epoch.
     """
 
+    cluster_id: str
     settings: BrokerSettings
     image: MetadataImage
     channel_builder: ChannelBuilder

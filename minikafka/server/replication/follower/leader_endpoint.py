@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ConnectFailed
+from minikafka.channel.identity import ExpectedNode
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse, ReplicaState
 from minikafka.protocol.messages.list_offsets import (
     ListOffsetsPartition,
@@ -63,6 +64,7 @@ class LeaderEndpoint:
                 endpoint.port,
                 client_id=self._client_id,
                 timeout_s=_CONNECT_TIMEOUT_S,
+                expected=ExpectedNode(context.cluster_id, self._leader_id),
             )
         except ConnectFailed as error:
             if not self._is_unreachable:
