@@ -284,6 +284,23 @@ def test_changing_min_isr_clears_the_elr(orders: Any) -> None:
     assert orders.log[-1].topic_name == ""
 
 
+@pytest.mark.parametrize("resource", [(TOPIC_RESOURCE, "wide"), (BROKER_RESOURCE, "")])
+@pytest.mark.parametrize(("min_isr", "still_eligible"), [("1", []), ("2", [2, 3])])
+def test_leaderless_partition_keeps_its_candidates_when_min_isr_changes(
+    bench: Any, resource: tuple[int, str], min_isr: str, still_eligible: list[int]
+) -> None:
+    bench.up(1, 2, 3)
+    alter(bench, BROKER_RESOURCE, "", ("min.insync.replicas", SET, "3"))
+    topic = CreatableTopic(name="wide", num_partitions=1, replication_factor=3)
+    bench.take(bench.decide(CreateTopicsRequest(topics=[topic])))
+    for broker_id in (1, 2, 3):
+        bench.heartbeat(broker_id, want_fence=True)
+    alter(bench, *resource, ("min.insync.replicas", SET, min_isr))
+    assert (bench.partition("wide").elr, bench.partition("wide").last_known_elr) == ([1, 2, 3], [3])
+    bench.heartbeat(1)
+    assert (bench.partition("wide").leader, bench.partition("wide").elr) == (1, still_eligible)
+
+
 def test_alter_configs_removes_omitted_keys(orders: Any) -> None:
     assert replace(orders, TOPIC_RESOURCE, "orders", retention_ms="5", segment_ms="9") == (
         ErrorCode.NONE,

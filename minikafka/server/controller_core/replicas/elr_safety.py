@@ -3,6 +3,9 @@
 A replica is eligible because the ISR was smaller than the minimum at the time when the replica left
 the ISR. Changing the minimum invalidates that reasoning, so it also clears the eligible replicas of
 the affected topics.
+
+Partitions without a leader are exempt. They commit nothing, so their eligible replicas remain
+complete, and no other replica could be elected cleanly.
 """
 
 from __future__ import annotations
@@ -11,31 +14,49 @@ from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.records.metadata.clear_elr_record import ClearElrRecord
-from minikafka.server.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
+from minikafka.server.metadata.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
     from minikafka.server.controller_core.state import ControllerState
-    from minikafka.server.metadata.image import ConfigResource
+    from minikafka.server.metadata.image import ConfigResource, TopicImage
 
 MIN_INSYNC_REPLICAS = "min.insync.replicas"
 
 
 def elr_records(
     state: ControllerState, resource: ConfigResource, changed: Mapping[str, str | None]
-) -> list[ClearElrRecord]:
-    """Return a list with the metadata record that clears the eligible leader replicas (ELR) after a
-    change to the `min.insync.replicas` of a topic or of the brokers.
+) -> list[ClearElrRecord | PartitionChangeRecord]:
+    """Return the metadata records that clear the eligible leader replicas (ELR) after a change to
+    the `min.insync.replicas` of a topic or of the brokers.
 
     The list is empty if that config is not among the changes or the ELR feature is disabled.
     """
     if MIN_INSYNC_REPLICAS not in changed or not state.elr_enabled:
         return []
     kind, name = resource
+    topics = state.image.topics
     if kind == TOPIC_RESOURCE:
-        return [ClearElrRecord(topic_name=name)]
-    return [ClearElrRecord(topic_name="")] if kind == BROKER_RESOURCE else []
+        existing = [topics[name]] if name in topics else []
+        return [ClearElrRecord(topic_name=name), *_restore_leaderless(existing)]
+    if kind == BROKER_RESOURCE:
+        return [ClearElrRecord(topic_name=""), *_restore_leaderless(topics.values())]
+    return []
+
+
+def _restore_leaderless(topics: Iterable[TopicImage]) -> Iterator[PartitionChangeRecord]:
+    """Yield the records that undo a ClearElrRecord for the partitions without a leader."""
+    for topic in topics:
+        for index, partition in topic.partitions.items():
+            if partition.leader == NO_LEADER and (partition.elr or partition.last_known_elr):
+                yield PartitionChangeRecord(
+                    partition_id=index,
+                    topic_id=topic.topic_id,
+                    eligible_leader_replicas=partition.elr,
+                    last_known_elr=partition.last_known_elr,
+                )
 
 
 def check_min_insync_replicas(

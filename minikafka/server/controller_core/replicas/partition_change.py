@@ -189,7 +189,9 @@ def _elect(
             target.leader = replica
             if replica in target.elr:
                 target.isr = [replica]
-                target.elr = [other for other in target.elr if other != replica]
+                # If the minimum was lowered to 1 meanwhile, the new leader commits alone.
+                others = target.elr if rules.min_isr > 1 else []
+                target.elr = [other for other in others if other != replica]
             return
     target.leader = NO_LEADER
     last_known = [replica for replica in partition.last_known_elr if replica in target.replicas]
