@@ -174,7 +174,7 @@ class Machine:
         address: The IP address that peers see when this machine connects to them.
         rate, offset_s: The speed and offset of the monotonic clock, relative to virtual time.
         wall_offset_s: The offset of the wall clock.
-        powered: False from a power loss until the next start.
+        powered: False from a power loss or `vanish` until the next start.
         packet_loss: The share of outgoing packets that must be retransmitted, which lets other
             connections overtake them.
         slice_end_share: The probability that sliced work pauses at a step. A change applies to the
@@ -259,6 +259,11 @@ class Machine:
         self.loop.end_connections(process, reset=not power)
         if self.disk is not None:
             self.disk.crash(power)
+
+    def vanish(self) -> None:
+        """Stop answering new connections until the next start, like a container that was killed."""
+        self.loop.note("vanish", self.name)
+        self.powered = False
 
     def _ended(self, task: asyncio.Task[Any]) -> None:
         if not task.cancelled() and (failure := task.exception()) is not None:

@@ -25,6 +25,7 @@ class Watched:
             scope=scope,
             on_dead=lambda broker_id, epoch: self.news.put_nowait((broker_id, epoch)),
         )
+        self.liveness.begin(self.image)
 
     def register(self, epoch: int, port: int) -> None:
         self.show(epoch, port)

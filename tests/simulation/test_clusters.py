@@ -21,6 +21,7 @@ SEEDS = 24
 
 RARE = {
     "a deposed leader did not know yet",
+    "broker fenced early",
     "controller deposed with decisions pending",
     "controller failed over while a topic was created",
     "coordinator loading",

@@ -88,3 +88,25 @@ def test_broker_that_closes_every_connection_is_probed_at_a_limited_rate() -> No
     with simulation(1) as loop:
         loop.machine("broker").start(serve)
         loop.run_until_complete(loop.machine("controller").start(watch))
+
+
+def test_broker_is_absent_from_its_close_until_it_is_reached_again() -> None:
+    async def watch() -> None:
+        scope = Scope("watching", lambda _, error: None)
+        watched = Watched(scope, "broker")
+        watched.register(7, 9092)
+        await asyncio.sleep(2)
+        machine.crash(power=False)
+        machine.vanish()
+        await asyncio.sleep(3)
+        assert watched.liveness.absences == {1: (7, 2000, 0)}
+        assert watched.news.empty()
+        machine.start(_serve)
+        await asyncio.sleep(4)
+        assert watched.liveness.absences == {}
+        await scope.close()
+
+    with simulation(1) as loop:
+        machine = loop.machine("broker")
+        machine.start(_serve)
+        loop.run_until_complete(loop.machine("controller").start(watch))

@@ -17,6 +17,8 @@ from minikafka.channel.tcp import connect_tcp
 from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from minikafka.runtime.tasks import Scope
     from minikafka.server.metadata.delta import MetadataDelta
     from minikafka.server.metadata.image import BrokerImage, MetadataImage
@@ -27,15 +29,19 @@ _HEARTBEATS_OF_A_SHUTDOWN = 2
 
 
 class DepartedBrokers:
-    """The set of ids of fenced brokers that Metadata responses still list."""
+    """The set of ids of fenced brokers that Metadata responses still list.
 
-    __slots__ = ("_grace_periods", "_scope", "_settings", "_unfenced")
+    `has_left` says whether a broker has closed its connections and has been unreachable since.
+    """
+
+    __slots__ = ("_grace_periods", "_scope", "_settings", "_unfenced", "has_left")
 
     def __init__(self, settings: BrokerSettings, image: MetadataImage, scope: Scope) -> None:
         self._settings = settings
         self._scope = scope
         self._unfenced = _unfenced(image)
         self._grace_periods: dict[int, asyncio.Task[None]] = {}
+        self.has_left: Callable[[int], bool] = lambda broker_id: False
 
     def __contains__(self, broker_id: object) -> bool:
         return broker_id in self._grace_periods
@@ -44,7 +50,7 @@ class DepartedBrokers:
         """Keep newly fenced brokers listed in Metadata responses for a grace period.
 
         This applies only to clusters that use transactions, and only to brokers that have shut down
-        gracefully or whose port refuses connections.
+        gracefully, have closed their connections, or whose port refuses connections.
         """
         if not delta.changed_brokers:
             return
@@ -63,7 +69,7 @@ class DepartedBrokers:
         if broker.in_controlled_shutdown:
             shutdown_ms = _HEARTBEATS_OF_A_SHUTDOWN * settings.broker_heartbeat_interval_ms
             await asyncio.sleep(shutdown_ms / 1000)
-        elif await self._refuses_connections(broker):
+        elif self.has_left(broker.broker_id) or await self._refuses_connections(broker):
             await asyncio.sleep(settings.broker_session_timeout_ms / 1000)
         del self._grace_periods[broker.broker_id]
 
@@ -71,7 +77,7 @@ class DepartedBrokers:
         """Return whether a fenced broker's port refuses connections, which means that its process
         has exited.
 
-        Only such a broker needs to stay in Metadata responses for longer. A stalled or unreachable
+        Only such a broker needs to stay in Metadata responses for longer. A stalled or silent
         broker was already listed there until its session expired.
         """
         endpoint = broker.endpoint(self._settings.inter_broker_listener_name)

@@ -16,6 +16,7 @@ from minikafka.server.controller_core.commands import COMMANDS
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.controller_core.nodes import brokers
 from minikafka.server.controller_core.periodic_tasks import PeriodicTasks
+from minikafka.server.controller_core.replicas.leadership import awaited_brokers
 from minikafka.server.controller_core.state import ControllerState
 from minikafka.server.controller_core.write_limit import require_small_write
 from minikafka.server.metadata.delta import MetadataDelta
@@ -96,7 +97,7 @@ class ClusterController:
         The whole metadata log must have been replayed. The `bootstrap` records are used only if the
         log has no metadata.version yet, as in a new cluster.
         """
-        self.state.sessions.begin(self.image.brokers.values(), now_ms)
+        self.state.sessions.begin(self.image.brokers.values(), now_ms, awaited_brokers(self.state))
         self._periodic_tasks.begin(now_ms)
         in_transaction = self._loader.transaction_offset >= 0
         records = activation.activation_records(

@@ -1,11 +1,12 @@
 """The background tasks of the active controller.
 
-- The controller fences brokers whose sessions have expired. It fences one broker at a time, because
-  fencing a broker affects the leader elections for the next broker.
+- The controller fences brokers whose sessions have expired or that are absent (`sessions.py`). It
+  fences one broker at a time, because that affects the leader elections for the next broker.
 - If `auto.leader.rebalance.enable` is true, it moves leadership back to the preferred replicas
   every `leader.imbalance.check.interval.seconds`.
 - Every `unclean.leader.election.interval.ms`, it tries to elect leaders for leaderless partitions,
-  because their topics may now allow unclean elections.
+  because their topics may now allow unclean elections. It also does so when it stops awaiting a
+  broker.
 - It removes expired delegation tokens every `delegation.token.expiry.check.interval.ms`.
 - If the cluster has other nodes and `metadata.max.idle.interval.ms` is not 0, it writes a no-op
   record at that interval, so that those nodes see the metadata log advance.
@@ -74,7 +75,10 @@ class PeriodicTasks:
         if more tasks may be due.
         """
         state = self._state
-        broker = state.sessions.expired(state.image.brokers.values(), now_ms)
+        sessions, brokers = state.sessions, state.image.brokers.values()
+        if sessions.end_waits(now_ms):
+            self._unclean_ms = now_ms
+        broker = sessions.expired(brokers, now_ms) or sessions.await_absent(brokers, now_ms)
         if broker is not None:
             return Decision(fence(state, broker), True, atomic=False)
         if now_ms >= self._balance_ms:

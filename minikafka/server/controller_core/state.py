@@ -62,7 +62,11 @@ class ControllerState:
         self.can_upgrade_kraft_version: Callable[[int], bool] = lambda level: False
         self.first_leader_epoch = 0
         self.image = MetadataImage()
-        self.sessions = BrokerSessions(settings.broker_session_timeout_ms, settings.own_broker_id)
+        self.sessions = BrokerSessions(
+            settings.broker_session_timeout_ms,
+            settings.broker_heartbeat_interval_ms,
+            settings.own_broker_id,
+        )
         # This index holds the topics whose names contain a dot or an underscore, because such names
         # can collide in metric names.
         self._names_by_collision_key: dict[str, dict[str, None]] = {}
@@ -160,4 +164,5 @@ class ControllerState:
                 if unclean is None
                 else unclean.lower() == "true"
             ),
+            awaited_ids=self.sessions.awaited,
         )

@@ -26,7 +26,7 @@ from minikafka.server.settings.describe import is_sensitive
 from minikafka.wording import counted
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Container, Iterator, Sequence
     from uuid import UUID
 
     from minikafka.protocol.types import Message
@@ -90,12 +90,14 @@ def cause_of(request: Message, client_id: str | None, caller: Caller) -> str:
     return f"by {caller.principal} from {caller.host}, client {client_id} ({api})"
 
 
-def periodic_cause(records: Sequence[Any]) -> str:
+def periodic_cause(records: Sequence[Any], awaited_ids: Container[int]) -> str:
     """Return the reason to log for metadata records that a background task of the controller
     produced, such as an expired broker session.
     """
     for record in records:
         if record.api_key == types.BROKER_REGISTRATION_CHANGE:
+            if record.broker_id in awaited_ids:
+                return f"broker {record.broker_id} closed its connection and stays unreachable"
             return f"the session of broker {record.broker_id} timed out (broker.session.timeout.ms)"
     return "triggered by the controller's periodic check"
 

@@ -6,6 +6,12 @@ before and its listener now refuses two connections 100 ms apart. The refusal co
 of the broker's machine, so a broker behind a broken network does not count as dead. The active
 controller fences a dead broker without waiting for its session to expire, which is always safe.
 
+A killed container closes its connections, but then its address vanishes, so nothing refuses. Such
+a broker is only *absent*. `controller_core/nodes/sessions.py` decides whether to fence it.
+
+A node that is only a broker keeps the same connections if the cluster uses transactions, because
+`DepartedBrokers` must tell an absent broker from a silent one.
+
 A standby remembers dead brokers so that it can fence them if it is elected. It forgets a broker if
 the same incarnation becomes reachable again.
 
@@ -23,6 +29,8 @@ from typing import TYPE_CHECKING
 
 from minikafka.channel.errors import is_refusal
 from minikafka.channel.tcp import connect_tcp
+from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
+from minikafka.server.controller_core.nodes.sessions import MIN_ABSENCE_MS, Absence
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -45,11 +53,18 @@ LAST_RETRY_S = 1.0
 monitors.
 """
 CONNECT_TIMEOUT_S = 5.0
+_TICK_S = 0.2
+"""How often a node checks that it is not paused while a broker is absent. This is also the maximum
+backoff at the beginning of an absence.
+"""
+_PAUSE_S = 0.25
+"""A tick that is later than this shows that the node was paused."""
 
 
 class _IdleConnection(asyncio.Protocol):
     """A connection from a controller to a broker that carries no requests and serves only to detect
-    that the broker has exited. The `closed` future completes when the connection is lost.
+    that the broker has exited. The `closed` future completes when the connection is lost. Its
+    result says whether the broker's side closed it, rather than a timeout or an unreachable host.
     """
 
     def __init__(self) -> None:
@@ -57,7 +72,7 @@ class _IdleConnection(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         if not self.closed.done():
-            self.closed.set_result(None)
+            self.closed.set_result(exc is None or isinstance(exc, ConnectionResetError))
 
 
 class BrokerLiveness:
@@ -66,7 +81,7 @@ class BrokerLiveness:
 
     `on_dead` is called with the broker's id and epoch when a broker that was reachable refuses two
     connections in a row. `dead_brokers` maps the id of each dead broker that is still registered to
-    its broker epoch.
+    its broker epoch. `absences` has the brokers that are absent, but are not known to be dead.
     """
 
     def __init__(
@@ -75,7 +90,7 @@ class BrokerLiveness:
         own_broker_id: int | None,
         listener_name: str,
         scope: Scope,
-        on_dead: Callable[[int, int], None],
+        on_dead: Callable[[int, int], None] = lambda broker_id, epoch: None,
     ) -> None:
         self._own_broker_id = own_broker_id
         self._listener_name = listener_name
@@ -83,16 +98,27 @@ class BrokerLiveness:
         self._on_dead = on_dead
         self._watches: dict[int, tuple[_Watch, asyncio.Task[None]]] = {}
         self.dead_brokers: dict[int, int] = {}
+        self.absences: dict[int, Absence] = {}
+        self._has_begun = False
+        self._pause_check: asyncio.Task[None] | None = None
+
+    def has_left(self, broker_id: int) -> bool:
+        """Return whether a broker has closed its connection and has not been reached since."""
+        return broker_id in self.absences or broker_id in self.dead_brokers
 
     def begin(self, image: MetadataImage) -> None:
         """Start monitoring the brokers that are registered in the initial metadata image."""
+        self._has_begun = True
         for broker_id, broker in sorted(image.brokers.items()):
             self._follow(broker_id, broker)
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
         """Update the set of monitored brokers after a committed metadata change."""
-        for broker_id in sorted(delta.changed_brokers):
-            self._follow(broker_id, image.brokers.get(broker_id))
+        if self._has_begun:
+            for broker_id in sorted(delta.changed_brokers):
+                self._follow(broker_id, image.brokers.get(broker_id))
+        elif TRANSACTION_STATE_TOPIC in image.topics:
+            self.begin(image)
 
     def _follow(self, broker_id: int, broker: BrokerImage | None) -> None:
         endpoint = None if broker is None else broker.endpoint(self._listener_name)
@@ -104,17 +130,36 @@ class BrokerLiveness:
             task.cancel()
             del self._watches[broker_id]
             self.dead_brokers.pop(broker_id, None)
+            self.absences.pop(broker_id, None)
         if broker is None or endpoint is None or broker_id == self._own_broker_id:
             return
-        watch = _Watch(broker_id, broker.epoch, endpoint, self._reached, self._refused)
+        watch = _Watch(
+            broker_id, broker.epoch, endpoint, self._reached, self._closed, self._refused
+        )
         task = self._scope.spawn(watch.run(), f"watch broker {broker_id}")
         self._watches[broker_id] = watch, task
 
     def _reached(self, watch: _Watch) -> None:
+        self.absences.pop(watch.broker_id, None)
         if self.dead_brokers.pop(watch.broker_id, None) is not None:
             _LOG.info("broker %d (epoch %d) is reachable again", watch.broker_id, watch.epoch)
 
+    def _closed(self, watch: _Watch, absence: Absence) -> None:
+        self.absences[watch.broker_id] = absence
+        if self._pause_check is None or self._pause_check.done():
+            self._pause_check = self._scope.spawn(self._notice_pauses(_now_ms()), "notice pauses")
+
+    async def _notice_pauses(self, checked_ms: int) -> None:
+        """Keep the time in which this process does not run from counting against absent brokers."""
+        while self.absences:
+            await asyncio.sleep(_TICK_S)
+            before_ms, checked_ms = checked_ms, _now_ms()
+            if checked_ms - before_ms > (_TICK_S + _PAUSE_S) * 1000:
+                for broker_id, absence in self.absences.items():
+                    self.absences[broker_id] = absence._replace(resumed_ms=checked_ms)
+
     def _refused(self, watch: _Watch) -> None:
+        self.absences.pop(watch.broker_id, None)
         _LOG.info(
             "broker %d (epoch %d) is dead: its listener refuses connections",
             watch.broker_id,
@@ -127,8 +172,9 @@ class BrokerLiveness:
 class _Watch:
     """Keeps a connection open to one broker process in order to detect when the process exits.
 
-    The callback `reached` is called after each successful connection. The callback `refused` is
-    called when a broker that was reached before refuses two connections in a row.
+    The callback `reached` is called after each successful connection, and `closed` when the broker
+    has closed that connection. The callback `refused` is called when a broker that was reached
+    before refuses two connections in a row.
     """
 
     def __init__(
@@ -137,17 +183,20 @@ class _Watch:
         epoch: int,
         endpoint: Endpoint,
         reached: Callable[[_Watch], None],
+        closed: Callable[[_Watch, Absence], None],
         refused: Callable[[_Watch], None],
     ) -> None:
         self.broker_id = broker_id
         self.epoch = epoch
         self.endpoint = endpoint
         self._reached = reached
+        self._closed = closed
         self._refused = refused
         self._retry = asyncio.Event()
         self._retry_s = FIRST_RETRY_S
         self._was_reached = False
         self._refusals = 0
+        self._hurry_until_ms = 0
 
     def retry_now(self) -> None:
         """Reset the backoff and reconnect immediately, because the broker may be reachable now."""
@@ -178,6 +227,8 @@ class _Watch:
             return
         if self._refusals == _REFUSALS_UNTIL_DEAD:
             self._refused(self)
+        if self._refusals == 0 and _now_ms() < self._hurry_until_ms:
+            self._retry_s = min(self._retry_s, _TICK_S)  # A return must be noticed before fencing.
         await self._pause()
 
     async def _until_closed(self, contact: _IdleConnection) -> None:
@@ -191,11 +242,16 @@ class _Watch:
             self._retry_s = FIRST_RETRY_S
         self._was_reached, self._refusals = True, 0
         self._reached(self)
-        await contact.closed
+        is_closed_by_broker = await contact.closed
+        absence = Absence(self.epoch, _now_ms())
         if loop.time() - reached_at < LAST_RETRY_S:
             await self._pause()  # Avoid a busy loop if the broker closes every connection.
+            absence = absence._replace(resumed_ms=_now_ms())
         else:
             self._retry_s = FIRST_RETRY_S
+        if is_closed_by_broker:
+            self._hurry_until_ms = _now_ms() + MIN_ABSENCE_MS
+            self._closed(self, absence)
 
     async def _pause(self) -> None:
         with suppress(TimeoutError):
@@ -203,3 +259,7 @@ class _Watch:
                 await self._retry.wait()
         self._retry.clear()
         self._retry_s = min(2 * self._retry_s, LAST_RETRY_S)
+
+
+def _now_ms() -> int:
+    return int(asyncio.get_running_loop().time() * 1000)

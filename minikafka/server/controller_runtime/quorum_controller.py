@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from minikafka.runtime.disk import Disk
     from minikafka.runtime.tasks import Scope
     from minikafka.server.controller_core.controller import ClusterController
+    from minikafka.server.controller_core.nodes.sessions import Absence
     from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.raft_runtime.manager import RaftManager
     from minikafka.server.raft_runtime.storage import Storage
@@ -92,6 +93,7 @@ class QuorumController:
         # This maps the id of each dead broker to its epoch, including brokers that died while
         # another controller was active.
         self.dead_brokers: Mapping[int, int] = {}
+        self.absences: Mapping[int, Absence] = {}
         self._periodic_tasks: asyncio.Task[None] | None = None
         controller.state.can_upgrade_kraft_version = lambda level: (
             quorum.node.can_upgrade_kraft_version(level)
@@ -156,6 +158,7 @@ class QuorumController:
 
     async def _run_periodic_tasks(self) -> None:
         controller = self._controller
+        sessions = controller.state.sessions
         while True:
             self._raise_provisional_levels()
             has_other_nodes = self._has_other_nodes()
@@ -167,6 +170,7 @@ class QuorumController:
             now_ms, caught_up = self._now_ms(), asyncio.Event()
             after_catching_up(due_s, caught_up.set)
             await caught_up.wait()
+            sessions.observe(self.absences, self._quorum.last_leader)
             is_more = True
             while is_more:
                 decision = controller.run_periodic_tasks(
@@ -175,7 +179,8 @@ class QuorumController:
                     wall_ms=self._quorum.wall_clock.now_ms(),
                 )
                 is_more = decision.response
-                if not self._try_append(decision, periodic_cause(decision.records)):
+                cause = periodic_cause(decision.records, sessions.awaited)
+                if not self._try_append(decision, cause):
                     await asyncio.sleep(MAX_WAIT_S)
                     break
 

@@ -57,14 +57,15 @@ class ControllerServer:
         self.controller = QuorumController(controller, quorum, storage, disk, scope)
         self.listeners = Listeners(settings, security)
         self.listeners.descriptor_quota.is_beside_broker = settings.is_broker
-        self._liveness = BrokerLiveness(
+        self.liveness = BrokerLiveness(
             own_broker_id=settings.own_broker_id,
             listener_name=settings.inter_broker_listener_name,
             scope=scope,
             on_dead=self.controller.fence_dead_broker,
         )
-        self.controller.dead_brokers = self._liveness.dead_brokers
-        quorum.on_publish(self._liveness.publish)
+        self.controller.dead_brokers = self.liveness.dead_brokers
+        self.controller.absences = self.liveness.absences
+        quorum.on_publish(self.liveness.publish)
 
     async def start(
         self, services: ControllerServices, channel: NodeToControllerChannel, random: Random
@@ -78,7 +79,7 @@ class ControllerServer:
         # A provisional host name must not replace this voter's stored endpoints.
         endpoints = [] if is_pending else self.listeners.of_controller()
         await self._quorum.start([endpoint[:3] for endpoint in endpoints])
-        self._liveness.begin(self._quorum.image)
+        self.liveness.begin(self._quorum.image)
         refuse = partial(illegal_sasl_state_response, services, SERVED_BY_CONTROLLER)
         await self.listeners.accept(Dispatcher(services, SERVED_BY_CONTROLLER).serve, refuse)
         self._scope.spawn(self._register(channel, random_uuid(random)), "register this controller")

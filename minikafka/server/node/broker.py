@@ -221,6 +221,7 @@ class Broker:
                 storage=storage,
                 quorum=quorum,
                 controller=channel,
+                liveness=self._controller_server.liveness if self._controller_server else None,
                 logs=self._log_directories,
                 purgatory=self._purgatory,
                 random=self._random,

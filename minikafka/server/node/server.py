@@ -14,6 +14,7 @@ from minikafka.runtime.host_name import own_host_name
 from minikafka.runtime.tasks import Scope
 from minikafka.server.api.served_apis import SERVED
 from minikafka.server.broker_services.node_services import BrokerServices
+from minikafka.server.controller_runtime.liveness import BrokerLiveness
 from minikafka.server.dispatch.dispatcher import BrokerDispatcher, Interceptor
 from minikafka.server.dispatch.unauthenticated import illegal_sasl_state_response
 from minikafka.server.metadata.features import available_upgrades
@@ -74,6 +75,7 @@ class BrokerServer:
         storage: Storage,
         quorum: RaftManager,
         controller: NodeToControllerChannel,
+        liveness: BrokerLiveness | None,
         logs: LogDirectories,
         purgatory: Purgatory,
         random: Random,
@@ -85,6 +87,14 @@ class BrokerServer:
         self._settings = settings
         self._quorum = quorum
         self._controller = controller
+        if liveness is None:  # A node with the controller role already watches the other brokers.
+            liveness = BrokerLiveness(
+                own_broker_id=settings.node_id,
+                listener_name=settings.inter_broker_listener_name,
+                scope=scope,
+            )
+            quorum.on_publish(liveness.publish)
+        self._liveness = liveness
         self._logs = logs
         self._purgatory = purgatory
         self._random = random
@@ -164,6 +174,7 @@ class BrokerServer:
             quorum.on_publish(each.publish)
             replicas.on_started.append(partial(_replica_started, each))
         quorum.on_publish(services.channels.publish)
+        services.departed_brokers.has_left = self._liveness.has_left
         quorum.on_publish(services.departed_brokers.publish)
         _start_replication(services, lifecycle)
         self._status.enter(Phase.UNFENCING)

@@ -46,6 +46,7 @@ from minikafka.server.raft_runtime.history_check import (
     explain_conflict,
 )
 from minikafka.server.raft_runtime.inspection import inspect_batches, inspect_snapshot
+from minikafka.server.raft_runtime.last_leader import LastLeader
 from minikafka.server.raft_runtime.peers import QuorumPeers
 from minikafka.server.raft_runtime.read_ahead import ReadAhead
 from minikafka.server.raft_runtime.replay import image_of_snapshot
@@ -128,6 +129,7 @@ class RaftDriver:
         self._timer_at_ms = 0
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self.is_open = True
+        self.last_leader = LastLeader()
         self._address_of = address_of
         self._channel_builder = channel_builder
         self._request_timeout_s = request_timeout_s
@@ -223,6 +225,7 @@ class RaftDriver:
         """Queue an event for the Raft state machine. A background task processes the queued events
         in order.
         """
+        self.last_leader = self.last_leader.after(event, self._node, int(self._loop.time() * 1000))
         self._events.append(event)
         self._has_events.set()
 

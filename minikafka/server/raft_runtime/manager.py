@@ -55,6 +55,7 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.raft_core.effects import Apply
     from minikafka.server.raft_core.voters import VoterEndpoint
+    from minikafka.server.raft_runtime.last_leader import LastLeader
     from minikafka.server.raft_runtime.storage import Storage
     from minikafka.server.security.channel_builder import ChannelBuilder
     from minikafka.server.settings.broker import BrokerSettings
@@ -161,6 +162,11 @@ class RaftManager:
             return -1
         is_joined = self._has_seen_commit or self._node.is_leader or not self._has_own_metadata
         return self._node.leader_id if is_joined else -1
+
+    @property
+    def last_leader(self) -> LastLeader:
+        assert self._driver is not None, "the quorum must be started first"
+        return self._driver.last_leader
 
     @property
     def leader_epoch(self) -> int:

@@ -13,6 +13,7 @@ from unittest.mock import patch
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.slices import Steps
+from minikafka.server.controller_core.nodes.sessions import BrokerSessions
 from minikafka.server.controller_runtime.liveness import BrokerLiveness
 from minikafka.server.coordinators.runtime import coordinator_loader
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
@@ -73,6 +74,7 @@ _PROBES: Final = (
         begins=lambda host: len(host._waiting) > 0,
     ),
     Probe("broker found gone by its connections", BrokerLiveness, "_refused"),
+    Probe("broker fenced early", BrokerSessions, "await_absent", ends=_is_something),
     Probe("diverging epoch told", reading, "diverging_epoch", ends=_is_something),
     Probe(
         "not enough replicas",

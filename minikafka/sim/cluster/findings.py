@@ -17,6 +17,7 @@ BRANCHES: Final = (
     "metadata snapshot installed",
     "broker registered again after an unclean end",
     "broker fenced",
+    "broker fenced early",
     "broker found gone by its connections",
     "controlled shutdown",
     "partition leader moved",

@@ -176,6 +176,8 @@ PARTS: Final = {
         },
     ),
     "log snapshots": PartSpec(0.4),
+    # Only a session of more than two seconds leaves time for early fencing (ADR 10).
+    "long sessions": PartSpec(0.4, settings={"broker.session.timeout.ms": 3_500}, needs=(PEERS,)),
     "dynamic voters": PartSpec(0.6),
     "short slices": PartSpec(0.5, ShortSlices),
     "slow moves": PartSpec(0.5, SlowMoves),
@@ -206,6 +208,7 @@ FAULTS: Final = {
     "kill all": FaultSpec(needs=(PEERS,), at_most=1),
     "power all": FaultSpec(needs=(PEERS, "fsync"), weight=2, at_most=1),
     "long outage": FaultSpec(storage_faults.long_outage, weight=1.5, at_most=2),
+    "kill container": FaultSpec(storage_faults.kill_container, (PEERS,), weight=3, at_most=2),
     "depose": FaultSpec(operations.depose, (PEERS,), weight=2),
     "kill client": FaultSpec(operations.kill_client, weight=2),
     "pause client": FaultSpec(operations.pause_client),

@@ -202,6 +202,17 @@ async def long_outage(world: World, random: Random) -> None:
         world.log_event(f"the outage of broker {node_id} ends")
 
 
+async def kill_container(world: World, random: Random) -> None:
+    """Kill a node whose address then vanishes, for less or more time than its session lasts."""
+    node = pick(random, list(world.cluster.nodes.values()))
+    world.log_event(f"{node.machine.name} is killed together with its address")
+    world.cluster.fault_injector.kept_down[node] += 1
+    node.crash(power=False)
+    node.machine.vanish()
+    await asyncio.sleep(1.5 + 3.5 * random())
+    world.cluster.fault_injector.kept_down[node] -= 1
+
+
 def files_of(node: BrokerNode, suffixes: str | tuple[str, ...]) -> list[str]:
     return [path for each in DATA_DIRS for path in node.copy_files(each) if path.endswith(suffixes)]
 

@@ -68,6 +68,16 @@ def leader_elections(
             yield record
 
 
+def awaited_brokers(state: ControllerState) -> Iterator[int]:
+    """Yield the brokers for which the former controller has postponed an unclean election.
+
+    The metadata does not name them, but it shows partitions that could have had such an election.
+    """
+    for _, _, partition, rules in _affected_partitions(state, lambda p: p.leader == NO_LEADER):
+        if rules.unclean and any(may_lead(state, partition, r) for r in partition.replicas):
+            yield from (*partition.isr, *partition.elr)
+
+
 def handle_broker_offline(
     state: ControllerState, broker_id: int, *, unclean: bool = False
 ) -> Iterator[MetadataRecord]:

@@ -29,7 +29,7 @@ from minikafka.server.controller_core.replicas.reassignment_replicas import comp
 from minikafka.server.metadata.topic_image import NO_LEADER
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Container, Sequence
     from uuid import UUID
 
     from minikafka.server.metadata.image import PartitionImage
@@ -60,21 +60,34 @@ class PartitionRules:
         unclean: Whether an out-of-sync replica may lead as a last resort.
         shrink_starts_epoch: Whether a smaller ISR starts a new leader epoch, which Kafka's brokers
             before 3.6 rely on (KAFKA-15021).
+        awaited_ids: The brokers that are fenced although their sessions have not expired.
     """
 
-    __slots__ = ("elr", "min_isr", "shrink_starts_epoch", "unclean")
+    __slots__ = ("awaited_ids", "elr", "min_isr", "shrink_starts_epoch", "unclean")
 
     def __init__(
-        self, *, elr: bool, min_isr: int, unclean: bool, shrink_starts_epoch: bool = False
+        self,
+        *,
+        elr: bool,
+        min_isr: int,
+        unclean: bool,
+        shrink_starts_epoch: bool = False,
+        awaited_ids: Container[int] = (),
     ) -> None:
         self.elr = elr
         self.min_isr = min_isr
         self.unclean = unclean
         self.shrink_starts_epoch = shrink_starts_epoch
+        self.awaited_ids = awaited_ids
 
-    @property
-    def election(self) -> Election:
-        return Election.UNCLEAN if self.unclean else Election.ONLINE
+    def election(self, partition: PartitionImage) -> Election:
+        """Return the strategy for an election that no operator has requested.
+
+        It is not unclean while an awaited broker could return with all acknowledged records.
+        """
+        if not self.unclean or any(r in self.awaited_ids for r in (*partition.isr, *partition.elr)):
+            return Election.ONLINE
+        return Election.UNCLEAN
 
 
 class PartitionTarget:
@@ -131,7 +144,7 @@ def change_partition(
     _complete_reassignment(target)
     if rules.elr:
         _target_elr(target, rules, unclean_shutdown)
-    _elect(target, may_lead, rules, election or rules.election)
+    _elect(target, may_lead, rules, election or rules.election(target.partition))
     if not rules.elr:
         target.elr = []
     record = _difference(topic_id, index, target, rules)

@@ -1,0 +1,159 @@
+"""Early fencing in whole clusters with the default timeouts (ADR 10)."""
+
+import asyncio
+
+import pytest
+from simulation.stopped_cluster import until
+
+from minikafka.sim.cluster.cluster import SimCluster
+from minikafka.sim.cluster.parameters import ClusterParameters
+from minikafka.sim.loop import simulation
+from minikafka.sim.node import PORT
+from minikafka_client import Producer
+
+SETTINGS = {"transaction.state.log.num.partitions": "1"}
+EARLY = pytest.approx(2.3, abs=0.35)
+AFTER_THE_SESSION = pytest.approx(8, abs=1.1)
+AFTER_AN_ELECTION_AND_A_SESSION = pytest.approx(12, abs=3)
+
+
+class Scene:
+    def __init__(self, cluster):
+        self.cluster, self.loop, self.network = cluster, cluster.loop, cluster.loop.network
+        self.controller_id = cluster.metadata.leaders[max(cluster.metadata.leaders)]
+        self.controller = cluster.nodes[self.controller_id]
+        self.broker_id, self.other_id, *_ = sorted({1, 2, 3} - {self.controller_id})
+        self.broker = cluster.nodes[self.broker_id]
+
+    def kill_with_address(self, node):
+        node.crash(power=False)
+        node.machine.vanish()
+
+    def others(self, node):
+        return [each.machine.name for each in self.cluster.nodes.values() if each is not node]
+
+    def ignore_new_connections(self, node):
+        """Close the connections to a broker's listener, and let new ones hang."""
+        node.machine.vanish()
+        for transport in list(node.machine.process.transports):
+            if transport.get_extra_info("sockname") == (node.machine.name, PORT):
+                transport.abort()
+
+    async def fenced_after_s(self, broker_id, limit_s=16):
+        began_s = self.loop.now
+        while not self.cluster.metadata.image.brokers[broker_id].fenced:
+            if self.loop.now - began_s > limit_s:
+                return None
+            await asyncio.sleep(0.02)
+        return self.loop.now - began_s
+
+
+def run(topology, scenario):
+    async def main():
+        await cluster.until(10, cluster.describe_down_nodes)
+        await asyncio.sleep(5)
+        return await scenario(Scene(cluster))
+
+    with simulation(limit_s=90) as loop:
+        cluster = SimCluster(loop, ClusterParameters(topology, SETTINGS))
+        for node in cluster.nodes.values():
+            node.start()
+        result = loop.run_until_complete(loop.machine("client").start(main))
+        assert (cluster.findings.violations, loop.errors) == ([], [])
+        return result
+
+
+@pytest.mark.parametrize("topology", ["3", "1+3"])
+def test_broker_that_vanishes_with_its_address_is_fenced_early(topology, caplog):
+    async def scenario(scene):
+        scene.kill_with_address(scene.broker)
+        return await scene.fenced_after_s(scene.broker_id)
+
+    caplog.set_level("INFO", "minikafka.changes")
+    assert run(topology, scenario) == EARLY
+    assert "closed its connection and stays unreachable" in caplog.text
+
+
+def test_active_controller_that_vanishes_is_fenced_early_by_its_successor():
+    async def scenario(scene):
+        scene.kill_with_address(scene.controller)
+        return await scene.fenced_after_s(scene.controller_id)
+
+    assert run("3", scenario) == EARLY
+
+
+@pytest.mark.parametrize("fault", ["pause", "power", "cut"])
+def test_silent_broker_keeps_its_whole_session(fault):
+    async def scenario(scene):
+        if fault == "pause":
+            scene.broker.machine.pause()
+        elif fault == "power":
+            scene.broker.crash(power=True)
+        else:
+            for other in scene.others(scene.broker):
+                scene.network.cut(scene.broker.machine.name, other)
+        return await scene.fenced_after_s(scene.broker_id)
+
+    assert run("3", scenario) == AFTER_THE_SESSION
+
+
+def test_unreachable_broker_stays_unfenced_while_its_heartbeats_arrive():
+    async def scenario(scene):
+        scene.ignore_new_connections(scene.broker)
+        assert await scene.fenced_after_s(scene.broker_id) is None
+        scene.broker.machine.pause()
+        return await scene.fenced_after_s(scene.broker_id)
+
+    assert run("3", scenario) == AFTER_THE_SESSION
+
+
+def test_new_controller_gives_other_brokers_a_whole_session():
+    async def scenario(scene):
+        scene.kill_with_address(scene.broker)
+        await asyncio.sleep(1)
+        scene.controller.crash(power=False)
+        return await scene.fenced_after_s(scene.broker_id)
+
+    assert run("3+3", scenario) == AFTER_AN_ELECTION_AND_A_SESSION
+
+
+def test_former_controller_that_spoke_after_the_close_gets_a_whole_session():
+    async def scenario(scene):
+        scene.ignore_new_connections(scene.controller)
+        await asyncio.sleep(3)
+        scene.controller.machine.pause()
+        return await scene.fenced_after_s(scene.controller_id)
+
+    assert run("3", scenario) == AFTER_AN_ELECTION_AND_A_SESSION
+
+
+def test_controller_does_not_count_the_time_in_which_it_was_paused():
+    async def scenario(scene):
+        scene.kill_with_address(scene.broker)
+        await asyncio.sleep(0.3)
+        scene.controller.machine.pause()
+        await asyncio.sleep(2)
+        scene.controller.machine.resume()
+        return await scene.fenced_after_s(scene.broker_id)
+
+    assert 2.5 <= run("1+3", scenario) < 3
+
+
+@pytest.mark.parametrize("topology", ["3", "1+3"])
+@pytest.mark.parametrize(("is_killed", "listed_s"), [(True, 9), (False, 1)])
+def test_only_a_broker_that_was_fenced_early_stays_listed(topology, is_killed, listed_s):
+    async def scenario(scene):
+        producer = Producer(scene.cluster.bootstrap, transactional_id="writer")
+        async with producer, producer.transaction():
+            pass  # The cluster now uses transactions.
+        await asyncio.sleep(2)
+        scene.broker.crash(power=not is_killed)
+        scene.broker.machine.vanish()
+        await scene.fenced_after_s(scene.broker_id)
+        await asyncio.sleep(0.1)
+        departed = scene.cluster.nodes[scene.other_id].broker._server._services.departed_brokers
+        began_s = scene.loop.now
+        await until(lambda: scene.broker_id not in departed)
+        return scene.loop.now - began_s
+
+    assert run(topology, scenario) == pytest.approx(listed_s, abs=0.3)
