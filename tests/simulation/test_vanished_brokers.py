@@ -9,7 +9,7 @@ from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import PORT
-from minikafka_client import Producer
+from minikafka_client import Admin, Consumer, NewTopic, Producer
 
 SETTINGS = {"transaction.state.log.num.partitions": "1"}
 EARLY = pytest.approx(2.3, abs=0.35)
@@ -157,3 +157,30 @@ def test_only_a_broker_that_was_fenced_early_stays_listed(topology, is_killed, l
         return scene.loop.now - began_s
 
     assert run(topology, scenario) == pytest.approx(listed_s, abs=0.3)
+
+
+def test_sdk_finds_the_new_leader_while_it_still_connects_to_the_old_one():
+    async def scenario(scene):
+        bootstrap = scene.cluster.bootstrap
+        async with Admin(bootstrap) as admin:
+            await admin.create_topic(NewTopic("orders", 3, 3))
+        async with (
+            Producer(bootstrap) as producer,
+            Consumer(bootstrap, "orders", start="earliest") as consumer,
+        ):
+
+            async def write_and_read():
+                for partition in range(3):
+                    await producer.send("orders", b"value", partition=partition)
+                for _ in range(3):
+                    await anext(records)
+
+            records = aiter(consumer)
+            await write_and_read()
+            await asyncio.sleep(2)
+            scene.kill_with_address(scene.broker)
+            killed_s = scene.loop.now
+            await write_and_read()
+            return scene.loop.now - killed_s
+
+    assert run("3", scenario) < 4

@@ -10,7 +10,8 @@ reached that broker (KIP-1242), while a bootstrap address may lead to any node.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from random import Random
 from typing import Final
@@ -38,13 +39,15 @@ _HEAD_START_S: Final = 0.5
 """How long the client waits for a connection to one address before it also tries the next
 address.
 """
+_SLOW_CONNECT_S: Final = 0.5
+"""How often the client refreshes its metadata while a connection attempt to a broker hangs."""
 
 
 class Connections:
     """A client's open broker connections and its connection attempts in progress.
 
-    The callback `on_lost` is called when a connection closes, and `on_unreachable` when a broker
-    cannot be reached.
+    The callback `on_lost` is called when a connection closes or is slow to open, and
+    `on_unreachable` when a broker cannot be reached.
     """
 
     on_lost: Callable[[], None]
@@ -186,13 +189,34 @@ class Connections:
             node = self._nodes.get(_node_id(key))
             if node is None:
                 raise NotConnected(f"broker {_node_id(key)} is not in the cluster's metadata")
-            channel = await self._dial((node.host, node.port), node.node_id)
+            with self._looking_for_new_leaders():
+                channel = await self._dial((node.host, node.port), node.node_id)
         except ClientError:
             self._backoffs[key] = (backoff, self._loop.time() + backoff.next_delay_s())
             self.on_unreachable()
             raise
         self._backoffs.pop(key, None)
         return self._adopt(key, channel)
+
+    @contextmanager
+    def _looking_for_new_leaders(self) -> Iterator[None]:
+        """Keep refreshing the metadata during a connection attempt, if there are other brokers.
+
+        The address of a killed container does not answer, and its partitions move long before the
+        attempt times out.
+        """
+
+        def check() -> None:
+            nonlocal timer
+            timer = self._loop.call_later(_SLOW_CONNECT_S, check)
+            if len(self._nodes) > 1:
+                self.on_lost()
+
+        timer = self._loop.call_later(_SLOW_CONNECT_S, check)
+        try:
+            yield
+        finally:
+            timer.cancel()
 
     async def _open_any(self) -> ClientChannel:
         connected = [channel.address for channel in self._by_load()]

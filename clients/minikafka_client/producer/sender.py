@@ -62,6 +62,8 @@ the client closes the connection.
 """
 _UNCONFIRMED_MAX_BYTES: Final = 1 << 20
 _TIMER_SLACK_S: Final = 0.001
+_RECHECK_LEADER_S: Final = 0.25
+"""How often a batch that waits for a connection checks whether its partition has a new leader."""
 _COMPRESSION_SLICE_NS: Final = 10_000_000
 """The time spent on compression after which the sender lets the application's tasks run."""
 _SLOW_UPLOAD_BYTES: Final = 32 * 1024
@@ -199,7 +201,7 @@ class Sender:
         elif leader < 0:
             self._leaders.refresh_soon(queue.topic)
         elif (channel := self._leaders.channel(leader)) is None:
-            return False
+            self._drain_at(self._loop.time() + _RECHECK_LEADER_S)
         elif channel.throttle.until and channel.throttle.until > self._loop.time():
             self._drain_at(channel.throttle.until)
         else:
