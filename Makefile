@@ -33,7 +33,7 @@ unexport PYTHONDONTWRITEBYTECODE
 unexport PYTEST_ADDOPTS PYTHONOPTIMIZE PYTHONPATH PYTHONWARNINGS
 
 .NOTPARALLEL:
-.PHONY: help run quick test test-slow check format constraints search sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
+.PHONY: help run quick test test-slow check format constraints search sdk-pythons foreign interop browser console robustness trials sdk-failovers soak simulate cluster-kills network-outages exactly-once mixed operating security setting-effects tools upstream metrics test-kit hosts pypy windows image coverage bench answers clean
 
 ##@ Every day
 
@@ -154,6 +154,9 @@ cluster-kills: $(VENV)/.test  ## kill, pause and disconnect three nodes under lo
 	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults kills --cycles 50 --records 1000000
 	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults pauses
 	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults cuts
+
+network-outages: $(VENV)/.test  ## inject 100 network outages and kills on real TCP, in four clusters at once; needs root
+	seq 4 | PYTHONPATH=tests xargs -P 4 -I{} $(BIN)/python -m long_runs.network_outages --faults 25 $(if $(SEED),--seed $(SEED){})
 
 exactly-once: foreign  ## run transactional services and a queue while nodes are killed; ten minutes
 	$(LONG_PYTEST) -s -m kills tests/interop $(PYTEST_ARGS)

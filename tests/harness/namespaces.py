@@ -8,12 +8,33 @@ import os
 import secrets
 import shutil
 import subprocess
-from collections.abc import Sequence
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
 from typing import Self
+
+_ISOLATED = "MINIKAFKA_IN_OWN_NAMESPACES"
 
 
 def available() -> bool:
     return os.geteuid() == 0 and shutil.which("ip") is not None
+
+
+def isolate_this_process() -> None:
+    """Start this program again in network, mount and process namespaces of its own.
+
+    Its addresses then cannot collide with the machine's, and however it ends, the kernel removes
+    its child processes and its networks. The function returns only in the new program.
+    """
+    if os.environ.get(_ISOLATED) is None:
+        sys.stdout.flush()
+        os.environ[_ISOLATED] = "1"
+        unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
+        os.execvp(unshare[0], [*unshare, sys.executable, *sys.orig_argv[1:]])
+    Path("/run/netns").mkdir(exist_ok=True)
+    subprocess.run(["mount", "-t", "tmpfs", "namespaces", "/run/netns"], check=True)
+    _ip("link", "set", "lo", "up")
 
 
 def _ip(*words: str) -> None:
@@ -54,6 +75,9 @@ class Network:
     def _namespace(self, number: int) -> str:
         return f"{self._name}-{number}"
 
+    def _interface(self, number: int) -> str:
+        return f"{self._name}h{number}"[-15:]
+
     def __enter__(self) -> Self:
         _ip("netns", "add", self._router)
         try:
@@ -75,7 +99,7 @@ class Network:
 
     def _connect(self, number: int, inside: Sequence[str]) -> None:
         """Create a veth pair between the router and a host."""
-        here, there = f"{self._name}h{number}"[-15:], f"r{number}"
+        here, there = self._interface(number), f"r{number}"
         _ip("link", "add", here, "type", "veth", "peer", "name", there, "netns", self._router)
         if inside:
             _ip("link", "set", here, "netns", inside[1])
@@ -95,8 +119,19 @@ class Network:
             )
         subprocess.run(["ip", "netns", "del", self._router], capture_output=True, check=False)
 
+    @contextmanager
+    def without_address(self, host: str) -> Iterator[None]:
+        """Take a host's address away during the block, as Docker does when a container exits."""
+        number = self.hosts.index(host) + 1
+        inside = ("-n", self._namespace(number))
+        address = (f"{host}/24", "dev", self._interface(number))
+        _ip(*inside, "addr", "del", *address)
+        yield
+        _ip(*inside, "addr", "add", *address)
+        _ip(*inside, "route", "add", "default", "via", f"{self._prefix}.{number}.1")
+
     def drop(self, source: str, destination: str) -> None:
-        """Drop all packets from `source` to `destination` until `heal` is called."""
+        """Drop the packets from `source`, or from "all", to `destination` until `heal`."""
         self._rule("add", source, destination)
         self._dropped.append((source, destination))
 

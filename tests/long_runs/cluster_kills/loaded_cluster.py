@@ -20,15 +20,19 @@ class Load:
     def __init__(self, cluster: RunningCluster, writers: list[Writer]) -> None:
         self._cluster = cluster
         self._writers = writers
-        self.scene = FaultTarget(cluster, TOPIC, None, lambda: [each.acked for each in writers])
+        self.scene = FaultTarget(cluster, TOPIC, None, lambda: [each.least for each in writers])
 
     def wait_for_progress(self) -> None:
-        """Wait until each writer has received new acknowledgements, and assert that none has
-        failed.
+        """Wait until each writer has received new acknowledgements from its slowest partition, and
+        assert that none has failed.
         """
         wait_for_acknowledgements(self.scene)
         for writer in self._writers:
             writer.assert_healthy()
+
+    def take_longest_gaps_ms(self) -> dict[str, int]:
+        """Return each writer's longest wait for a partition since the previous call."""
+        return {writer.name: writer.longest_gap_ms() for writer in self._writers}
 
     def verify(self) -> str:
         """Stop the writers and verify the records. Then kill all nodes and compare their logs."""
@@ -51,7 +55,9 @@ class Load:
 
 
 @contextmanager
-def loaded(cluster: RunningCluster, rate: int = 500) -> Iterator[Load]:
+def loaded(
+    cluster: RunningCluster, rate: int = 500, request_timeout_ms: int | None = None
+) -> Iterator[Load]:
     """Create a topic in which each node leads one partition, and start writing to it."""
     ids = cluster.node_ids
     assignment = [ids[index:] + ids[:index] for index in range(PARTITIONS)]
@@ -59,7 +65,9 @@ def loaded(cluster: RunningCluster, rate: int = 500) -> Iterator[Load]:
     with ExitStack() as stack:
         writers = []
         for library in WRITERS:
-            writers.append(Writer(library, cluster.bootstrap, TOPIC, PARTITIONS, rate))
+            writers.append(
+                Writer(library, cluster.bootstrap, TOPIC, PARTITIONS, rate, request_timeout_ms)
+            )
             stack.callback(writers[-1].kill)
         load = Load(cluster, writers)
         load.wait_for_progress()

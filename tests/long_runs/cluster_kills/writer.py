@@ -10,22 +10,32 @@ _FLUSH_TIMEOUT_S = 330  # The program's delivery timeout is 300 s.
 
 
 class Writer(ClientProcess):
-    """A producer process. `acked` is the number of its acknowledged records so far."""
+    """A producer process. `acked` is the number of its acknowledged records so far, and `least`
+    is the lowest such number of any partition.
+    """
 
     def __init__(
-        self, library: str, bootstrap: str, topic: str, partitions: int, rate: int
+        self,
+        library: str,
+        bootstrap: str,
+        topic: str,
+        partitions: int,
+        rate: int,
+        request_timeout_ms: int | None = None,
     ) -> None:
         self.name = library
-        self.acked = 0
+        self.acked = self.least = 0
         self._gaps_ms: list[int] = []
         settings = {"library": library, "client": library, "bootstrap": bootstrap, "topic": topic}
         settings |= {"partitions": str(partitions), "rate": str(rate)}
+        if request_timeout_ms is not None:
+            settings["request_timeout_ms"] = str(request_timeout_ms)
         super().__init__(python_command("writer"), settings)
 
     def _on_stdout_line(self, line: str) -> None:
         event = json.loads(line)
         if event["event"] == "progress":
-            self.acked = event["acked"]
+            self.acked, self.least = event["acked"], event["least"]
         elif event["event"] == "gap":
             self._gaps_ms.append(event["ms"])
         else:

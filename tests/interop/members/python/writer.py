@@ -1,10 +1,11 @@
 """A producer of numbered records, run by `long_runs.cluster_kills.writer.Writer`.
 
-The arguments are `library`, `bootstrap`, `topic`, `partitions` and `rate` (records per second). The
-program produces idempotently with acks=all until it reads a line on standard input, and then waits
-for all acknowledgements. It reports these events:
+The arguments are `library`, `bootstrap`, `topic`, `partitions`, `rate` (records per second) and
+optionally `request_timeout_ms`. The program produces idempotently with acks=all until it reads a
+line on standard input, and then waits for all acknowledgements. It reports these events:
 
-- `progress`: the number of acknowledged records, every tenth of a second.
+- `progress`: the number of acknowledged records in total and in the slowest partition, every tenth
+  of a second.
 - `gap`: a partition had no acknowledgement for more than a tenth of a second.
 - `failure`: a record could not be delivered.
 - `totals`: the numbers of sent and acknowledged records per partition, at the end.
@@ -57,7 +58,8 @@ class Tally:
         now = time.monotonic()
         if now - self._reported_at >= _REPORT_INTERVAL_S:
             self._reported_at = now
-            say("progress", acked=self.acked.total())
+            least = min(self.acked[partition] for partition in range(len(self.sent)))
+            say("progress", acked=self.acked.total(), least=least)
 
     def report_totals(self) -> None:
         counts = [self.acked[partition] for partition in range(len(self.sent))]
@@ -65,12 +67,14 @@ class Tally:
 
 
 def run_confluent(
-    bootstrap: str, topic: str, tally: Tally, rate: int, stopped: threading.Event
+    bootstrap: str, topic: str, tally: Tally, rate: int, timeout_ms: int, stopped: threading.Event
 ) -> None:
     import confluent_kafka
 
+    timeouts = ("socket.timeout.ms", "socket.connection.setup.timeout.ms") if timeout_ms else ()
     producer = confluent_kafka.Producer(
         {
+            **dict.fromkeys(timeouts, timeout_ms),
             "bootstrap.servers": bootstrap,
             "enable.idempotence": True,
             "acks": "all",
@@ -98,7 +102,7 @@ def run_confluent(
 
 
 async def run_sdk(
-    bootstrap: str, topic: str, tally: Tally, rate: int, stopped: threading.Event
+    bootstrap: str, topic: str, tally: Tally, rate: int, timeout_ms: int, stopped: threading.Event
 ) -> None:
     from minikafka_client import Producer
     from minikafka_client.errors import ClientError
@@ -116,8 +120,9 @@ async def run_sdk(
                 tally.failed(error)
             pending[partition].task_done()
 
+    options: dict[str, Any] = {"request_timeout_ms": timeout_ms} if timeout_ms else {}
     async with Producer(
-        bootstrap, delivery_timeout_ms=DELIVERY_TIMEOUT_S * 1000, linger_ms=5
+        bootstrap, delivery_timeout_ms=DELIVERY_TIMEOUT_S * 1000, linger_ms=5, **options
     ) as producer:
         collecting = [asyncio.create_task(collect(index)) for index in range(len(pending))]
         started = time.monotonic()
@@ -139,6 +144,7 @@ async def run_sdk(
 def main() -> None:
     given = dict(argument.split("=", 1) for argument in sys.argv[1:])
     bootstrap, topic, rate = given["bootstrap"], given["topic"], int(given["rate"])
+    timeout_ms = int(given.get("request_timeout_ms", 0))
     stopped = threading.Event()
 
     def listen() -> None:
@@ -148,9 +154,9 @@ def main() -> None:
     threading.Thread(target=listen, daemon=True).start()
     tally = Tally(int(given["partitions"]))
     if given["library"] == "confluent":
-        run_confluent(bootstrap, topic, tally, rate, stopped)
+        run_confluent(bootstrap, topic, tally, rate, timeout_ms, stopped)
     else:
-        asyncio.run(run_sdk(bootstrap, topic, tally, rate, stopped))
+        asyncio.run(run_sdk(bootstrap, topic, tally, rate, timeout_ms, stopped))
     tally.report_totals()
 
 
