@@ -143,6 +143,16 @@ async def test_interrupted_move_restarts(two_disks: Any, scope: Scope) -> None:
     assert (directory_of(two_disks), values(two_disks)) == (1, RECORDS)
 
 
+async def test_start_discards_every_unfinished_copy_of_a_log(two_disks: Any) -> None:
+    two_disks.create("t", directories=two_disks.directory_ids[:1])
+    path = two_disks.replicas.partition("t", 0).log.directory
+    copies = [f"{path}.{number:032x}-future" for number in (1, 2)]
+    for each in copies:
+        two_disks.disk.mkdir(each)
+    await two_disks.restart(clean=True)
+    assert not any(map(two_disks.disk.exists, copies))
+
+
 @pytest.mark.parametrize("power", [False, True])
 async def test_crash_at_any_point_leaves_one_complete_replica(power: bool) -> None:
     moved = 0

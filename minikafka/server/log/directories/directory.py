@@ -80,7 +80,7 @@ class LogDirectory:
         self.meta = meta
         self.space_state = DirectorySpace()
         self.logs: dict[TopicPartition, PartitionLog] = {}
-        self.future_paths: dict[TopicPartition, str] = {}
+        self.future_paths: dict[TopicPartition, list[str]] = {}
         self.on_damage: Callable[[TopicPartition], None] = lambda key: None
         self._may_have_deleted_files = False
         self.was_clean = False
@@ -184,7 +184,9 @@ class LogDirectory:
         finish_replacements(disk, path, self.checkpoints.recovery_points.offsets)
         found, deleted, future = scan_partitions(disk, path)
         self._deleted |= dict.fromkeys(deleted, grace_period(wall_ms, 0))
-        self.future_paths = {renamed_partition(path): path for path in future}
+        self.future_paths = {}
+        for each in future:  # A full disk can leave several copies of one log.
+            self.future_paths.setdefault(renamed_partition(each), []).append(each)
         present = {(each.topic, each.partition) for each in found}
         for key in set(map(renamed_partition, deleted)) - present:
             self.checkpoints.forget(key)

@@ -197,8 +197,8 @@ class LogManager:
         An empty log is not flushed, so a power failure can remove it but leave its empty copy.
         """
         for directory in self.online_directories:
-            path = directory.future_paths.get(key)
-            files = directory.disk.scan(path) if path else ()
+            paths = directory.future_paths.get(key, ())
+            files = (file for path in paths for file in directory.disk.scan(path))
             if directory.checkpoints.had_records(*key) or any(
                 file.size for file in files if file.name.endswith(LOG_SUFFIX)
             ):
@@ -206,7 +206,7 @@ class LogManager:
         return not self.absent.is_complete
 
     def _discard_future(self, directory: LogDirectory, key: tuple[str, int]) -> None:
-        if path := directory.future_paths.pop(key, None):
+        for path in directory.future_paths.pop(key, ()):
             directory.discard_future(path, self._wall_clock.now_ms())
 
     def reconfigure(self, settings: BrokerSettings) -> None:
