@@ -299,7 +299,10 @@ class Disk(Protocol):
         ...
 
     def free_space(self, path: str) -> int:
-        """Return the number of bytes available on the file system that contains `path`."""
+        """Return the number of bytes available on the file system that contains `path`.
+
+        The number is very large if the file system reports no size.
+        """
         ...
 
     def space(self, path: str) -> DiskSpace:

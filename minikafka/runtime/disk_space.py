@@ -4,6 +4,7 @@ from typing import NamedTuple
 
 WORKING_BYTES = 256 << 10
 """The free space with which a node can start, change the metadata and delete data."""
+_UNLIMITED_BYTES = 1 << 50
 
 
 class DiskSpace(NamedTuple):
@@ -17,3 +18,12 @@ class DiskSpace(NamedTuple):
     total_bytes: int
     free_inodes: int = 0
     total_inodes: int = 0
+
+    def or_unlimited(self) -> "DiskSpace":
+        """Return this space, or ample space if the file system reports no size.
+
+        Only a failed write can show that such a file system is full.
+        """
+        if self.total_bytes:
+            return self
+        return self._replace(free_bytes=_UNLIMITED_BYTES, total_bytes=_UNLIMITED_BYTES)

@@ -268,7 +268,7 @@ class LocalDisk:
             self._held.remove(path, partial(os.unlink, native_path(path)))
 
     def free_space(self, path: str) -> int:
-        return self.space(path).free_bytes
+        return self.space(path).or_unlimited().free_bytes
 
     def space(self, path: str) -> DiskSpace:
         with self.calls.blocking("free_space", path):

@@ -18,6 +18,7 @@ _BYTES_PER_INODE = 64 << 10
 
 # These are multiples of the reserve.
 _LOW = 3
+_NEAR = 1.25
 _HYSTERESIS = 0.5
 
 
@@ -51,6 +52,11 @@ class DirectorySpace:
     """
 
     level = SpaceLevel.OK
+
+    @property
+    def is_near_reserve(self) -> bool:
+        """Whether producers are refused, or are about to be."""
+        return False
 
     def claim(self, size: int, writer: Writer) -> None:
         """Announce a write of `size` bytes. Raises `OSError` with ENOSPC if `writer` must leave the
@@ -107,6 +113,10 @@ class Reserve(NamedTuple):
                 return level if self.fits(space, 1, refused_bytes) else SpaceLevel.RESERVE
         return SpaceLevel.OK
 
+    def is_near(self, space: DiskSpace) -> bool:
+        """Return whether producers are about to reach the reserve."""
+        return not self.fits(space, _NEAR)
+
     def admits(self, space: DiskSpace, level: SpaceLevel, writer: Writer, size: int) -> bool:
         """Return whether `writer` may write `size` bytes."""
         if writer is Writer.ESSENTIAL:
@@ -114,7 +124,7 @@ class Reserve(NamedTuple):
         if level >= SpaceLevel.RESERVE and writer is not Writer.REPLICA:
             return False
         # A producer's last batch crosses into the reserve, so that the level shows the refusals.
-        return self.fits(space, 1.25 if writer is Writer.BACKGROUND else 0.5, size)
+        return self.fits(space, _NEAR if writer is Writer.BACKGROUND else 0.5, size)
 
     def spare_bytes(self, space: DiskSpace) -> int:
         """Estimate how much producers can write before they reach the reserve."""

@@ -1,4 +1,4 @@
-"""Inspects a node's directories and process on the local machine, without locking or writing
+"""Inspects a node's directories and process on the local machine, without locking or changing
 anything.
 
 The process is looked up in /proc. It cannot be found if /proc is missing or if the process belongs
@@ -10,11 +10,13 @@ from __future__ import annotations
 import json
 import os
 import stat
+import tempfile
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.doctor.observations import Directory, Host, Process
+from minikafka.runtime.disk_space import DiskSpace
 from minikafka.runtime.system import descriptor_limits, disk_space, is_mounted_read_only
 from minikafka.runtime.users import current_user_id, describe_user, user_id_of
 from minikafka.server.log.directories.partition_directories import STRAY_SUFFIX
@@ -127,12 +129,21 @@ def _known_voters(path: Path) -> frozenset[int]:
 # --- directories
 
 
+def _space(path: Path) -> DiskSpace:
+    """Return the free space, but believe that no inode is free only if a trial confirms it."""
+    space = disk_space(str(path))
+    if space.total_inodes and not space.free_inodes:
+        with suppress(OSError), tempfile.TemporaryFile(dir=path):
+            return space._replace(total_inodes=0)
+    return space
+
+
 def _directory(path: Path, user: User) -> Directory:
     there = next(each for each in (path, *path.parents) if os.access(each, os.F_OK))
     found = Directory(
         str(path),
         is_read_only=is_mounted_read_only(str(there)),
-        space=disk_space(str(there)),
+        space=_space(there),
     )
     if link := next(filter(_is_dangling_link, (path, *path.parents)), None):
         return found._replace(damage=f"{link} is a link to {link.readlink()}, which does not exist")

@@ -7,8 +7,11 @@ from typing import Final
 #: The data directory of a node that is started without a configuration file.
 DATA_DIRECTORY: Final = "./data"
 
-#: The defaults of `--dev`: one node on the loopback interface, minimal internal topics, and short
-#: delays.
+#: A local cluster shares its disk with other programs, so its reserve does not grow with the disk.
+SHARED_DISK: Final = {"minikafka.disk.reserve.bytes": str(4 << 20)}
+
+#: The defaults of `--dev`: one node on the loopback interface, minimal internal topics, short
+#: delays, and a small disk reserve.
 DEV: Final = {
     "listeners": "PLAINTEXT://127.0.0.1:9092",
     "group.initial.rebalance.delay.ms": "0",
@@ -31,6 +34,7 @@ DEV: Final = {
     "share.coordinator.state.topic.num.partitions": "1",
     "share.coordinator.state.topic.replication.factor": "1",
     "share.coordinator.state.topic.min.isr": "1",
+    **SHARED_DISK,
 }
 
 #: A node without a configuration file is the only broker, so its internal topics have one replica.

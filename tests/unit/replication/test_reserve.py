@@ -182,12 +182,47 @@ async def test_large_essential_write_gets_ballast(space: WatchedSpace, sim_disk:
     assert sim_disk.capacity - sim_disk.used > 400_000
 
 
-async def test_disk_that_reports_no_size_is_not_full(
-    space: WatchedSpace, sim_disk: SimDisk
+@pytest.mark.parametrize(
+    "reported", [DiskSpace(0, 0), DiskSpace(8 * MB, 8 * MB, 0, 500)], ids=["no size", "no inodes"]
+)
+async def test_meaningless_figures_count_as_full_only_while_a_trial_write_fails(
+    sim_disk: SimDisk, reported: DiskSpace
 ) -> None:
-    sim_disk.capacity = 0
-    space.claim(20 * MB, Writer.PRODUCER)
+    class Unmeasured(type(sim_disk.mount())):
+        __slots__ = ()
+
+        def space(self, path: str) -> DiskSpace:
+            return reported
+
+    disk = sim_disk.mount()
+    disk.__class__ = Unmeasured
+    disk.mkdir("/fuse")
+    space = WatchedSpace(disk, "/fuse", None, lambda: None)
+    space.claim(MB, Writer.PRODUCER)
     assert space.level is SpaceLevel.OK
+    sim_disk.faults.append(Fault("create", "/fuse", errno.ENOSPC, 0, None))
+    space.write_failed(OSError(errno.ENOSPC, "No space left on device"))
+    assert space.level is SpaceLevel.FULL
+    sim_disk.heal()
+    space.check_hidden_shortage()
+    space.refresh()
+    assert (space.level, disk.listdir("/fuse")) == (SpaceLevel.OK, [])
+
+
+async def test_records_expire_early_only_when_producers_are_about_to_be_refused(
+    simulated: Any, space: WatchedSpace, sim_disk: SimDisk
+) -> None:
+    aging = Aging(simulated)
+    simulated.create("old")
+    log = aging.append("old", size=1000).log
+    simulated.configure("old", "retention.ms", "1")
+    starts = []
+    for free_mb in (2, 1.1):
+        leave(sim_disk, space, free_mb)
+        await aging.pass_by(4000)
+        starts.append(log.log_start_offset)
+    await aging.close()
+    assert starts == [0, log.log_end_offset]
 
 
 async def test_start_releases_ballast_until_an_exceeded_quota_has_room(

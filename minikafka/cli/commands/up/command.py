@@ -27,7 +27,7 @@ from minikafka.cli.exits import ToolError, UsageError
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.parent import Parent, follow_stdin, is_pipe, parent_to_follow
 from minikafka.runtime.ports import is_port_taken
-from minikafka.server.settings.presets import DEV, replicated, voter_count
+from minikafka.server.settings.presets import DEV, SHARED_DISK, replicated, voter_count
 
 DATA_DIRECTORY: Final = "cluster"
 _CONTROLLERS_ABOVE: Final = 1000
@@ -205,6 +205,7 @@ def shared_settings(brokers: list[PlannedBroker], options: Namespace) -> dict[st
         ),
         "controller.listener.names": "CONTROLLER",
         "inter.broker.listener.name": "PLAINTEXT",
+        **SHARED_DISK,
     }
     if options.dev:
         settings |= {key: value for key, value in DEV.items() if key != "listeners"}

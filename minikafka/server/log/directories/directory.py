@@ -201,10 +201,12 @@ class LogDirectory:
     def space(self) -> tuple[int, int]:
         """Return the total and usable bytes of the volume that contains this directory.
 
-        Once space is low, the reserve does not count as usable. Raises `OSError` if the disk fails.
+        Once space is low, the reserve does not count as usable. Both numbers are -1 if the volume
+        reports no size. Raises `OSError` if the disk fails.
         """
-        usable_bytes = self.space_state.usable_bytes(self.disk.free_space(self.path))
-        return self.disk.space(self.path).total_bytes, usable_bytes
+        if not (total_bytes := self.disk.space(self.path).total_bytes):
+            return -1, -1
+        return total_bytes, self.space_state.usable_bytes(self.disk.free_space(self.path))
 
     def holds(self, log: PartitionLog) -> bool:
         """Return whether `log` is still the open log of its partition in this directory."""

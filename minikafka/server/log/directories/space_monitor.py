@@ -49,6 +49,7 @@ class WatchedSpace(DirectorySpace):
         self._unchecked_bytes = self._refused_bytes = 0
         # This replaces the free space while that hides a shortage, as with a quota or on btrfs.
         self._assumed_bytes: int | None = None
+        self._ignores_inodes = False
         self.reserve = Reserve(0, 0)
         self.measured: DiskSpace | None = None
         self.refresh(is_starting=True)
@@ -56,6 +57,11 @@ class WatchedSpace(DirectorySpace):
             while self._ballast.exists() and self._hides_shortage(WORKING_BYTES):
                 if not self._assume_shortage(is_starting=True):
                     break
+
+    @property
+    def is_near_reserve(self) -> bool:
+        is_near = self.measured is not None and self.reserve.is_near(self.measured)
+        return is_near or self.level >= SpaceLevel.RESERVE
 
     def claim(self, size: int, writer: Writer) -> None:
         if size > self._unchecked_bytes:
@@ -68,6 +74,7 @@ class WatchedSpace(DirectorySpace):
         self._unchecked_bytes -= size
 
     def write_failed(self, error: OSError) -> None:
+        self._ignores_inodes = False
         self.refresh()
         is_from_disk = error.errno == ENOSPC and error.strerror != _RESERVED
         if error.errno == EDQUOT or (is_from_disk and self._hides_shortage(MIN_FREE_BYTES)):
@@ -113,13 +120,10 @@ class WatchedSpace(DirectorySpace):
 
     def refresh(self, needed_bytes: int = 0, *, is_starting: bool = False) -> None:
         try:
-            space = self._disk.space(self.path)
-            if not space.total_bytes:
-                self.measured = None
-                return
+            space = self._measure()
             self.reserve = Reserve.of(space, self._reserve_bytes)
             while self._is_exhausted(space, needed_bytes) and self._ballast.release(is_starting):
-                space = self._disk.space(self.path)
+                space = self._measure()
         except OSError as error:
             # If the disk has failed, the next write takes the directory offline.
             _LOG.debug("cannot measure the free space of %s: %s", self.path, error)
@@ -139,6 +143,18 @@ class WatchedSpace(DirectorySpace):
             inodes = f" and {space.free_inodes} inodes" if space.total_inodes else ""
             _LOG.log(severity, "%s (%d bytes%s free) %s", self.path, space.free_bytes, inodes, text)
             self._on_change()
+
+    def _measure(self) -> DiskSpace:
+        """Return the free space, without the figures that the file system does not maintain."""
+        space = self._disk.space(self.path).or_unlimited()
+        if space.free_inodes or not space.total_inodes:
+            self._ignores_inodes = False
+        elif not self._ignores_inodes:
+            # Some FUSE file systems always report that no inode is free.
+            with suppress(OSError):
+                self._ballast.require_room(0)
+                self._ignores_inodes = True
+        return space._replace(total_inodes=0) if self._ignores_inodes else space
 
     def _is_exhausted(self, space: DiskSpace, needed_bytes: int) -> bool:
         min_inodes = min(_WORKING_INODES, self.reserve.inodes)

@@ -134,8 +134,9 @@ def write_directories(out: Exposition, settings: BrokerSettings, disk: Disk) -> 
     paths = [*(settings.log_dirs if settings.is_broker else ())]
     for path in dict.fromkeys([*paths, settings.metadata_directory]):
         with suppress(OSError):  # The directory does not exist yet, or is offline.
-            free.add(disk.free_space(path), label("directory", path))
-            size.add(disk.space(path).total_bytes, label("directory", path))
+            if total_bytes := disk.space(path).total_bytes:
+                free.add(disk.free_space(path), label("directory", path))
+                size.add(total_bytes, label("directory", path))
 
 
 def write_space_levels(out: Exposition, monitor: SpaceMonitor) -> None:

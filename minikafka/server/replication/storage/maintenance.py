@@ -123,16 +123,24 @@ class Maintenance:
             yield from self._try_retention(partition)
 
     def _free_space(self) -> Steps[None]:
-        """Apply retention to the directories that are low on space."""
+        """Apply retention to the directories that are low on space.
+
+        Records with old timestamps expire at once, so `retention.ms` waits for the regular check
+        unless producers are about to be refused.
+        """
         for directory in list(self._replicas.log_manager.online_directories):
             if directory.space_state.level >= SpaceLevel.LOW:
                 for partition in list(self._replicas.in_directory(directory)):
                     # The regular check reports failures. An error per second could fill the disk.
-                    yield from self._try_retention(partition, logging.DEBUG)
+                    yield from self._try_retention(
+                        partition, logging.DEBUG, by_age=directory.space_state.is_near_reserve
+                    )
 
-    def _try_retention(self, partition: Partition, severity: int = logging.ERROR) -> Steps[None]:
+    def _try_retention(
+        self, partition: Partition, severity: int = logging.ERROR, *, by_age: bool = True
+    ) -> Steps[None]:
         try:
-            yield from self._apply_retention(partition)
+            yield from self._apply_retention(partition, by_age)
         except OSError as error:
             self._replicas.storage_failed(partition, error)
         except CorruptLogError as error:
@@ -141,7 +149,7 @@ class Maintenance:
             logger.exception("%s: retention failed", partition.name)
         yield
 
-    def _apply_retention(self, partition: Partition) -> Steps[None]:
+    def _apply_retention(self, partition: Partition, by_age: bool) -> Steps[None]:
         if partition.retired:
             return
         log, wall_ms = partition.log, self._wall_clock.now_ms()
@@ -159,7 +167,7 @@ class Maintenance:
                     partition.high_watermark,
                     SEGMENTS_PER_STEP,
                     is_space_low=partition.space.level >= SpaceLevel.LOW,
-                    is_leader=partition.is_leader,
+                    is_leader=partition.is_leader and by_age,  # Only leaders expire records.
                 )
                 if counts:
                     deleted.update(counts)
