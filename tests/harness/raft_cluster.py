@@ -5,6 +5,7 @@ One seed determines the whole run. These invariants are checked as events happen
 - Each epoch has one leader.
 - A committed batch is the same on all nodes and never changes.
 - The high watermark never exceeds what a majority has on disk.
+- A node connects only to the listener that it is configured to use.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from minikafka.protocol.messages.remove_raft_voter import (
 from minikafka.protocol.types import Message
 from minikafka.records.batch import assign_offsets, read_header, walk
 from minikafka.records.builder import build_batch
+from minikafka.server.raft_core.addresses import QuorumAddresses
 from minikafka.server.raft_core.effects import (
     Committed,
     ControlBatch,
@@ -38,13 +40,12 @@ from minikafka.server.raft_core.effects import (
     Effects,
     Elected,
     Persist,
+    ProbeVoter,
     RecordsResponse,
     Request,
-    SendApiVersions,
 )
 from minikafka.server.raft_core.election_state import ElectionState
 from minikafka.server.raft_core.events import (
-    ApiVersionsReceived,
     AppendRequested,
     Event,
     Flushed,
@@ -55,8 +56,10 @@ from minikafka.server.raft_core.events import (
     ResponseReceived,
     Started,
     TimerFired,
+    VoterProbed,
 )
 from minikafka.server.raft_core.follower import voter_set_changes
+from minikafka.server.raft_core.leader_and_epoch import error_of
 from minikafka.server.raft_core.node import RaftNode
 from minikafka.server.raft_core.snapshots import control_batch
 from minikafka.server.raft_core.states import FollowerState
@@ -125,7 +128,11 @@ class Member:
     def __init__(self, cluster: RaftCluster, node_id: int) -> None:
         self.cluster = cluster
         self.node_id = node_id
-        self.port = 9000 + node_id
+        self.ports = {"CONTROLLER": 9000 + node_id}
+        """The port of each listener. The node uses the first listener for its requests."""
+        self.advertised_ports: dict[str, int] = {}
+        self.bootstrap_ports: list[int] | None = None
+        """By default, the bootstrap servers are the ports that all members have at startup."""
         self.directory_id = _directory(node_id)
         self.log = MemoryLog()
         self.quorum_state = ElectionState()
@@ -138,10 +145,21 @@ class Member:
         self.high_watermark = -1
         self.connections: list[tuple[Member, Callable[[], None]]] = []
 
+    @property
+    def listener(self) -> str:
+        return next(iter(self.ports))
+
+    @property
+    def port(self) -> int:
+        return self.ports[self.listener]
+
     def start(self) -> None:
         cluster = self.cluster
         self.generation += 1
         self.alive, self.flushing, self.high_watermark = True, False, -1
+        ports = self.bootstrap_ports
+        if ports is None:
+            ports = [m.ports[self.listener] for m in cluster.members if self.listener in m.ports]
         self.node = RaftNode(
             node_id=self.node_id,
             directory_id=self.directory_id,
@@ -150,8 +168,10 @@ class Member:
             log=self.log,
             random=Random(f"{cluster.seed}/{self.node_id}/{self.generation}").random,
             cluster_id="cluster",
-            bootstrap_ids=[m.node_id for m in cluster.members if m is not self],
-            own_endpoints=[("CONTROLLER", "h", self.port)],
+            configured=QuorumAddresses(self.listener, bootstrap_servers=[("h", p) for p in ports]),
+            own_endpoints=[
+                (name, "h", port) for name, port in (self.ports | self.advertised_ports).items()
+            ],
             auto_join=cluster.auto_join,
         )
         self.step(Started())
@@ -211,8 +231,8 @@ class Member:
         for send in effects.send:
             if isinstance(send, Request):
                 cluster.request(self, send.node_id, send.message)
-            elif isinstance(send, SendApiVersions):
-                cluster.probe(self, send.voter_id)
+            elif isinstance(send, ProbeVoter):
+                cluster.probe(self, send)
             else:
                 message = send.message
                 if isinstance(send, RecordsResponse):
@@ -293,7 +313,9 @@ class RaftCluster:
         self.random = Random(f"{seed}/network")
         self.now_ms = 0
         self.dynamic = voters is not None
-        self.voters = VoterSet([Voter(node_id) for node_id in range(size)])
+        self.voters = VoterSet(
+            Voter(i, endpoints=[("CONTROLLER", "h", 9000 + i)]) for i in range(size)
+        )
         if voters is not None:
             self.voters = VoterSet(
                 Voter(i, _directory(i), [("CONTROLLER", "h", 9000 + i)], KRAFT_VERSIONS)
@@ -301,6 +323,8 @@ class RaftCluster:
             )
         self.members = [Member(self, node_id) for node_id in range(size)]
         self.cut_links: set[tuple[int, int]] = set()
+        self.is_refusing = True
+        """Whether a connection to an unused port is refused, instead of timing out."""
         self._queue: list[tuple[int, int, Member, int, Callable[[], None]]] = []
         self._numbers = count()
         self.leaders: dict[int, int] = {}
@@ -328,50 +352,65 @@ class RaftCluster:
     # --- network
 
     def request(self, sender: Member, node_id: int, message: Message) -> None:
-        target = self.members[node_id]
+        address = sender.node.address_of(node_id)
+        self._exchange(
+            sender,
+            address,
+            message,
+            lambda response: ResponseReceived(node_id, message, response, address),
+            lambda refused: RequestFailed(node_id, message, address, refused=refused),
+        )
+
+    def probe(self, sender: Member, probe: ProbeVoter) -> None:
+        self._exchange(
+            sender,
+            probe.address,
+            probe.message,
+            lambda response: VoterProbed(probe, None if error_of(response) else KRAFT_VERSIONS),
+            lambda refused: VoterProbed(probe, None),
+        )
+
+    def _exchange(
+        self,
+        sender: Member,
+        address: tuple[str, int] | None,
+        message: Message,
+        on_response: Callable[[Message], Event],
+        on_failure: Callable[[bool], Event],
+    ) -> None:
+        """Send a request to whichever member listens at `address`."""
+        port, listener = address and address[1], sender.listener
+        target = next((m for m in self.members if port in m.ports.values()), None)
         generation = sender.generation
         answered = [False]
 
-        def fail(*, refused: bool) -> None:
+        def end(event: Event) -> None:
             if not answered[0]:
                 answered[0] = True
-                sender.step(RequestFailed(node_id, message, refused=refused))
+                sender.step(event)
 
-        if not target.alive:
-            self.at(self.now_ms + self.draw(1, 3), sender, lambda: fail(refused=True))
+        if target is None and address is not None and not self.is_refusing:
+            self.at(self.now_ms + REQUEST_TIMEOUT_MS, sender, lambda: end(on_failure(False)))
             return
-        self.at(self.now_ms + REQUEST_TIMEOUT_MS, sender, lambda: fail(refused=False))
-        target.connections.append((sender, lambda: fail(refused=True)))
-        if (sender.node_id, node_id) in self.cut_links:
+        if target is None or not target.alive:
+            refusal = on_failure(address is not None)
+            self.at(self.now_ms + self.draw(1, 3), sender, lambda: end(refusal))
+            return
+        if target.ports.get(listener) != port:
+            raise Violation(f"node {sender.node_id} uses {listener} at another listener's port")
+        self.at(self.now_ms + REQUEST_TIMEOUT_MS, sender, lambda: end(on_failure(False)))
+        target.connections.append((sender, lambda: end(on_failure(True))))
+        if (sender.node_id, target.node_id) in self.cut_links:
             return
 
-        def deliver() -> None:
-            def answer(response: Message) -> None:
-                if (node_id, sender.node_id) in self.cut_links:
-                    return
+        def answer(response: Message) -> None:
+            target.node.add_leader_address(response, listener)
+            is_cut = (target.node_id, sender.node_id) in self.cut_links
+            if sender.alive and sender.generation == generation and not is_cut:
+                self.at(self.now_ms + self.draw(1, 5), sender, lambda: end(on_response(response)))
 
-                def take() -> None:
-                    if not answered[0]:
-                        answered[0] = True
-                        sender.step(ResponseReceived(node_id, message, response))
-
-                if sender.alive and sender.generation == generation:
-                    self.at(self.now_ms + self.draw(1, 5), sender, take)
-
-            target.step(RequestReceived(answer, message))
-
-        self.at(self.now_ms + self.draw(1, 5), target, deliver)
-
-    def probe(self, sender: Member, node_id: int) -> None:
-        """Simulate ApiVersions to a prospective voter, which responds if it is up and reachable."""
-        target = self.members[node_id]
-        is_cut = {(sender.node_id, node_id), (node_id, sender.node_id)} & self.cut_links
-        versions = KRAFT_VERSIONS if target.alive and not is_cut else None
-
-        def told() -> None:
-            sender.step(ApiVersionsReceived(node_id, versions))
-
-        self.at(self.now_ms + self.draw(2, 10), sender, told)
+        received = RequestReceived(answer, message)
+        self.at(self.now_ms + self.draw(1, 5), target, lambda: target.step(received))
 
     def reply(self, member: Member, token: object, message: Message) -> None:
         assert callable(token)

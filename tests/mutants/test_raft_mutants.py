@@ -63,7 +63,7 @@ def allow_concurrent_changes(*asked: Any) -> tuple[ErrorCode, str]:
     return ErrorCode.NONE, ""
 
 
-refusal = VoterChanges._refusal
+refusal = VoterChanges.refusal
 
 
 def change_before_epoch_is_committed(
@@ -125,9 +125,9 @@ def survives(run: Callable[[int], RaftCluster], first: int = 0) -> bool:
 
 
 MUTANTS_OF_VOTER_CHANGES: list[tuple[object, str, Any]] = [
-    (VoterChanges, "_refusal", allow_concurrent_changes),
-    (VoterChanges, "_refusal", change_before_epoch_is_committed),
-    (VoterChanges, "_refusal", change_before_the_last_is_committed),
+    (VoterChanges, "refusal", allow_concurrent_changes),
+    (VoterChanges, "refusal", change_before_epoch_is_committed),
+    (VoterChanges, "refusal", change_before_the_last_is_committed),
     (VoterChanges, "handle_high_watermark", keep_leading_after_removal),
     (VoterSetHistory, "truncate", keep_truncated_voters),
     (follower, "voter_set_changes", see_no_change),

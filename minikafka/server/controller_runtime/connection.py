@@ -1,7 +1,7 @@
 """This node's network connection to the active controller in another process.
 
-The first request opens the connection. A change of the quorum leader closes it, even while it is
-still being opened. Requests in flight then fail and can be resent to the new controller.
+The first request opens the connection. A change of the quorum leader or of its address closes it,
+even while it is still being opened. Requests in flight then fail and can be resent.
 """
 
 from __future__ import annotations
@@ -51,6 +51,7 @@ class ControllerConnection:
         self._close_on = close_on
         self._epoch = -1
         """The quorum's epoch when the connection was opened."""
+        self._endpoint: tuple[str, int] | None = None
         quorum.on_leader_change(self._leader_changed)
 
     async def call(self, request: Message, response: type[R], version: int) -> R:
@@ -66,8 +67,8 @@ class ControllerConnection:
             endpoint = None if self._is_closed else self._quorum.leader_endpoint()
             if endpoint is None:
                 raise ConnectFailed("no active controller is known")
-            if self._epoch != self._quorum.leader_epoch:
-                self._epoch = self._quorum.leader_epoch
+            if (self._epoch, self._endpoint) != (self._quorum.leader_epoch, endpoint):
+                self._epoch, self._endpoint = self._quorum.leader_epoch, endpoint
                 self._disconnect(_LEADER_CHANGED)
             channel = self._channel
             if channel is not None and channel.closed is None:

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from minikafka.protocol.types import Buffer, Message
     from minikafka.server.raft_core.control_records import ControlRecord
     from minikafka.server.raft_core.election_state import ElectionState
+    from minikafka.server.raft_core.voters import Address
 
 
 class DataBatch:
@@ -133,20 +134,20 @@ class Request:
         self.message = message
 
 
-class SendApiVersions:
-    """An instruction to ask a new voter, with an ApiVersions request, which kraft.version levels it
-    supports.
+class ProbeVoter:
+    """An instruction to check that a voter is at `address`, before that address is stored.
 
-    The outcome must be passed back to the Raft state machine as an `ApiVersionsReceived` event,
-    even if the request fails.
+    The connection's ApiVersions exchange yields the voter's kraft.version range. `message` names
+    the cluster and the voter, so any other node or listener rejects it. The outcome must be passed
+    back to the Raft state machine as a `VoterProbed` event, even if the probe fails.
     """
 
-    __slots__ = ("host", "port", "voter_id")
+    __slots__ = ("address", "message", "voter_id")
 
-    def __init__(self, voter_id: int, host: str, port: int) -> None:
+    def __init__(self, voter_id: int, address: Address, message: Message) -> None:
         self.voter_id = voter_id
-        self.host = host
-        self.port = port
+        self.address = address
+        self.message = message
 
 
 class Response:
@@ -189,7 +190,7 @@ class SnapshotResponse:
         self.max_bytes = max_bytes
 
 
-Send: TypeAlias = Request | SendApiVersions | Response | RecordsResponse | SnapshotResponse
+Send: TypeAlias = Request | ProbeVoter | Response | RecordsResponse | SnapshotResponse
 
 
 class Elected:

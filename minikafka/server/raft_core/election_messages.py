@@ -60,10 +60,6 @@ def vote_response(
     )
     return vote.VoteResponse(
         topics=[vote.VoteResponseTopicData(topic_name=METADATA_TOPIC, partitions=[data])],
-        node_endpoints=[
-            vote.NodeEndpoint(node_id=node_id, host=host, port=port)
-            for node_id, host, port in leader.node_endpoints()
-        ],
     )
 
 
@@ -109,13 +105,7 @@ def begin_quorum_epoch_response(
     topic = begin_quorum_epoch.BeginQuorumEpochResponseTopicData(
         topic_name=METADATA_TOPIC, partitions=[data]
     )
-    return begin_quorum_epoch.BeginQuorumEpochResponse(
-        topics=[topic],
-        node_endpoints=[
-            begin_quorum_epoch.NodeEndpoint(node_id=node_id, host=host, port=port)
-            for node_id, host, port in leader.node_endpoints()
-        ],
-    )
+    return begin_quorum_epoch.BeginQuorumEpochResponse(topics=[topic])
 
 
 def end_quorum_epoch_request(
@@ -152,10 +142,4 @@ def end_quorum_epoch_response(
     topic = end_quorum_epoch.EndQuorumEpochResponseTopicData(
         topic_name=METADATA_TOPIC, partitions=[data]
     )
-    return end_quorum_epoch.EndQuorumEpochResponse(
-        topics=[topic],
-        node_endpoints=[
-            end_quorum_epoch.NodeEndpoint(node_id=node_id, host=host, port=port)
-            for node_id, host, port in leader.node_endpoints()
-        ],
-    )
+    return end_quorum_epoch.EndQuorumEpochResponse(topics=[topic])

@@ -163,6 +163,11 @@ class Elections:
                 pre_vote=pre_vote,
             )
             quorum.effects.request(voter[0], message)
+            if pre_vote and quorum.addresses.is_missing(voter[0]):
+                # The voter may have moved to one of the bootstrap servers. Every other node rejects
+                # a request that names this voter, so the responses reveal its address.
+                for server_id in quorum.addresses.unidentified_servers(quorum.voters.ids):
+                    quorum.effects.request(server_id, message)
 
     # --- counting votes
 
@@ -173,14 +178,10 @@ class Elections:
         if response.error_code or not response.topics or not response.topics[0].partitions:
             return
         data = response.topics[0].partitions[0]
-        endpoint = next(
-            ((e.host, e.port) for e in response.node_endpoints if e.node_id == data.leader_id), None
-        )
         requested = request.topics[0].partitions[0]
         quorum.maybe_transition(
             data.leader_id if data.leader_epoch > requested.replica_epoch else -1,
             data.leader_epoch,
-            endpoint,
         )
         if not data.error_code:
             self._record_vote(node_id, requested, granted=data.vote_granted)
@@ -250,8 +251,9 @@ class Elections:
         elif not quorum.is_own_key(request.voter_id, data.voter_directory_id):
             error = ErrorCode.INVALID_VOTER_KEY
         else:
-            endpoint = next(((e.host, e.port) for e in request.leader_endpoints), None)
-            quorum.maybe_transition(data.leader_id, data.leader_epoch, endpoint)
+            endpoints = [(e.name, e.host, e.port) for e in request.leader_endpoints]
+            quorum.addresses.announced(data.leader_id, endpoints)
+            quorum.maybe_transition(data.leader_id, data.leader_epoch)
         response = begin_quorum_epoch_response(quorum.leader_and_epoch(), error)
         quorum.effects.respond(token, response)
 

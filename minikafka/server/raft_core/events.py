@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, TypeAlias
 
 if TYPE_CHECKING:
     from minikafka.protocol.types import Buffer, Message
-    from minikafka.server.raft_core.voters import VoterSet
+    from minikafka.server.raft_core.effects import ProbeVoter
+    from minikafka.server.raft_core.voters import Address, VoterSet
 
 
 class Started:
@@ -68,13 +69,16 @@ class RequestReceived:
 
 
 class ResponseReceived:
-    """Notifies the Raft state machine that node `node_id` has responded to a request from this
-    node.
+    """Notifies the Raft state machine that node `node_id` has responded to a request that this
+    node sent to `address`.
     """
 
-    __slots__ = ("node_id", "request", "response")
+    __slots__ = ("address", "node_id", "request", "response")
 
-    def __init__(self, node_id: int, request: Message, response: Message) -> None:
+    def __init__(
+        self, node_id: int, request: Message, response: Message, address: Address | None = None
+    ) -> None:
+        self.address = address
         self.node_id = node_id
         self.request = request
         self.response = response
@@ -84,12 +88,21 @@ class RequestFailed:
     """Notifies the Raft state machine that a request to another node timed out or lost its
     connection.
 
-    `refused` is true if the connection was refused, which means that the peer's process has exited.
+    `address` is None if no address was tried. `refused` is true if the connection was refused,
+    which means that the peer's process has exited.
     """
 
-    __slots__ = ("node_id", "refused", "request")
+    __slots__ = ("address", "node_id", "refused", "request")
 
-    def __init__(self, node_id: int, request: Message, *, refused: bool = False) -> None:
+    def __init__(
+        self,
+        node_id: int,
+        request: Message,
+        address: Address | None = None,
+        *,
+        refused: bool = False,
+    ) -> None:
+        self.address = address
         self.node_id = node_id
         self.request = request
         self.refused = refused
@@ -119,16 +132,17 @@ class SnapshotRejected:
     __slots__ = ()
 
 
-class ApiVersionsReceived:
-    """A new voter has reported its range of supported kraft.version levels.
+class VoterProbed:
+    """The outcome of a `ProbeVoter` effect.
 
-    `kraft_versions` is (lowest, highest), or None if the voter did not respond.
+    `kraft_versions` is the voter's (lowest, highest) supported kraft.version, or None if the voter
+    did not respond at the address.
     """
 
-    __slots__ = ("kraft_versions", "voter_id")
+    __slots__ = ("kraft_versions", "probe")
 
-    def __init__(self, voter_id: int, kraft_versions: tuple[int, int] | None) -> None:
-        self.voter_id = voter_id
+    def __init__(self, probe: ProbeVoter, kraft_versions: tuple[int, int] | None) -> None:
+        self.probe = probe
         self.kraft_versions = kraft_versions
 
 
@@ -177,7 +191,7 @@ Event: TypeAlias = (
     | RequestFailed
     | SnapshotInstalled
     | SnapshotRejected
-    | ApiVersionsReceived
+    | VoterProbed
     | KRaftVersionUpgradeRequested
     | ResignRequested
     | WriteFailed

@@ -99,13 +99,7 @@ def fetch_response(
     topic = fetch.FetchableTopicResponse(
         topic=METADATA_TOPIC, topic_id=METADATA_TOPIC_ID, partitions=[data]
     )
-    return fetch.FetchResponse(
-        responses=[topic],
-        node_endpoints=[
-            fetch.NodeEndpoint(node_id=node_id, host=host, port=port)
-            for node_id, host, port in leader.node_endpoints()
-        ],
-    )
+    return fetch.FetchResponse(responses=[topic])
 
 
 def fetching_replica(request: fetch.FetchRequest) -> ReplicaKey:
@@ -173,10 +167,4 @@ def fetch_snapshot_response(
     topic = fetch_snapshot.FetchSnapshotResponseTopicSnapshot(
         name=METADATA_TOPIC, partitions=[data]
     )
-    return fetch_snapshot.FetchSnapshotResponse(
-        topics=[topic],
-        node_endpoints=[
-            fetch_snapshot.NodeEndpoint(node_id=node_id, host=host, port=port)
-            for node_id, host, port in leader.node_endpoints()
-        ],
-    )
+    return fetch_snapshot.FetchSnapshotResponse(topics=[topic])

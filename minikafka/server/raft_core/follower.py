@@ -1,7 +1,7 @@
 """The Raft follower, which replicates the leader's log and installs its snapshots.
 
 The follower truncates its log where it diverges from the leader's. A node without a leader fetches
-from random voters until one of them names the leader.
+from random voters and bootstrap servers until one of them names the leader.
 
 Only one request is in flight at a time. The next fetch waits until the previous records are on
 disk, because the leader treats the fetch offset as confirmation of that.
@@ -31,8 +31,6 @@ from minikafka.server.raft_core.timeouts import NEVER
 from minikafka.server.raft_core.voters import NO_REPLICA
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse, PartitionData
     from minikafka.protocol.messages.fetch_snapshot import (
         FetchSnapshotRequest,
@@ -41,19 +39,14 @@ if TYPE_CHECKING:
     from minikafka.protocol.types import Message
     from minikafka.server.raft_core.events import SnapshotInstalled
     from minikafka.server.raft_core.quorum_state import QuorumState
-    from minikafka.server.raft_core.voters import VoterSet
+    from minikafka.server.raft_core.voters import Address, VoterSet
 
 
 class Follower:
-    """Fetches the metadata log from the leader. It is idle while this node is the leader.
+    """Fetches the metadata log from the leader. It is idle while this node is the leader."""
 
-    `bootstrap_ids` are placeholder node ids for the addresses in
-    `controller.quorum.bootstrap.servers`, which are used when no other voter is known.
-    """
-
-    def __init__(self, quorum: QuorumState, bootstrap_ids: Sequence[int]) -> None:
+    def __init__(self, quorum: QuorumState) -> None:
         self._quorum = quorum
-        self._bootstrap_ids = tuple(bootstrap_ids)
         self._pending_request: Message | None = None
         self._leader_id_when_sent = -1
         self._next_request_ms = 0
@@ -132,8 +125,22 @@ class Follower:
         if isinstance(quorum.state, FollowerState) and not self._must_find_next_leader():
             return quorum.state.leader_id
         self._fetching_snapshot = None  # Only the previous leader is known to have that snapshot.
-        others = [node_id for node_id, _ in quorum.other_voters()] or list(self._bootstrap_ids)
-        return others[int(quorum.random() * len(others))] if others else None
+        # Each address gets the same chance, so that a dead node is not waited for twice as often.
+        nodes_at: dict[Address | None, list[int]] = {}
+        for node_id in self.contact_ids():
+            address = quorum.addresses.find(node_id, quorum.addresses.listener_name)
+            nodes_at.setdefault(address, []).append(node_id)
+        if not nodes_at:
+            return None
+        position, fraction = divmod(quorum.random() * len(nodes_at), 1)
+        node_ids = list(nodes_at.values())[int(position)]
+        return node_ids[int(fraction * len(node_ids))]
+
+    def contact_ids(self) -> list[int]:
+        """Return the other voters, and the bootstrap servers that are not known to be voters."""
+        quorum = self._quorum
+        others = [node_id for node_id, _ in quorum.other_voters()]
+        return [*others, *quorum.addresses.unidentified_servers(quorum.voters.ids)]
 
     def _must_find_next_leader(self) -> bool:
         """Return whether this node is an observer whose leader has refused a connection.
@@ -180,15 +187,7 @@ class Follower:
         leader = data.current_leader
         names_leader = leader is not None and leader.leader_id >= 0
         if leader is not None and (names_leader or leader.leader_epoch > quorum.epoch):
-            endpoint = next(
-                (
-                    (e.host, e.port)
-                    for e in response.node_endpoints
-                    if e.node_id == leader.leader_id
-                ),
-                None,
-            )
-            quorum.maybe_transition(leader.leader_id, leader.leader_epoch, endpoint)
+            quorum.maybe_transition(leader.leader_id, leader.leader_epoch)
         state = quorum.state
         if data.error_code:
             has_new_leader = isinstance(state, FollowerState) and state.leader_id != node_id

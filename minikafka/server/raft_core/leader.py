@@ -82,7 +82,7 @@ class Leader:
         """Start leading `epoch` by appending a LeaderChange record and notifying the other voters.
 
         The same batch also records the voter set if the log does not contain it yet or this node's
-        endpoints have changed.
+        endpoints have changed. `VoterUpdates` records a change that needs a probe.
         """
         quorum = self._quorum
         history = quorum.voter_set_history
@@ -92,10 +92,12 @@ class Leader:
         )
         records = [leader_change_record(quorum.node_id, quorum.voters.ids, granting_voters)]
         kraft_version, voters = history.kraft_version, quorum.voters_with_own_update()
+        if quorum.needs_probe(quorum.own_voter):
+            voters = quorum.voters
         if kraft_version > 0 and history.offset < 0 and start == 0:
             # The voters are only in the snapshot that formatting has written.
-            records += [kraft_version_record(kraft_version), voters_record(quorum.voters)]
-            history.add(start, quorum.voters, kraft_version)
+            records += [kraft_version_record(kraft_version), voters_record(voters)]
+            history.add(start, voters, kraft_version)
         elif voters != quorum.voters:
             records.append(voters_record(voters))
             history.add(start + 1, voters, None)
@@ -108,8 +110,6 @@ class Leader:
         quorum = self._quorum
         state = quorum.state
         assert isinstance(state, LeaderState)
-        own = next((voter for voter in quorum.voters if voter.node_id == quorum.node_id), None)
-        endpoints = own.endpoints if own is not None else ()
         fetching = {
             node_id
             for (node_id, _), replica in state.replica_states.items()
@@ -118,7 +118,7 @@ class Leader:
         for key in quorum.other_voters():
             if key[0] not in fetching:
                 message = begin_quorum_epoch_request(
-                    quorum.cluster_id, quorum.leader_and_epoch(), key, endpoints
+                    quorum.cluster_id, quorum.leader_and_epoch(), key, quorum.announced_endpoints
                 )
                 quorum.effects.request(key[0], message)
         interval_ms = quorum.timeouts.begin_quorum_epoch_interval_ms
@@ -177,7 +177,8 @@ class Leader:
             quorum.effects.respond(token, self._fetch_response(diverging=diverging))
             return
         key = fetching_replica(request)
-        if key[0] >= 0:  # A negative id belongs to a consumer, not a replica.
+        # A negative id belongs to a consumer. A node's own fetch can arrive by a bootstrap address.
+        if key[0] >= 0 and key != quorum.key:
             if snapshot is not None and snapshot[0] - requested.fetch_offset > MAX_REPLAYED_RECORDS:
                 quorum.effects.respond(token, self._fetch_response(snapshot=snapshot))
                 return

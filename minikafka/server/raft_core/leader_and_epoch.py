@@ -1,29 +1,77 @@
-"""Identifies the metadata partition and its current leader, which Raft responses include."""
+"""Identifies the metadata partition, and reads and completes the leader that responses name."""
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from uuid import UUID
+
+from minikafka.protocol.messages import (
+    begin_quorum_epoch,
+    end_quorum_epoch,
+    fetch,
+    fetch_snapshot,
+    vote,
+)
+from minikafka.protocol.messages.update_raft_voter import UpdateRaftVoterResponse
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.protocol.types import Message
+    from minikafka.server.raft_core.voters import Address
 
 METADATA_TOPIC_ID: Final = UUID(int=1)
 METADATA_PARTITION: Final = 0
+
+_NODE_ENDPOINTS: Final[dict[type[Message], Callable[..., object]]] = {
+    vote.VoteResponse: vote.NodeEndpoint,
+    begin_quorum_epoch.BeginQuorumEpochResponse: begin_quorum_epoch.NodeEndpoint,
+    end_quorum_epoch.EndQuorumEpochResponse: end_quorum_epoch.NodeEndpoint,
+    fetch.FetchResponse: fetch.NodeEndpoint,
+    fetch_snapshot.FetchSnapshotResponse: fetch_snapshot.NodeEndpoint,
+}
 
 
 class LeaderAndEpoch(NamedTuple):
     """The Raft leader and epoch that a node reports in its responses. `leader_id` is -1 if the node
     knows of no leader.
-
-    `endpoint` is the leader's (host, port), if known.
     """
 
     leader_id: int
     epoch: int
-    endpoint: tuple[str, int] | None = None
 
-    def node_endpoints(self) -> list[tuple[int, str, int]]:
-        """Return a list with the leader's (node id, host, port), for the NodeEndpoints field of a
-        Raft response. The list is empty if the leader or its address is unknown.
-        """
-        if self.leader_id < 0 or self.endpoint is None:
-            return []
-        return [(self.leader_id, *self.endpoint)]
+
+def _partition_of(response: Any) -> Any:
+    """Return a Raft response's entry for the metadata partition, or None if it has none."""
+    is_fetch = isinstance(response, fetch.FetchResponse)
+    topics = response.responses if is_fetch else getattr(response, "topics", None)
+    return topics[0].partitions[0] if topics and topics[0].partitions else None
+
+
+def error_of(response: Any) -> int:
+    """Return the error code of a whole Raft response, or else that of its partition."""
+    return int(response.error_code or getattr(_partition_of(response), "error_code", 0))
+
+
+def leader_of(response: Message) -> LeaderAndEpoch:
+    """Return the leader and epoch that a Raft response names. Each is -1 if it is absent."""
+    data = _partition_of(response) or response
+    named = getattr(data, "current_leader", data)
+    return LeaderAndEpoch(getattr(named, "leader_id", -1), getattr(named, "leader_epoch", -1))
+
+
+def leader_address_of(response: Message) -> Address | None:
+    """Return the address that a Raft response gives for the leader, if any."""
+    leader_id, endpoints = leader_of(response).leader_id, getattr(response, "node_endpoints", ())
+    return next(((e.host, e.port) for e in endpoints if e.node_id == leader_id), None)
+
+
+def set_leader_address(response: Any, address: Address) -> None:
+    """Add the address of the leader that a Raft response names."""
+    host, port = address
+    if isinstance(response, UpdateRaftVoterResponse):
+        assert response.current_leader is not None, "the response must name a leader"
+        response.current_leader.host, response.current_leader.port = host, port
+    else:
+        node_id, endpoint = leader_of(response).leader_id, _NODE_ENDPOINTS[type(response)]
+        response.node_endpoints = [endpoint(node_id=node_id, host=host, port=port)]

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, assert_never
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.add_raft_voter import AddRaftVoterRequest
 from minikafka.protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
 from minikafka.protocol.messages.end_quorum_epoch import EndQuorumEpochRequest
@@ -26,7 +27,6 @@ from minikafka.protocol.messages.update_raft_voter import (
 from minikafka.protocol.messages.vote import VoteRequest, VoteResponse
 from minikafka.server.raft_core.elections import Elections
 from minikafka.server.raft_core.events import (
-    ApiVersionsReceived,
     AppendRequested,
     Flushed,
     KRaftVersionUpgradeRequested,
@@ -38,37 +38,49 @@ from minikafka.server.raft_core.events import (
     SnapshotRejected,
     Started,
     TimerFired,
+    VoterProbed,
     WriteFailed,
     WritesResumed,
 )
 from minikafka.server.raft_core.follower import Follower
 from minikafka.server.raft_core.leader import Leader
+from minikafka.server.raft_core.leader_and_epoch import (
+    error_of,
+    leader_address_of,
+    leader_of,
+    set_leader_address,
+)
 from minikafka.server.raft_core.leader_state import LeaderState
 from minikafka.server.raft_core.own_voter import OwnVoter
 from minikafka.server.raft_core.quorum_state import QuorumState
 from minikafka.server.raft_core.timeouts import NEVER, FetchSizes, Timeouts
 from minikafka.server.raft_core.vote_handler import VoteHandler
 from minikafka.server.raft_core.voter_changes import VoterChanges
+from minikafka.server.raft_core.voter_updates import VoterUpdates
+from minikafka.server.raft_core.voters import address_on
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from uuid import UUID
 
+    from minikafka.protocol.types import Message
+    from minikafka.server.raft_core.addresses import QuorumAddresses
     from minikafka.server.raft_core.effects import Effects
     from minikafka.server.raft_core.election_state import ElectionState
     from minikafka.server.raft_core.events import Event
     from minikafka.server.raft_core.quorum_state import ReplicatedLog
     from minikafka.server.raft_core.states import EpochState
     from minikafka.server.raft_core.timeouts import Random
-    from minikafka.server.raft_core.voters import VoterEndpoint, VoterSet, VoterSetHistory
+    from minikafka.server.raft_core.voters import Address, VoterEndpoint, VoterSet, VoterSetHistory
+
+_NOT_THE_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_LEADER_EPOCH)
 
 
 class RaftNode:
     """The Raft state machine of a voter or observer in the metadata quorum. Its states are defined
     in `states.py`.
 
-    `random` is a function that returns numbers in [0, 1). `listener_name` names the listener on
-    which a controller must have an endpoint before it can be added as a voter.
+    `random` is a function that returns numbers in [0, 1).
     """
 
     def __init__(
@@ -82,9 +94,8 @@ class RaftNode:
         random: Random,
         cluster_id: str | None = None,
         timeouts: Timeouts | None = None,
-        bootstrap_ids: Sequence[int] = (),
+        configured: QuorumAddresses | None = None,
         own_endpoints: Sequence[VoterEndpoint] = (),
-        listener_name: str = "CONTROLLER",
         fetch_sizes: FetchSizes | None = None,
         is_controller: bool = True,
         auto_join: bool = False,
@@ -99,16 +110,18 @@ class RaftNode:
             log=log,
             timeouts=timeouts or Timeouts(),
             random=random,
+            configured=configured,
             own_endpoints=own_endpoints,
             fetch_sizes=fetch_sizes,
             lost_position=lost_position,
             is_controller=is_controller,
         )
         self._leader = Leader(self._quorum)
-        self._follower = Follower(self._quorum, bootstrap_ids)
+        self._follower = Follower(self._quorum)
         self._elections = Elections(self._quorum, self._leader.become_leader)
         self._vote_handler = VoteHandler(self._quorum)
-        self._voter_changes = VoterChanges(self._quorum, listener_name)
+        self._voter_changes = VoterChanges(self._quorum)
+        self._voter_updates = VoterUpdates(self._quorum, self._voter_changes)
         self._own_voter = OwnVoter(self._quorum, auto_join=auto_join)
 
     # --- state that the driver may read
@@ -187,10 +200,27 @@ class RaftNode:
     def can_upgrade_kraft_version(self, level: int) -> bool:
         return self._voter_changes.voters_for_upgrade(level) is not None
 
-    def endpoint_of(self, node_id: int) -> tuple[str, int] | None:
-        """Return another node's (host, port) from the voter set or an earlier response, or None."""
+    @property
+    def contact_ids(self) -> list[int]:
+        """The voters and bootstrap servers that this node asks for the leader."""
+        return self._follower.contact_ids()
+
+    def address_of(self, node_id: int, listener_name: str | None = None) -> Address | None:
+        """Return the address of a node's listener, or None if it is unknown.
+
+        The default is the listener that this node uses for its own requests.
+        """
         quorum = self._quorum
-        return quorum.voters.endpoint_of(node_id) or quorum.endpoints.get(node_id)
+        listener_name = listener_name or quorum.addresses.listener_name
+        if node_id == quorum.node_id:
+            return address_on(quorum.announced_endpoints, listener_name)
+        return quorum.addresses.find(node_id, listener_name)
+
+    def add_leader_address(self, response: Message, listener_name: str | None) -> None:
+        """Complete a response with the leader's address on the listener that got the request."""
+        address = self.address_of(leader_of(response).leader_id, listener_name)
+        if address is not None:
+            set_leader_address(response, address)
 
     # --- steps
 
@@ -210,6 +240,7 @@ class RaftNode:
         if was_leader and not self.is_leader:
             self._leader.deposed()
             self._voter_changes.deposed()
+            self._voter_updates.deposed()
         self._follower.maybe_send_request()
         self._own_voter.maybe_send_request()
         return quorum.effects.take(quorum.state.election_state(), self._timer_at_ms())
@@ -231,12 +262,14 @@ class RaftNode:
                 self._handle_request(event)
             case ResponseReceived():
                 self._handle_response(event)
+                _learn_addresses(quorum, event)
             case RequestFailed():
                 self._handle_request_failure(event)
             case SnapshotInstalled() | SnapshotRejected():
                 self._follower.handle_snapshot_outcome(event)
-            case ApiVersionsReceived():
-                self._voter_changes.handle_api_versions(event)
+            case VoterProbed():
+                self._voter_changes.handle_probe(event)
+                self._voter_updates.handle_probe(event)
             case KRaftVersionUpgradeRequested():
                 self._voter_changes.upgrade_kraft_version(event.level)
             case _:
@@ -257,7 +290,7 @@ class RaftNode:
         elif isinstance(request, RemoveRaftVoterRequest):
             self._voter_changes.handle_remove_voter(token, request)
         elif isinstance(request, UpdateRaftVoterRequest):
-            self._voter_changes.handle_update_voter(token, request)
+            self._voter_updates.handle_update_voter(token, request)
         else:
             assert isinstance(request, FetchRequest), (
                 f"{type(request).__name__} is not a Raft request"
@@ -277,12 +310,15 @@ class RaftNode:
             assert isinstance(response, FetchSnapshotResponse)
             self._follower.handle_fetch_snapshot_response(event.node_id, request, response)
         elif isinstance(request, (BeginQuorumEpochRequest, EndQuorumEpochRequest)):
-            _learn_higher_epoch(self._quorum, response)
+            if (leader := leader_of(response)).epoch > self.epoch:
+                self._quorum.maybe_transition(*leader)
         elif isinstance(request, UpdateRaftVoterRequest):
             assert isinstance(response, UpdateRaftVoterResponse)
             self._own_voter.handle_update_response(request, response)
 
     def _handle_request_failure(self, event: RequestFailed) -> None:
+        if event.address is not None:
+            self._quorum.addresses.failed(event.node_id, event.address)
         if isinstance(event.request, VoteRequest):
             self._elections.vote_request_failed(event.node_id, event.request)
         else:
@@ -296,6 +332,7 @@ class RaftNode:
         if isinstance(state, LeaderState):
             is_removed = self._voter_changes.handle_high_watermark(state.high_watermark)
             self._voter_changes.tick()
+            self._voter_updates.tick()
             if not self._leader.tick(state) or is_removed:
                 self._elections.resign(state)
         elif state.deadline_ms <= quorum.now_ms:
@@ -304,7 +341,11 @@ class RaftNode:
     def _timer_at_ms(self) -> int | None:
         state = self._quorum.state
         if isinstance(state, LeaderState):
-            at_ms = min(self._leader.next_tick_ms(state), self._voter_changes.deadline_ms())
+            at_ms = min(
+                self._leader.next_tick_ms(state),
+                self._voter_changes.deadline_ms(),
+                self._voter_updates.deadline_ms(),
+            )
         else:
             at_ms = min(state.deadline_ms, self._follower.next_request_ms())
         return None if at_ms >= NEVER else at_ms
@@ -333,10 +374,20 @@ def _handle_disk_event(
         leader.flushed(event)
 
 
-def _learn_higher_epoch(quorum: QuorumState, response: object) -> None:
-    """Move to a higher epoch if a BeginQuorumEpoch or EndQuorumEpoch response reports one."""
-    topics = getattr(response, "topics", None)
-    if topics and topics[0].partitions:
-        data = topics[0].partitions[0]
-        if data.leader_epoch > quorum.epoch:
-            quorum.maybe_transition(data.leader_id, data.leader_epoch)
+def _learn_addresses(quorum: QuorumState, event: ResponseReceived) -> None:
+    """Record what a response shows about the leader's address and the address that it came from."""
+    request, response, addresses = event.request, event.response, quorum.addresses
+    leader, error = leader_of(response), error_of(response)
+    if leader.epoch >= quorum.epoch and (address := leader_address_of(response)) is not None:
+        addresses.reported(leader.leader_id, address)
+    if event.address is None:
+        return
+    is_fetch = isinstance(request, FetchRequest)
+    if error in (ErrorCode.INVALID_VOTER_KEY, ErrorCode.INCONSISTENT_CLUSTER_ID):
+        addresses.failed(event.node_id, event.address)
+    elif not error and isinstance(request, (VoteRequest, BeginQuorumEpochRequest)):
+        addresses.reached(request.voter_id, event.address)
+    elif not error and is_fetch:
+        addresses.reached(leader.leader_id, event.address)  # Only the leader serves fetches.
+    elif is_fetch and error in _NOT_THE_LEADER and event.node_id == quorum.state.leader_id:
+        addresses.failed(event.node_id, event.address)

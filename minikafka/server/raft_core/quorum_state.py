@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Protocol
 
+from minikafka.server.raft_core.addresses import AddressBook, QuorumAddresses
 from minikafka.server.raft_core.effects import Committed, Deposed, EffectsBuilder
 from minikafka.server.raft_core.election_state import NO_NODE, ElectionState
 from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
@@ -24,7 +25,7 @@ from minikafka.server.raft_core.states import (
     VotedKey,
 )
 from minikafka.server.raft_core.timeouts import FetchSizes
-from minikafka.server.raft_core.voters import KRAFT_VERSIONS, NO_DIRECTORY, Voter
+from minikafka.server.raft_core.voters import KRAFT_VERSIONS, NO_DIRECTORY, Voter, address_on
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -88,7 +89,7 @@ class QuorumState:
         is_controller: False on a node that is only a broker, even if it is still in the voter set.
         can_write: False while a full disk keeps the node from voting and storing records.
         lost_position: The (epoch, end offset) that the log had reached before it was damaged.
-        endpoints: Leader addresses learned from messages, for leaders outside the voter set.
+        addresses: Where the other nodes can be reached.
     """
 
     def __init__(
@@ -102,6 +103,7 @@ class QuorumState:
         log: ReplicatedLog,
         timeouts: Timeouts,
         random: Random,
+        configured: QuorumAddresses | None = None,
         own_endpoints: Sequence[VoterEndpoint] = (),
         fetch_sizes: FetchSizes | None = None,
         lost_position: tuple[int, int] = (0, 0),
@@ -124,7 +126,7 @@ class QuorumState:
         self.flushed_offset = -1  # The previous process may not have flushed its writes.
         self.high_watermark = UNKNOWN_OFFSET
         self.initial_high_watermark = UNKNOWN_OFFSET
-        self.endpoints: dict[int, tuple[str, int]] = {}
+        self.addresses = AddressBook(configured or QuorumAddresses(), voter_set_history)
         self.effects = EffectsBuilder(election_state)
         self.resigned_epoch = -1
         """The latest epoch whose leader has resigned. Messages naming that leader are stale."""
@@ -218,9 +220,22 @@ class QuorumState:
         ]
 
     def leader_and_epoch(self) -> LeaderAndEpoch:
-        leader_id = self.state.leader_id
-        endpoint = self.voters.endpoint_of(leader_id) or self.endpoints.get(leader_id)
-        return LeaderAndEpoch(leader_id, self.epoch, endpoint)
+        return LeaderAndEpoch(self.state.leader_id, self.epoch)
+
+    @property
+    def announced_endpoints(self) -> tuple[VoterEndpoint, ...]:
+        """The endpoints that this node gives to the others while it is the leader."""
+        return self.own_endpoints or self.voters.endpoints_of(self.node_id)
+
+    def needs_probe(self, voter: Voter) -> bool:
+        """Return whether the leader must reach `voter` before it stores that entry.
+
+        The only voter need not reach itself, because no election depends on its address.
+        """
+        name, stored = self.addresses.listener_name, self.voters.endpoints_of(voter.node_id)
+        return len(self.voters) > 1 and address_on(voter.endpoints, name) != address_on(
+            stored, name
+        )
 
     # --- transitions
 
@@ -265,17 +280,13 @@ class QuorumState:
             return VotedKey(state.leader_id)
         return state.voted_key
 
-    def maybe_transition(
-        self, leader_id: int, epoch: int, endpoint: tuple[str, int] | None = None
-    ) -> None:
+    def maybe_transition(self, leader_id: int, epoch: int) -> None:
         """Adopt the leader and epoch that another node reported, if they are new information.
 
         They are new if the epoch is higher, or if this node did not know the current epoch's leader
         and that leader has not resigned. `leader_id` is NO_NODE if the other node knows of no
         leader.
         """
-        if leader_id >= 0 and endpoint is not None:
-            self.endpoints[leader_id] = endpoint
         if leader_id == self.node_id:
             leader_id = NO_NODE  # This node led that epoch before it restarted.
         if epoch > self.epoch:

@@ -1,4 +1,4 @@
-"""Lets the leader add, remove and update voters (KIP-853), and upgrade kraft.version to 1.
+"""Lets the leader add and remove voters (KIP-853), and upgrade kraft.version to 1.
 
 Each change is a KRaftVoters record, which takes effect as soon as it is appended. The majorities of
 consecutive voter sets must therefore overlap, so each change affects only one voter. A change is
@@ -19,16 +19,15 @@ from minikafka.protocol.messages.remove_raft_voter import (
     RemoveRaftVoterRequest,
     RemoveRaftVoterResponse,
 )
-from minikafka.protocol.messages.update_raft_voter import UpdateRaftVoterRequest
 from minikafka.server.raft_core.control_records import kraft_version_record, voters_record
-from minikafka.server.raft_core.effects import ControlBatch, SendApiVersions
-from minikafka.server.raft_core.events import ApiVersionsReceived
+from minikafka.server.raft_core.effects import ControlBatch, ProbeVoter
+from minikafka.server.raft_core.election_messages import begin_quorum_epoch_request
 from minikafka.server.raft_core.leader_state import UNKNOWN_MS, UNKNOWN_OFFSET, LeaderState
 from minikafka.server.raft_core.timeouts import NEVER
-from minikafka.server.raft_core.voter_messages import update_raft_voter_response
-from minikafka.server.raft_core.voters import NO_DIRECTORY, Voter, VoterSet
+from minikafka.server.raft_core.voters import NO_DIRECTORY, Voter, VoterSet, address_on
 
 if TYPE_CHECKING:
+    from minikafka.server.raft_core.events import VoterProbed
     from minikafka.server.raft_core.quorum_state import QuorumState
     from minikafka.server.raft_core.voters import ReplicaKey
 
@@ -45,7 +44,7 @@ class _PendingChange:
     offset of the new voter set's record, or UNKNOWN_OFFSET until that record is appended.
     """
 
-    __slots__ = ("deadline_ms", "offset", "request", "token")
+    __slots__ = ("deadline_ms", "offset", "probe", "request", "token")
 
     def __init__(
         self,
@@ -57,38 +56,38 @@ class _PendingChange:
         self.request = request
         self.deadline_ms = deadline_ms
         self.offset = UNKNOWN_OFFSET
+        self.probe: ProbeVoter | None = None
 
 
 class VoterChanges:
-    """Handles requests to add, remove or update Raft voters, one at a time. It rejects them while
+    """Handles requests to add or remove Raft voters, one at a time. It rejects them while
     this node is not the leader.
     """
 
-    def __init__(self, quorum: QuorumState, listener_name: str) -> None:
+    def __init__(self, quorum: QuorumState) -> None:
         self._quorum = quorum
-        self._listener_name = listener_name
         self._pending: _PendingChange | None = None
 
     # --- adding
 
     def handle_add_voter(self, token: object, request: AddRaftVoterRequest) -> None:
-        """Validate an AddRaftVoter request, then ask the new voter for its kraft.version range."""
+        """Validate an AddRaftVoter request, then probe the new voter."""
         quorum = self._quorum
         key = (request.voter_id, request.voter_directory_id)
-        endpoint = next((e for e in request.listeners if e.name == self._listener_name), None)
+        voter, listener_name = _voter_of(request), quorum.addresses.listener_name
         if not isinstance(quorum.state, LeaderState):
             refusal = ErrorCode.NOT_LEADER_OR_FOLLOWER, ""
         elif request.voter_id < 0 or request.voter_directory_id == NO_DIRECTORY:
             text = "Add voter request didn't include a valid voter"
             refusal = ErrorCode.INVALID_REQUEST, text
-        elif endpoint is None:
+        elif address_on(voter.endpoints, listener_name) is None:
             refusal = (
                 ErrorCode.INVALID_REQUEST,
                 f"Add voter request didn't include the endpoint ({_endpoints(request)}) for the "
-                f"default listener ListenerName({self._listener_name})",
+                f"default listener ListenerName({listener_name})",
             )
         else:
-            refusal = self._refusal(quorum.state, "adding")
+            refusal = self.refusal(quorum.state, "adding")
             if not refusal[0] and request.voter_id in quorum.voters:
                 refusal = (
                     ErrorCode.DUPLICATE_VOTER,
@@ -98,27 +97,39 @@ class VoterChanges:
         if refusal[0]:
             quorum.effects.respond(token, _response(request, *refusal))
             return
-        assert endpoint is not None, (
-            "a request without an endpoint for the controller listener must already have been "
-            "rejected"
-        )
         self._pending = _PendingChange(
             token, request, quorum.now_ms + quorum.timeouts.request_timeout_ms
         )
-        quorum.effects.send(SendApiVersions(request.voter_id, endpoint.host, endpoint.port))
+        self._pending.probe = self.probe(voter)
 
-    def handle_api_versions(self, event: ApiVersionsReceived) -> None:
-        """Continue adding a voter after it has responded to the leader's ApiVersions request.
+    def probe(self, voter: Voter) -> ProbeVoter:
+        """Start checking that `voter` is at its address for the leader's listener."""
+        quorum = self._quorum
+        address = address_on(voter.endpoints, quorum.addresses.listener_name)
+        assert address is not None, "a voter without that listener must already have been rejected"
+        key = voter.node_id, quorum.voters.directory_of(voter.node_id)
+        message = begin_quorum_epoch_request(
+            quorum.cluster_id, quorum.leader_and_epoch(), key, quorum.announced_endpoints
+        )
+        probe = ProbeVoter(voter.node_id, address, message)
+        quorum.effects.send(probe)
+        return probe
+
+    def handle_probe(self, event: VoterProbed) -> None:
+        """Continue adding a voter after it has been probed.
 
         The new voter set is appended if the voter supports the cluster's kraft.version and has
         caught up with the log.
         """
         quorum, pending = self._quorum, self._pending
-        if pending is None or pending.offset >= 0 or not isinstance(quorum.state, LeaderState):
+        if (
+            pending is None
+            or pending.probe is not event.probe
+            or not isinstance(quorum.state, LeaderState)
+        ):
             return
         request = pending.request
-        if not isinstance(request, AddRaftVoterRequest) or request.voter_id != event.voter_id:
-            return
+        assert isinstance(request, AddRaftVoterRequest), "only a new voter is probed"
         key = (request.voter_id, request.voter_directory_id)
         version = quorum.voter_set_history.kraft_version
         supported = event.kraft_versions
@@ -139,9 +150,7 @@ class VoterChanges:
             text = f"Aborted add voter operation for {_replica_key(key)} since it is lagging behind"
             self._finish(ErrorCode.REQUEST_TIMED_OUT, text)
         else:
-            endpoints = [(e.name, e.host, e.port) for e in request.listeners]
-            voter = Voter(key[0], key[1], endpoints, supported)
-            self._append(pending, VoterSet([*quorum.voters, voter]))
+            pending.offset = self.append(VoterSet([*quorum.voters, _voter_of(request, supported)]))
             if not request.ack_when_committed:
                 self._finish(ErrorCode.NONE, None)
 
@@ -168,7 +177,7 @@ class VoterChanges:
             text = "Remove voter request didn't include a valid voter"
             refusal = ErrorCode.INVALID_REQUEST, text
         else:
-            refusal = self._refusal(quorum.state, "removing")
+            refusal = self.refusal(quorum.state, "removing")
             if not refusal[0] and quorum.voters.is_only_voter(*key):
                 refusal = ErrorCode.INVALID_REQUEST, "Cannot remove the last voter"
             elif not refusal[0] and not quorum.voters.has_replica_key(key):
@@ -183,73 +192,21 @@ class VoterChanges:
         pending = _PendingChange(token, request, quorum.now_ms + quorum.timeouts.request_timeout_ms)
         self._pending = pending
         remaining = [voter for voter in quorum.voters if voter.node_id != request.voter_id]
-        self._append(pending, VoterSet(remaining))
-
-    # --- updating
-
-    def handle_update_voter(self, token: object, request: UpdateRaftVoterRequest) -> None:
-        """Handle an UpdateRaftVoter request. If the request is valid, record the voter's new
-        endpoints and its range of supported kraft.version levels.
-        """
-        quorum = self._quorum
-        error = self._update_error(request)
-        if not error:
-            feature = request.kraft_version_feature
-            updated = Voter(
-                request.voter_id,
-                request.voter_directory_id,
-                [(e.name, e.host, e.port) for e in request.listeners],
-                (feature.min_supported_version, feature.max_supported_version),
-            )
-            assert isinstance(quorum.state, LeaderState), "only the leader accepts voter updates"
-            voters = quorum.voters.with_voter(updated)
-            if quorum.voter_set_history.kraft_version == 0:
-                quorum.state.updated_voters[updated.node_id] = updated
-            elif voters != quorum.voters:
-                self._append(None, voters)
-        quorum.effects.respond(token, update_raft_voter_response(quorum.leader_and_epoch(), error))
-
-    def _update_error(self, request: UpdateRaftVoterRequest) -> ErrorCode:
-        quorum, feature = self._quorum, request.kraft_version_feature
-        version = quorum.voter_set_history.kraft_version
-        if request.cluster_id is not None and quorum.cluster_id not in (None, request.cluster_id):
-            return ErrorCode.INCONSISTENT_CLUSTER_ID
-        if request.current_leader_epoch < quorum.epoch:
-            return ErrorCode.FENCED_LEADER_EPOCH
-        if request.current_leader_epoch > quorum.epoch:
-            return ErrorCode.UNKNOWN_LEADER_EPOCH
-        if not isinstance(quorum.state, LeaderState):
-            return ErrorCode.NOT_LEADER_OR_FOLLOWER
-        if request.voter_id < 0 or request.voter_directory_id == NO_DIRECTORY:
-            return ErrorCode.INVALID_REQUEST
-        if all(e.name != self._listener_name for e in request.listeners):
-            return ErrorCode.INVALID_REQUEST
-        if not feature.min_supported_version <= version <= feature.max_supported_version:
-            return ErrorCode.INVALID_REQUEST
-        if version == 0:
-            # With static voters nothing is appended, so earlier changes need not be committed.
-            return (
-                ErrorCode.NONE if request.voter_id in quorum.voters else ErrorCode.VOTER_NOT_FOUND
-            )
-        refusal, _ = self._refusal(quorum.state, "updating")
-        if refusal:
-            return refusal
-        key = (request.voter_id, request.voter_directory_id)
-        return ErrorCode.NONE if quorum.voters.has_replica_key(key) else ErrorCode.VOTER_NOT_FOUND
+        pending.offset = self.append(VoterSet(remaining))
 
     # --- upgrading kraft.version from 0 (static voters) to 1 (voters in the log)
 
     def voters_for_upgrade(self, level: int) -> VoterSet | None:
         """Return the voter set to record when upgrading to kraft.version `level`.
 
-        Return None unless this node is the leader, and every voter supports `level` and has sent
-        UpdateRaftVoter in this epoch.
+        Return None unless this node is the leader, and every voter supports `level` and has
+        had its entry updated in this epoch.
         """
         quorum = self._quorum
         state = quorum.state
         if not isinstance(state, LeaderState):
             return None
-        updated = state.updated_voters | {quorum.node_id: quorum.own_voter}
+        updated = state.updated_voters
         voters = VoterSet(updated[node_id] for node_id in quorum.voters.ids if node_id in updated)
         can_upgrade = len(voters) == len(quorum.voters) and all(
             v.endpoints and v.kraft_versions[0] <= level <= v.kraft_versions[1] for v in voters
@@ -272,7 +229,7 @@ class VoterChanges:
 
     # --- tracking the pending change
 
-    def _refusal(self, state: LeaderState, what: str) -> tuple[ErrorCode, str]:
+    def refusal(self, state: LeaderState, what: str) -> tuple[ErrorCode, str]:
         """Return the error code and message with which the Raft leader must reject a change of the
         voter set right now. Return (NONE, "") if a change is allowed.
         """
@@ -291,16 +248,15 @@ class VoterChanges:
             )
         return ErrorCode.NONE, ""
 
-    def _append(self, pending: _PendingChange | None, voters: VoterSet) -> None:
-        """Append a new voter set to the metadata log. It takes effect immediately, before it is
-        committed.
+    def append(self, voters: VoterSet) -> int:
+        """Append a new voter set to the metadata log, and return its offset. It takes effect
+        immediately, before it is committed.
         """
         quorum = self._quorum
         offset = quorum.next_offset
         quorum.append(ControlBatch((voters_record(voters),), offset, quorum.epoch))
         quorum.voter_set_history.add(offset, voters, None)
-        if pending is not None:
-            pending.offset = offset
+        return offset
 
     def handle_high_watermark(self, high_watermark: int) -> bool:
         """Respond to the pending AddRaftVoter or RemoveRaftVoter request if the high watermark
@@ -333,6 +289,11 @@ class VoterChanges:
         assert pending is not None
         self._pending = None
         self._quorum.effects.respond(pending.token, _response(pending.request, error, text))
+
+
+def _voter_of(request: AddRaftVoterRequest, kraft_versions: tuple[int, int] = (0, 0)) -> Voter:
+    endpoints = [(e.name, e.host, e.port) for e in request.listeners]
+    return Voter(request.voter_id, request.voter_directory_id, endpoints, kraft_versions)
 
 
 def _response(

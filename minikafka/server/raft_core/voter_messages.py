@@ -61,10 +61,9 @@ def remove_raft_voter_request(
 def update_raft_voter_response(
     leader: LeaderAndEpoch, error: ErrorCode = ErrorCode.NONE
 ) -> update_raft_voter.UpdateRaftVoterResponse:
-    host, port = leader.endpoint or ("", 0)
     return update_raft_voter.UpdateRaftVoterResponse(
         error_code=error,
         current_leader=update_raft_voter.CurrentLeader(
-            leader_id=leader.leader_id, leader_epoch=leader.epoch, host=host, port=port
+            leader_id=leader.leader_id, leader_epoch=leader.epoch
         ),
     )

@@ -18,6 +18,9 @@ NO_DIRECTORY: Final = UUID(int=0)
 KRAFT_VERSIONS: Final = (0, 1)
 """The lowest and highest kraft.version that this node supports."""
 
+Address = tuple[str, int]
+"""A tuple of (host, port)."""
+
 VoterEndpoint = tuple[str, str, int]
 """A tuple of (listener name, host, port)."""
 
@@ -26,6 +29,11 @@ ReplicaKey = tuple[int, UUID]
 
 NO_REPLICA: Final[ReplicaKey] = (-1, NO_DIRECTORY)
 """The sender of a fetch that the leader must not count as an acknowledgement of records."""
+
+
+def address_on(endpoints: Iterable[VoterEndpoint], listener_name: str) -> Address | None:
+    """Return the address of the named listener, or None if `endpoints` lacks that listener."""
+    return next(((host, port) for name, host, port in endpoints if name == listener_name), None)
 
 
 class Voter:
@@ -118,13 +126,9 @@ class VoterSet:
         voter = self._by_id.get(node_id)
         return NO_DIRECTORY if voter is None else voter.directory_id
 
-    def endpoint_of(self, node_id: int) -> tuple[str, int] | None:
-        """Return the (host, port) of a voter's first endpoint, or None if it has no endpoint."""
+    def endpoints_of(self, node_id: int) -> tuple[VoterEndpoint, ...]:
         voter = self._by_id.get(node_id)
-        if voter is None or not voter.endpoints:
-            return None
-        _, host, port = voter.endpoints[0]
-        return host, port
+        return () if voter is None else voter.endpoints
 
     def is_only_voter(self, node_id: int, directory_id: UUID) -> bool:
         return len(self._by_id) == 1 and self.is_voter(node_id, directory_id)

@@ -25,9 +25,9 @@ from minikafka.server.metadata.compatibility import CompatibilityCheck
 from minikafka.server.raft_core.effects import (
     DataBatch,
     Elected,
+    ProbeVoter,
     ReplicatedBatches,
     Request,
-    SendApiVersions,
 )
 from minikafka.server.raft_core.events import (
     Flushed,
@@ -95,7 +95,6 @@ class RaftDriver:
         log: RaftLog,
         replay: MetadataReplay,
         cluster_id: str,
-        address_of: Callable[[int], tuple[str, int] | None],
         channel_builder: ChannelBuilder,
         request_timeout_s: float,
         scope: Scope,
@@ -130,11 +129,10 @@ class RaftDriver:
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self.is_open = True
         self.last_leader = LastLeader()
-        self._address_of = address_of
         self._channel_builder = channel_builder
         self._request_timeout_s = request_timeout_s
         self._connected_peers: QuorumPeers | None = None
-        self.request_handler = RaftRequestHandler(cluster_id, log, self.enqueue)
+        self.request_handler = RaftRequestHandler(cluster_id, node, log, self.enqueue)
         self._history = HistoryCheck(node, log, lambda to, request: self._peers.send(to, request))
         read_ahead = ReadAhead(
             node=node,
@@ -213,7 +211,7 @@ class RaftDriver:
     def describe_peer(self, node_id: int) -> str:
         """Return a description of a peer's address and the outcome of the last request to it."""
         name = f"node {node_id}" if node_id >= 0 else "the controller"
-        address = self._address_of(node_id)
+        address = self._node.address_of(node_id)
         if address is None:
             return f"{name} has no known address"
         failure = self._peers.failures.get(node_id, "no response yet") or "responding"
@@ -315,7 +313,7 @@ class RaftDriver:
                 channel_builder=self._channel_builder,
                 timeout_s=self._request_timeout_s,
                 scope=self._scope,
-                address_of=self._address_of,
+                address_of=self._node.address_of,
                 on_outcome=self.enqueue,
                 traffic=self._traffic,
             )
@@ -337,8 +335,8 @@ class RaftDriver:
         for send in effects.send:
             if isinstance(send, Request):
                 self._history.send(send.node_id, send.message)
-            elif isinstance(send, SendApiVersions):
-                self._peers.send_api_versions(send)
+            elif isinstance(send, ProbeVoter):
+                self._peers.probe(send)
             else:
                 self.request_handler.complete(send)
         self._schedule_timer(effects.timer_at_ms)
@@ -389,7 +387,7 @@ class RaftDriver:
         for send in effects.send:
             if isinstance(send, Request):
                 self.enqueue(RequestFailed(send.node_id, send.message))
-            elif not isinstance(send, SendApiVersions):
+            elif not isinstance(send, ProbeVoter):
                 self.request_handler.refuse(send)
         self._to_apply += (each for each in effects.apply if not isinstance(each, Elected))
         self.shortage.report(error, effects.persist.fetched_bytes)

@@ -151,7 +151,7 @@ class HistoryCheck:
             return outcome
         if isinstance(outcome, RequestFailed):
             self._checked_leader = None  # The leader may restart with a different disk.
-            return RequestFailed(node_id, fetch.request, refused=outcome.refused)
+            return RequestFailed(node_id, fetch.request, outcome.address, refused=outcome.refused)
         response = outcome.response
         assert isinstance(response, FetchResponse)
         if not response.error_code and response.responses:
@@ -165,7 +165,7 @@ class HistoryCheck:
                 return None
             else:
                 response = result
-        return ResponseReceived(node_id, fetch.request, response)
+        return ResponseReceived(node_id, fetch.request, response, outcome.address)
 
     def _check_epoch(self, node_id: int, data: PartitionData, committed: LogPosition) -> None:
         """Raise `HistoryConflictError` if a majority of the voters follows a leader whose epoch is

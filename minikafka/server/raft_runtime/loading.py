@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from random import Random
 
+from minikafka.server.raft_core.addresses import QuorumAddresses
 from minikafka.server.raft_core.node import RaftNode
 from minikafka.server.raft_core.timeouts import FetchSizes, Timeouts
 from minikafka.server.raft_core.voters import Voter, VoterEndpoint, VoterSet, VoterSetHistory
@@ -10,6 +11,7 @@ from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.replay import MetadataReplay
 from minikafka.server.raft_runtime.storage import Storage
 from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.keys.listeners import parse_host_and_port
 
 DEFAULT_FETCH_BYTES = 32 << 10
 """The size of a metadata fetch unless `controller.quorum.fetch.max.bytes` is set.
@@ -56,8 +58,7 @@ def load_node(
         auto_join=settings.is_controller and settings.controller_quorum_auto_join_enable,
         random=random.random,
         own_endpoints=endpoints,
-        listener_name=next(iter(settings.controller_listener_names), ""),
-        bootstrap_ids=bootstrap_ids(settings),
+        configured=configured_addresses(settings),
     )
 
 
@@ -94,14 +95,10 @@ def configured_voters(settings: BrokerSettings) -> VoterSet:
     )
 
 
-def bootstrap_ids(settings: BrokerSettings) -> list[int]:
-    """Return a placeholder node id (-2, -3 and so on) for each bootstrap address of the quorum."""
-    return [-2 - index for index in range(len(settings.controller_quorum_bootstrap_servers))]
-
-
-def bootstrap_addresses(settings: BrokerSettings) -> list[tuple[str, int]]:
-    addresses = []
-    for server in settings.controller_quorum_bootstrap_servers:
-        host, _, port = server.rpartition(":")
-        addresses.append((host.strip("[]"), int(port)))
-    return addresses
+def configured_addresses(settings: BrokerSettings) -> QuorumAddresses:
+    servers = map(parse_host_and_port, settings.controller_quorum_bootstrap_servers)
+    return QuorumAddresses(
+        next(iter(settings.controller_listener_names), ""),
+        configured_voters(settings),
+        [address for address in servers if address is not None],
+    )

@@ -33,7 +33,7 @@ from minikafka.server.raft_core.node import RaftNode
 from minikafka.server.raft_runtime.batches import MetadataBatch
 from minikafka.server.raft_runtime.description import describe_quorum
 from minikafka.server.raft_runtime.driver import RaftDriver
-from minikafka.server.raft_runtime.loading import bootstrap_addresses, bootstrap_ids, load_node
+from minikafka.server.raft_runtime.loading import load_node
 from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.server.raft_runtime.replay import MetadataReplay
 from minikafka.server.raft_runtime.snapshots import MetadataSnapshots
@@ -54,7 +54,7 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.metadata.record_types import MetadataRecord
     from minikafka.server.raft_core.effects import Apply
-    from minikafka.server.raft_core.voters import VoterEndpoint
+    from minikafka.server.raft_core.voters import Address, VoterEndpoint
     from minikafka.server.raft_runtime.last_leader import LastLeader
     from minikafka.server.raft_runtime.storage import Storage
     from minikafka.server.security.channel_builder import ChannelBuilder
@@ -122,13 +122,13 @@ class RaftManager:
         # These functions register callbacks. `on_publish` callbacks get (image, delta) after
         # committed records are applied. `on_elected` and `on_deposed` callbacks get the epoch, and
         # on election the controller has already replayed the whole log. `on_leader_change`
-        # callbacks get (leader id or -1, epoch) when either changes.
+        # callbacks get (leader id or -1, epoch) when those or the leader's address change.
         self.on_publish: Callable[[Publish], None] = self._published.append
         self.on_elected: Callable[[EpochChange], None] = self._elected.append
         self.on_deposed: Callable[[EpochChange], None] = self._deposed.append
         self.on_leader_change: Callable[[LeaderChange], None] = self._leader_changed.append
         self.traffic = QuorumTraffic()
-        self._leader = (-1, -1)
+        self._leader: tuple[int, int, Address | None] = (-1, -1, None)
         self._has_seen_commit = False
         self.has_joined = asyncio.Event()
         self._waiting: CommitQueue[asyncio.Future[None]] = CommitQueue()
@@ -174,7 +174,7 @@ class RaftManager:
 
     def leader_endpoint(self) -> tuple[str, int] | None:
         """Return the (host, port) of the active controller, or None if it is unknown."""
-        return None if self.leader_id < 0 else self._address_of(self.leader_id)
+        return None if self.leader_id < 0 else self._node.address_of(self.leader_id)
 
     @property
     def log_end_offset(self) -> int:
@@ -186,11 +186,16 @@ class RaftManager:
         """
         return 0 <= self._node.initial_high_watermark <= self.image.offset + 1
 
-    async def serve(self, request: Message, version: int) -> Message:
-        """Handle a Raft request from another node, a voter change, or a DescribeQuorum request."""
+    async def serve(
+        self, request: Message, version: int, listener_name: str | None = None
+    ) -> Message:
+        """Handle a Raft request from another node, a voter change, or a DescribeQuorum request.
+
+        The response gives the leader's address on `listener_name`, where the request arrived.
+        """
         assert self._driver is not None, "the quorum must be started first"
         if not isinstance(request, DescribeQuorumRequest):
-            return await self._driver.request_handler.handle(request, version)
+            return await self._driver.request_handler.handle(request, version, listener_name)
         return describe_quorum(
             request,
             version,
@@ -227,7 +232,6 @@ class RaftManager:
             log=self._log,
             replay=self._replay,
             cluster_id=self._storage.cluster_id,
-            address_of=self._address_of,
             channel_builder=self.channel_builder,
             request_timeout_s=self._settings.controller_quorum_request_timeout_ms / 1000,
             scope=self._scope,
@@ -237,9 +241,7 @@ class RaftManager:
             on_step=self._stepped,
             on_end=self._ended,
         )
-        self._wait = LeaderWaitLogger(
-            self._node, bootstrap_ids(self._settings), driver.describe_peer
-        )
+        self._wait = LeaderWaitLogger(self._node, driver.describe_peer)
         driver.start()
         snapshots = self._snapshots = MetadataSnapshots(
             settings=self._settings,
@@ -288,7 +290,7 @@ class RaftManager:
         longer exists, as happens when its container stops.
         """
         node = self._node
-        addresses = [self._address_of(voter) for voter in node.voters.ids if voter != node.node_id]
+        addresses = [node.address_of(voter) for voter in node.voters.ids if voter != node.node_id]
         known = (address for address in addresses if address is not None)
         stopped = await asyncio.gather(*(_has_stopped(*address) for address in known))
         return len(node.voters.ids) - sum(stopped) >= node.voters.majority
@@ -364,11 +366,6 @@ class RaftManager:
         self.traffic.commits += 1
         self.traffic.commit_wait_s += loop.time() - began_s
 
-    def _address_of(self, node_id: int) -> tuple[str, int] | None:
-        if node_id < -1:
-            return bootstrap_addresses(self._settings)[-2 - node_id]
-        return self._node.endpoint_of(node_id)
-
     # -- effects of the state machine -------------------------------------------------------------
 
     def _apply(self, item: Apply) -> None:
@@ -414,11 +411,11 @@ class RaftManager:
     def _stepped(self) -> None:
         if self._is_open:
             self._wait.update()
-        leader = self.leader_id, self.leader_epoch
+        leader = self.leader_id, self.leader_epoch, self.leader_endpoint()
         if leader != self._leader:
             self._leader = leader
             for changed in list(self._leader_changed):
-                changed(*leader)
+                changed(*leader[:2])
 
     def _fail_waiting(self) -> None:
         for waiter in self._waiting.take_all():

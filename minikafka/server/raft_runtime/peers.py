@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 from minikafka.channel.channel import Channel
@@ -16,24 +17,31 @@ from minikafka.channel.errors import ChannelError, ConnectFailed, UnsupportedApi
 from minikafka.channel.identity import ExpectedNode
 from minikafka.protocol.apis import response_class
 from minikafka.protocol.codec import decoder, encode_parts
-from minikafka.protocol.errors import UnsupportedVersion
+from minikafka.protocol.errors import KafkaError, UnsupportedVersion, error_code
+from minikafka.protocol.messages.begin_quorum_epoch import BeginQuorumEpochResponse
 from minikafka.protocol.messages.fetch import FetchRequest
 from minikafka.server.metadata.features import KRAFT_VERSION
-from minikafka.server.raft_core.events import ApiVersionsReceived, RequestFailed, ResponseReceived
+from minikafka.server.raft_core.events import RequestFailed, ResponseReceived, VoterProbed
 from minikafka.server.raft_core.fetch_messages import fetch_request_for_version
+from minikafka.server.raft_core.leader_and_epoch import error_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from minikafka.protocol.types import Buffer, Message
     from minikafka.runtime.tasks import Scope
-    from minikafka.server.raft_core.effects import SendApiVersions
+    from minikafka.server.raft_core.effects import ProbeVoter
     from minikafka.server.raft_runtime.traffic import QuorumTraffic
     from minikafka.server.security.channel_builder import ChannelBuilder
 
-    Outcome = Callable[[ResponseReceived | RequestFailed | ApiVersionsReceived], None]
+    Outcome = Callable[[ResponseReceived | RequestFailed | VoterProbed], None]
 
 _LOG = logging.getLogger("minikafka.quorum")
+
+_NOT_REACHED = (
+    "node %d cannot be reached at its new address %s:%d, so the address is not stored in the "
+    "voter set; check that node's advertised.listeners: %s"
+)
 
 
 class QuorumPeers:
@@ -65,6 +73,7 @@ class QuorumPeers:
         self._on_outcome = on_outcome
         self._traffic = traffic
         self._peers: dict[int, _Peer] = {}
+        self._wrong_addresses: dict[int, tuple[str, int]] = {}
         self._is_closed = False
         self.failures: dict[int, str | None] = {}
 
@@ -101,25 +110,29 @@ class QuorumPeers:
             host, port, client_id=self._client_id, timeout_s=self._timeout_s, expected=expected
         )
 
-    def send_api_versions(self, requested: SendApiVersions) -> None:
-        """Ask a new voter which kraft.version levels it supports, using an ApiVersions request.
+    def probe(self, probe: ProbeVoter) -> None:
+        """Check that a voter is at a new address. The result is later passed to `on_outcome`."""
+        self._scope.spawn(self._probe(probe), f"probe node {probe.voter_id}")
 
-        The result is later passed to the `on_outcome` callback.
-        """
-        self._scope.spawn(
-            self._find_kraft_versions(requested), f"versions of node {requested.voter_id}"
-        )
-
-    async def _find_kraft_versions(self, requested: SendApiVersions) -> None:
-        found = None
+    async def _probe(self, probe: ProbeVoter) -> None:
+        kraft_versions = None
         try:
-            channel = await self._open(requested.voter_id, requested.host, requested.port)
-        except ChannelError as error:
-            _LOG.info("node %d cannot become a voter: %s", requested.voter_id, error)
+            kraft_versions = await self._kraft_versions(probe)
+        except (ChannelError, KafkaError) as error:
+            # A voter repeats its request until the operator has corrected the address.
+            if self._wrong_addresses.get(probe.voter_id) != probe.address:
+                self._wrong_addresses[probe.voter_id] = probe.address
+                _LOG.warning(_NOT_REACHED, probe.voter_id, *probe.address, error)
         else:
-            found = channel.supported_features.get(KRAFT_VERSION, (0, 0))
-            channel.close()
-        self._report(ApiVersionsReceived(requested.voter_id, found))
+            self._wrong_addresses.pop(probe.voter_id, None)
+        self._report(VoterProbed(probe, kraft_versions))
+
+    async def _kraft_versions(self, probe: ProbeVoter) -> tuple[int, int]:
+        with closing(await self._open(probe.voter_id, *probe.address)) as channel:
+            response = await channel.call(probe.message, BeginQuorumEpochResponse, self._timeout_s)
+            if code := error_of(response):
+                raise KafkaError(error_code(code))
+            return channel.supported_features.get(KRAFT_VERSION, (0, 0))
 
     def close(self) -> None:
         """Close all connections to other quorum nodes. No further responses or failures are
@@ -139,7 +152,9 @@ class QuorumPeers:
             self.failures[peer.node_id] = "refuses connections" if error.refused else str(error)
             waiting, peer.waiting = peer.waiting, []
             for message in waiting:
-                self._report(RequestFailed(peer.node_id, message, refused=error.refused))
+                self._report(
+                    RequestFailed(peer.node_id, message, peer.address, refused=error.refused)
+                )
             return
         waiting, peer.waiting = peer.waiting, []
         if peer.is_closed:
@@ -168,12 +183,14 @@ class QuorumPeers:
         def deliver(frame: Buffer | None, position: int, failure: ChannelError | None) -> None:
             self.failures[peer.node_id] = str(failure) if frame is None else None
             if frame is None:
-                self._report(RequestFailed(peer.node_id, message))
+                # A connection that this node has closed says nothing against the address.
+                address = None if peer.is_closed else peer.address
+                self._report(RequestFailed(peer.node_id, message, address))
             else:
                 self._traffic.responses += 1
                 self._traffic.response_bytes += len(frame) - position
                 response = read(frame, position)[0]
-                self._report(ResponseReceived(peer.node_id, message, response))
+                self._report(ResponseReceived(peer.node_id, message, response, peer.address))
                 channel.check_identity(response)
                 if channel.closed is not None:
                     self.failures[peer.node_id] = str(channel.closed)
@@ -182,7 +199,7 @@ class QuorumPeers:
         self._traffic.request_bytes += sum(map(len, body))
         channel.submit(message.api_key, version, body, self._timeout_s, deliver)
 
-    def _report(self, outcome: ResponseReceived | RequestFailed | ApiVersionsReceived) -> None:
+    def _report(self, outcome: ResponseReceived | RequestFailed | VoterProbed) -> None:
         if not self._is_closed:
             self._on_outcome(outcome)
 

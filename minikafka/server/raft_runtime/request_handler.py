@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 
     from minikafka.protocol.types import Message
     from minikafka.server.raft_core.effects import Response
+    from minikafka.server.raft_core.node import RaftNode
     from minikafka.server.raft_runtime.log import RaftLog
 
 _NODE_ENDPOINTS_SINCE: dict[int, int] = {
@@ -51,9 +52,14 @@ class RaftRequestHandler:
     """
 
     def __init__(
-        self, cluster_id: str, log: RaftLog, enqueue: Callable[[RequestReceived], None]
+        self,
+        cluster_id: str,
+        node: RaftNode,
+        log: RaftLog,
+        enqueue: Callable[[RequestReceived], None],
     ) -> None:
         self._cluster_id = cluster_id
+        self._node = node
         self._log = log
         self._enqueue = enqueue
         # The futures serve as the state machine's tokens. A dict, unlike a set, has the same order
@@ -61,7 +67,7 @@ class RaftRequestHandler:
         self._waiting: dict[asyncio.Future[Message], None] = {}
         self._is_closed = False
 
-    async def handle(self, request: Message, version: int) -> Message:
+    async def handle(self, request: Message, version: int, listener_name: str | None) -> Message:
         """Process an election, fetch or voter change request, and return the response."""
         error = self._error(request)
         if not error:
@@ -75,12 +81,12 @@ class RaftRequestHandler:
         self._waiting[answer] = None
         try:
             self._enqueue(RequestReceived(answer, request))
-            response: Any = await answer
+            response = await answer
         finally:
             del self._waiting[answer]
-        if version < _NODE_ENDPOINTS_SINCE.get(request.api_key, 0):
-            response.node_endpoints = []
-        return response  # type: ignore[no-any-return]
+        if version >= _NODE_ENDPOINTS_SINCE.get(request.api_key, 0):
+            self._node.add_leader_address(response, listener_name)
+        return response
 
     async def _prefetch(self, request: Message) -> None:
         """Bring old data into the page cache, because `complete` cannot wait for the disk."""

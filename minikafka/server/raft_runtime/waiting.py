@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.server.raft_core.states import FollowerState
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
     from minikafka.server.raft_core.node import RaftNode
 
@@ -25,15 +25,11 @@ class LeaderWaitLogger:
     """Warns at growing intervals while there is no leader, and logs when a leader is found.
 
     The first warning comes after two seconds. `describe` returns a node's address and the outcome
-    of the last request to it. `bootstrap_ids` are reported instead of the voters until those are
-    known.
+    of the last request to it.
     """
 
-    def __init__(
-        self, node: RaftNode, bootstrap_ids: Sequence[int], describe: Callable[[int], str]
-    ) -> None:
+    def __init__(self, node: RaftNode, describe: Callable[[int], str]) -> None:
         self._node = node
-        self._bootstrap_ids = bootstrap_ids
         self._describe = describe
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
@@ -67,13 +63,12 @@ class LeaderWaitLogger:
 
     def _report(self, delay_s: float) -> None:
         node, voters = self._node, self._node.voters
-        others = [voter for voter in voters.ids if voter != node.node_id]
         needed = f"which requires {voters.majority} of the {len(voters)} voters"
         _LOG.warning(
             "waiting for a leader of the quorum for %.0f s, %s: %s",
             self._loop.time() - self._since_s,
             needed if len(voters) else "using controller.quorum.bootstrap.servers",
-            "; ".join(map(self._describe, others or self._bootstrap_ids)),
+            "; ".join(map(self._describe, node.contact_ids)),
         )
         self._was_reported = True
         self._report_in(min(delay_s * _BACKOFF, _MAX_WARNING_INTERVAL_S))

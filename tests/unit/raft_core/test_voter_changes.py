@@ -188,7 +188,7 @@ def test_static_voters_can_be_upgraded_to_dynamic() -> None:
         node = member.node
         assert (node.kraft_version, node.voters.ids) == (1, (0, 1, 2))
         assert node.voters.has_replica_key((member.node_id, node.directory_id))
-        assert node.voters.endpoint_of(member.node_id) == ("h", member.port)
+        assert node.voters.endpoints_of(member.node_id) == (("CONTROLLER", "h", member.port),)
     cluster.run(12_000)
     assert leader.log.log_end_offset == end, "no voter update follows the upgrade"
     victim = next(member.node_id for member in cluster.members if member is not leader)
@@ -264,12 +264,12 @@ def test_controller_joins_automatically_with_auto_join() -> None:
 def test_voter_reports_a_changed_endpoint(cluster: RaftCluster) -> None:
     leader = leader_of(cluster).node_id
     mover = next(member for member in cluster.members[:3] if member.node_id != leader)
-    mover.port = 7777
+    mover.ports["CONTROLLER"] = 7777
     cluster.crash(mover.node_id, power=False)
     mover.start()
     cluster.run(cluster.now_ms + 3000)
     for member in cluster.members:
-        assert member.node.voters.endpoint_of(mover.node_id) == ("h", 7777)
+        assert member.node.voters.endpoints_of(mover.node_id) == (("CONTROLLER", "h", 7777),)
     records = leader_of(cluster).log.log_end_offset
     cluster.run(cluster.now_ms + 6000)
     assert leader_of(cluster).log.log_end_offset == records, "the update is written only once"
@@ -281,10 +281,10 @@ def test_new_leader_records_its_changed_endpoint() -> None:
     only.start()
     cluster.run(1000)
     cluster.crash(0, power=False)
-    only.port = 7777
+    only.ports["CONTROLLER"] = 7777
     only.start()
     cluster.run(2000)
-    assert only.node.voters.endpoint_of(0) == ("h", 7777)
+    assert only.node.voters.endpoints_of(0) == (("CONTROLLER", "h", 7777),)
 
 
 @pytest.mark.parametrize(

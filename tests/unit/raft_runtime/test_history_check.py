@@ -71,7 +71,7 @@ class Follower:
 
     def respond(self, records=b"", **fields):
         """Answer the latest request, and return the event for the Raft state machine, if any."""
-        response = fetch_response(LeaderAndEpoch(LEADER, 3, None), **fields)
+        response = fetch_response(LeaderAndEpoch(LEADER, 3), **fields)
         response.responses[0].partitions[0].records = records
         return self.check.receive(ResponseReceived(LEADER, self.sent[-1], response))
 

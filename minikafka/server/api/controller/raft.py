@@ -29,4 +29,4 @@ async def serve_raft_request(context: ControllerContext, request: Message) -> Me
 
     The replica may delay its response to a Fetch request until it has new records.
     """
-    return await context.services.quorum.serve(request, context.version)
+    return await context.services.quorum.serve(request, context.version, context.listener)
