@@ -96,7 +96,8 @@ class IdentityCheck:
         if response.error_code == ErrorCode.INCONSISTENT_CLUSTER_ID:
             return "a node of another cluster answered"
         if response.api_key != ApiKey.FETCH:
-            if any(_find_errors(response, (ErrorCode.INVALID_VOTER_KEY,), ())):
+            # A bootstrap server is asked for each missing voter, and rejects all but its own key.
+            if node_id >= 0 and any(_find_errors(response, (ErrorCode.INVALID_VOTER_KEY,), ())):
                 return "a node with another node id or directory id answered (INVALID_VOTER_KEY)"
             return None
         for topic in response.responses if node_id >= 0 else ():
