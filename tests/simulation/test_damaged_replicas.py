@@ -150,6 +150,12 @@ def test_only_replica_serves_the_rest_and_expires_the_damage(kind, number):
         await world.start(only)
         await world.write([b"later"])
         assert await world.read(0, start) == VALUES[:start]
+        if number != 1 and kind != "zeroed":  # The log has lost its start or its end.
+            log, rest = world.log(only), [*VALUES[:start], *VALUES[end:], b"later"]
+            first = log.log_start_offset
+            assert (first, log.log_end_offset, log.damage) == (0 if start else end, COUNT + 1, "")
+            assert await world.read(first, first + len(rest)) == rest
+            return
         with pytest.raises(CorruptData):
             await world.read(start, end)
         assert await world.read(end, COUNT + 1) == [*VALUES[end:], b"later"]

@@ -9,18 +9,11 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, groupby, pairwise
 from typing import NamedTuple
 
-from minikafka.records.batch import (
-    MAGIC,
-    NO_PRODUCER_EPOCH,
-    NO_PRODUCER_ID,
-    NO_SEQUENCE,
-    NO_TIMESTAMP,
-    BatchHeader,
-    encode_batch,
-)
+from minikafka.records.batch import NO_PRODUCER_ID, NO_TIMESTAMP, BatchHeader
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import run_to_completion
+from minikafka.server.log.formats.placeholders import placeholder
 from minikafka.server.log.formats.segment_files import (
     CHECKSUM_SUFFIX,
     CLEANED_SUFFIX,
@@ -34,6 +27,7 @@ from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.recovery.cut_files import CutFiles
 from minikafka.server.log.recovery.leader_epoch_recovery import read_leader_epochs
 from minikafka.server.log.recovery.losses import Expectations, missing_segments, with_known_damage
+from minikafka.server.log.recovery.stale_segments import find_replacements, set_aside
 from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_for_damage
 from minikafka.server.log.segments.discovery import attach_segments, list_files, offsets_of
 from minikafka.server.log.segments.gaps import GAP_SUFFIX, Gaps
@@ -66,6 +60,9 @@ class LogRepair:
     The caller must lock the log directory. `log_end_offset` is known only after a clean shutdown.
     If it is None, unflushed damage at the end of the last segment is left for crash recovery to
     handle. Without `expected`, missing data looks like a legitimate gap, as it does to the broker.
+
+    `replacements` lists the stale segments, which `find_losses` leaves out. Finding them raises
+    `OSError` if a read fails.
     """
 
     def __init__(
@@ -75,12 +72,13 @@ class LogRepair:
         self._directory = directory
         self._log_end_offset = log_end_offset
         self._names = names = list_files(disk, directory)
+        self._gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=True)
+        self.replacements = run_to_completion(find_replacements(disk, directory, names, self._gaps))
         # An interrupted compaction leaves a gap, which the next start fills with a `.swap` file.
         self._flushed_end, self._missing = 0, list[str]()
         if expected and not any(name.endswith(LOG_SUFFIX + SWAP_SUFFIX) for name in names):
             self._flushed_end = with_known_damage(names, expected).flushed_end
             self._missing = missing_segments(names, expected)
-        self._gaps = Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=True)
         self._epochs = read_leader_epochs(disk, directory) or LeaderEpochs()
         self._epoch = 0  # The leader epoch of the last valid batch.
         self._timestamp = NO_TIMESTAMP  # The largest timestamp of the last valid batch.
@@ -94,6 +92,8 @@ class LogRepair:
         """
         empty = {name: FileStatus(name, 0, 0, is_directory=False) for name in self._missing}
         segments = attach_segments(self._disk, self._directory, self._names | empty)
+        stale = {segment.base_offset for each in self.replacements for segment in each.stale}
+        segments = [segment for segment in segments if segment.base_offset not in stale]
         losses: list[Loss] = []
         for segment, following in pairwise([*segments, None]):
             assert segment is not None
@@ -197,11 +197,16 @@ class LogRepair:
             self._epoch = max(self._epoch, epoch)
             last = self._open_transactions.pop(aborted.get(first, NO_PRODUCER_ID), None)
             if last is None:
-                batches.append(_placeholder(first, end, self._epoch, timestamp))
+                batches.append(placeholder(range(first, end), self._epoch, timestamp))
             else:
                 batches.append(_abort_marker(last, first, self._epoch))
         producers = tuple(self._open_transactions) if offsets else ()
         return Loss(segment, damage, offsets.start, offsets.stop, producers, b"".join(batches))
+
+    def set_aside_stale(self, wall_ms: int) -> list[str]:
+        """Rename the stale segments to `.cut` files, and return their paths. Call this first."""
+        cut_files = CutFiles(self._disk, self._directory, wall_ms)
+        return [path for each in self.replacements for path in set_aside(each, cut_files)]
 
     def skip(self, losses: Sequence[Loss], wall_ms: int) -> list[str | None]:
         """Rewrite the damaged segments. Return for each loss the `.cut` file that holds the removed
@@ -279,25 +284,6 @@ def _copy(source: Segment, target: Segment, start: int, end: int) -> None:
     for position in range(start, end, _COPY_BYTES):
         piece = source.open_file().pread(min(_COPY_BYTES, end - position), position)
         target.open_file().append([piece])
-
-
-def _placeholder(first_offset: int, end_offset: int, epoch: int, timestamp: int) -> bytes:
-    header = BatchHeader(
-        base_offset=first_offset,
-        batch_length=0,
-        partition_leader_epoch=epoch,
-        magic=MAGIC,
-        crc=0,
-        attributes=0,
-        last_offset_delta=end_offset - first_offset - 1,
-        base_timestamp=NO_TIMESTAMP,
-        max_timestamp=timestamp,
-        producer_id=NO_PRODUCER_ID,
-        producer_epoch=NO_PRODUCER_EPOCH,
-        base_sequence=NO_SEQUENCE,
-        record_count=0,
-    )
-    return encode_batch(header, b"")
 
 
 def _abort_marker(last: BatchHeader, offset: int, epoch: int) -> bytes:

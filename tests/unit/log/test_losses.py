@@ -4,79 +4,23 @@ import uuid
 from errno import ENOSPC
 
 import pytest
-from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, marker, settings
+from unit.log.making import NOW_MS, append, batch, marker, settings
+from unit.log.stored_node import SIZE, Node, segment
 
-from minikafka.records.batch import assign_offsets
 from minikafka.runtime.slices import run_to_completion
-from minikafka.server.log.directories.directory import LogDirectory
 from minikafka.server.log.directories.partition_directories import (
     finish_replacements,
     renamed_directory_name,
 )
 from minikafka.server.log.errors import CorruptLogError
-from minikafka.server.log.formats.checkpoints import RECOVERY_POINTS, MetaProperties
+from minikafka.server.log.formats.checkpoints import (
+    CLEANER_OFFSETS,
+    RECOVERY_POINTS,
+)
 from minikafka.server.log.reading.checking import check_segment
 from minikafka.server.log.segments.retention import load_ages
 from minikafka.sim.device import Fault
 from minikafka.sim.disk import SimDisk
-
-SIZE = len(batch())
-
-
-def segment(base_offset):
-    return f"/d/t-0/{base_offset:020}.log"
-
-
-class Node:
-    """A log directory with one log, whose checkpoints have their checksums."""
-
-    def __init__(self):
-        self.device = SimDisk()
-        self.disk = self.device.mount()
-        self.options = {
-            "settings": settings(cleanup_policy=("compact",), index_interval_bytes=1),
-            "wall_ms": NOW_MS,
-            "producer_expiration_ms": EXPIRATION_MS,
-        }
-        LogDirectory.write_meta(self.disk, "/d", MetaProperties(1, "c", uuid.UUID(int=7 << 80)))
-        self.directory = LogDirectory.open(self.disk, "/d", node_id=1)
-        self.log = self.directory.create_log("t", 0, uuid.UUID(int=5 << 80), **self.options)
-
-    def replicate(self, *offsets, epoch=0):
-        for offset in offsets:
-            assign_offsets(data := memoryview(bytearray(batch())), offset, epoch)
-            self.log.append_replicated(data, NOW_MS)
-
-    async def checkpoint(self):
-        await self.log.flush()
-        await self.directory.checkpoints.write_recovery_points()
-
-    async def stop(self, *, clean):
-        if clean:
-            await self.directory.close(clean=True)
-        self.device.crash(power=False)
-        self.disk = self.device.mount()
-
-    def rewrite(self, path, change):
-        self.disk.replace(path, change(self.disk.read_bytes(path)))
-
-    def remove_segment(self, base_offset):
-        for name in self.disk.listdir("/d/t-0"):
-            if name.startswith(f"{base_offset:020}"):
-                self.disk.unlink(f"/d/t-0/{name}")
-
-    def start(self, **options):
-        self.directory = LogDirectory.open(self.disk, "/d", node_id=1)
-        self.directory.scan(NOW_MS)
-        self.log = self.directory.open_log("t", 0, **self.options, **options)
-
-    def can_read(self, offset):
-        try:
-            found = self.log.read(offset, 1, max_offset=2**62, min_one_batch=True)
-        except CorruptLogError:
-            return False
-        found.region.release()
-        return True
 
 
 @pytest.fixture
@@ -159,22 +103,6 @@ async def test_aborted_records_stay_aborted_if_recovery_cannot_read_their_marker
     node.start()
     aborted = run_to_completion(node.log.reader.aborted_transactions_in_steps(0, 4))
     assert [(each.first_offset, each.last_offset) for each in aborted] == [(0, 1)]
-
-
-@pytest.mark.parametrize("clean", [True, False])
-@pytest.mark.parametrize(
-    ("lost_bytes", "is_only_copy", "end_offset"),
-    [(1, True, 2), (1, False, 3), (SIZE + 1, True, 3), (2 * SIZE - 30, True, 3)],
-)
-async def test_only_a_lone_replica_cuts_a_flushed_batch_and_only_its_last(
-    node, clean, lost_bytes, is_only_copy, end_offset
-):
-    node.replicate(0, 1, 2)
-    await node.checkpoint()
-    await node.stop(clean=clean)
-    node.rewrite(segment(0), lambda data: data[:-lost_bytes])
-    node.start(is_only_copy=is_only_copy)
-    assert (node.log.log_end_offset, bool(node.log.damage)) == (end_offset, end_offset == 3)
 
 
 async def test_garbage_after_the_flushed_records_is_cut(node):
@@ -437,15 +365,41 @@ def test_interrupted_replacement_restores_a_long_topic_name():
     assert disk.exists(f"/d/{topic}-0")
 
 
-@pytest.mark.parametrize("is_only_copy", [True, False])
-async def test_first_segment_that_is_lost_beyond_the_recovery_point_is_damage(node, is_only_copy):
+async def test_first_segment_that_is_lost_beyond_the_recovery_point_is_damage(node):
     node.replicate(0, 1)
     node.log.roll(NOW_MS)
     node.replicate(2)
     await node.stop(clean=False)
     node.remove_segment(0)
     for _ in range(2):
-        node.start(is_only_copy=is_only_copy)
+        node.start()
         assert node.log.damage.endswith("offsets 0 to 1 are missing")
         assert (node.log.log_start_offset, node.can_read(2)) == (0, True)
         await node.stop(clean=False)
+
+
+async def test_gaps_are_accepted_if_kafka_has_rewritten_only_the_cleaner_offsets(node):
+    for offset in range(0, 6, 2):
+        node.log.roll(NOW_MS)
+        node.replicate(offset, offset + 1)
+    await node.checkpoint()
+    await node.stop(clean=False)
+    node.remove_segment(2)
+    node.disk.replace(f"/d/{CLEANER_OFFSETS}", b"0\n1\nt 0 4\n")
+    for _ in range(2):
+        node.start()
+        assert (node.can_read(2), node.log.damage) == (True, "")
+        await node.stop(clean=True)
+    node.rewrite(segment(0), lambda data: data[:SIZE])
+    node.start()
+    assert not node.can_read(1)
+
+
+async def test_reading_a_segment_that_was_deleted_from_an_open_log_is_damage(node):
+    for offset in range(3):
+        node.log.roll(NOW_MS)
+        node.replicate(offset)
+    node.log.segments.all[1].close()
+    node.remove_segment(1)
+    assert [node.can_read(offset) for offset in range(3)] == [True, False, True]
+    assert node.log.damage.endswith("the file is missing")

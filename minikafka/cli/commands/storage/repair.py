@@ -31,11 +31,13 @@ from minikafka.server.log.repair import LogRepair, Loss
 
 _Found = tuple[FoundPartition, LogRepair, list[Loss]]
 
+_STALE_LINE = "{topic}-{partition}: {file} is stale, because it was merged into {coveredBy}\n"
+
 
 def repair(paths: Sequence[str], options: Namespace) -> int:
     """Find the corrupt batches in the given log directories or partition directories, and change
-    the logs so that readers skip those batches. Nothing is changed with `--dry-run`, or if the user
-    declines.
+    the logs so that readers skip those batches. Set stale segments aside. Nothing is changed with
+    `--dry-run`, or if the user declines.
 
     Return exit status 1 if any damage remains. Raises ToolError, LogDirectoryError or OSError if a
     directory cannot be used.
@@ -50,38 +52,62 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
                 raise ToolError(f"{log_directory} is in use; stop the node first") from None
             found += _examine(disk, log_directory, names)
         losses = [_describe(partition, loss) for partition, _, own in found for loss in own]
+        stale = [each for partition, log, _ in found for each in _describe_stale(partition, log)]
         output = sys.stderr if options.json else sys.stdout
+        output.writelines(_STALE_LINE.format_map(each) for each in stale)
         output.writelines(f"{line}\n" for loss in losses for line in _lines(loss))
         output.flush()
-        is_repaired = bool(losses) and not options.dry_run and _is_wanted(options)
+        has_faults = bool(losses or stale)
+        is_repaired = has_faults and not options.dry_run and (not losses or _is_wanted(options))
         cleared_count = 0
-        if is_repaired or not (losses or options.dry_run):
-            wall_ms = WallClock().now_ms()
-            kept: list[str | None] = []
-            for partition, log, own in found:
-                try:
-                    kept += log.skip(own, wall_ms)
-                    cleared_count += log.forget_damage()
-                except OSError as error:
-                    done = ", ".join(dict.fromkeys(each["file"] for each in losses[: len(kept)]))
-                    raise ToolError(
-                        f"the repair stopped in {partition.path}: {error}; repaired before that: "
-                        f"{done or 'nothing'}"
-                    ) from error
-            for loss, path in zip(losses, kept, strict=True):
-                loss["keptIn"] = path
+        if is_repaired or not (has_faults or options.dry_run):
+            cleared_count = _apply(found, losses, stale)
     if options.json:
-        print_json({"partitions": len(found), "losses": losses, "repaired": is_repaired})
+        counts = {"partitions": len(found), "losses": losses, "repaired": is_repaired}
+        print_json(counts | ({"staleSegments": stale} if stale else {}))
     elif is_repaired:
-        files = "".join(f"\n  {loss['keptIn']}" for loss in losses if loss["keptIn"])
-        saved = f"The corrupt batches were skipped. The damaged bytes are kept in:{files}"
-        sys.stdout.write(f"{saved if files else 'The missing offsets were skipped.'}\n")
+        sys.stdout.writelines(_summary(losses, stale))
     else:
         nothing = f"No damage was found. Partitions checked: {len(found)}."
         if cleared_count:
             nothing += f" Outdated .damaged files removed: {cleared_count}."
-        sys.stdout.write("Nothing was changed.\n" if losses else f"{nothing}\n")
-    return OK if is_repaired or not losses else FAILED
+        sys.stdout.write("Nothing was changed.\n" if has_faults else f"{nothing}\n")
+    return OK if is_repaired or not has_faults else FAILED
+
+
+def _apply(found: list[_Found], losses: list[dict[str, Any]], stale: list[dict[str, Any]]) -> int:
+    """Change the logs, and add to each description where its data is kept. Return the number of
+    `.damaged` files that were removed.
+    """
+    wall_ms, cleared_count = WallClock().now_ms(), 0
+    kept: list[str | None] = []
+    moved: list[str] = []
+    for partition, log, own in found:
+        try:
+            moved += log.set_aside_stale(wall_ms)
+            kept += log.skip(own, wall_ms)
+            cleared_count += log.forget_damage()
+        except OSError as error:
+            done = ", ".join(dict.fromkeys(each["file"] for each in losses[: len(kept)]))
+            raise ToolError(
+                f"the repair stopped in {partition.path}: {error}; repaired before that: "
+                f"{done or 'nothing'}"
+            ) from error
+    for description, path in zip([*losses, *stale], [*kept, *moved], strict=True):
+        description["keptIn"] = path
+    return cleared_count
+
+
+def _summary(losses: list[dict[str, Any]], stale: list[dict[str, Any]]) -> Iterator[str]:
+    def files(described: list[dict[str, Any]]) -> str:
+        return "".join(f"\n  {each['keptIn']}" for each in described if each["keptIn"])
+
+    if stale:
+        yield f"The stale segments were set aside as:{files(stale)}\n"
+    if files(losses):
+        yield f"The corrupt batches were skipped. The damaged bytes are kept in:{files(losses)}\n"
+    elif losses:
+        yield "The missing offsets were skipped.\n"
 
 
 def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
@@ -95,7 +121,7 @@ def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
         if path.name.startswith(f"{METADATA_TOPIC}-"):
             raise ToolError(
                 f"{path}: records of the metadata log cannot be skipped; "
-                "see docs/operating/durability.md"
+                "see docs/operating/recovery.md"
             )
         if (path / META_PROPERTIES).exists():
             wanted.setdefault(str(path), set()).add("")
@@ -139,6 +165,18 @@ def _describe(partition: FoundPartition, loss: Loss) -> dict[str, Any]:
         "openProducers": list(loss.open_producers),
         "keptIn": None,
     }
+
+
+def _describe_stale(partition: FoundPartition, log: LogRepair) -> Iterator[dict[str, Any]]:
+    for replacement in log.replacements:
+        for segment in replacement.stale:
+            yield {
+                "topic": partition.topic,
+                "partition": partition.partition,
+                "file": segment.files.path(LOG_SUFFIX),
+                "coveredBy": replacement.segment.files.path(LOG_SUFFIX),
+                "keptIn": None,
+            }
 
 
 def _lines(loss: dict[str, Any]) -> Iterator[str]:

@@ -12,6 +12,7 @@ import logging
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
+from itertools import filterfalse
 from random import Random
 from typing import Any
 from uuid import UUID
@@ -192,8 +193,8 @@ class LogDirectory:
             self.checkpoints.forget(key)
         if not self.was_clean:
             self._unrecovered = present - self.logs.keys()
-        if not self.checkpoints.recovery_points.is_verified:
-            self.checkpoints.unexamined = present - self.logs.keys()
+        unopened = present - self.logs.keys()
+        self.checkpoints.unexamined = set(filterfalse(self.checkpoints.is_trusted, unopened))
         return found
 
     # -- logs -------------------------------------------------------------------------------------

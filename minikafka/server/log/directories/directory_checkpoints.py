@@ -11,9 +11,9 @@ The files identify a log only by its name. Three rules tie each entry to the rig
 2. The entries are lowered durably before the log is truncated.
 3. The entries stay until the log is deleted, even while the log is not open.
 
-All but the high watermarks have a checksum. A correct one in the first two also shows that neither
-Kafka nor an earlier release has used the directory since, so a log that contradicts these files is
-damaged (ADR 79).
+All but the high watermarks have a checksum. Kafka and earlier releases drop it when they write a
+file. If the checksums show that neither has used the directory since, a log that contradicts these
+files is damaged (ADR 79).
 """
 
 import logging
@@ -75,16 +75,22 @@ class DirectoryCheckpoints:
             # Compaction would skip records, so deleted keys could outlive their tombstones.
             _LOG.error("%s: wrong checksum; compacting these logs from their start", cleaner.path)
             cleaner.offsets = dict.fromkeys(cleaner.offsets, 0)
-        starts.has_checksum = cleaner.has_checksum = True
+        # Kafka rewrites this file after each compaction, and the others only once a minute.
+        self._compacted_elsewhere = set(cleaner.offsets if cleaner.is_verified is None else ())
+        starts.has_checksum, cleaner.has_checksum = True, not self._compacted_elsewhere
 
     # -- queries ----------------------------------------------------------------------------------
 
     def offsets_of(self, key: TopicPartition) -> LogOffsets:
         return LogOffsets(*[file.offsets.get(key, 0) for file in self._files])
 
+    def is_trusted(self, key: TopicPartition) -> bool:
+        """Return whether the checksums show that no other broker has changed a log's files."""
+        return bool(self.recovery_points.is_verified) and key not in self._compacted_elsewhere
+
     def expectations(self, key: TopicPartition, *, is_only_copy: bool) -> Expectations | None:
         """Return what a log that is about to be opened must contain, or None if that is unknown."""
-        if not self.recovery_points.is_verified:
+        if not self.is_trusted(key):
             return None
         return Expectations(self.offsets_of(key).recovery_point, is_only_copy)
 
@@ -223,6 +229,9 @@ class DirectoryCheckpoints:
         """Write the recovery point of each log to disk. Kafka does this every 60 seconds."""
         if not self.recovery_points.has_checksum and not self.unexamined:
             await self.write_log_start_offsets()  # From now on, they must have a checksum too.
+        if not self._cleaner.has_checksum and not self.unexamined:
+            self._cleaner.has_checksum = True
+            await self._cleaner.write()
         self.recovery_points.has_checksum = not self.unexamined
         self.recovery_points.offsets |= {key: log.recovery_point for key, log in self._logs.items()}
         await self.recovery_points.write()

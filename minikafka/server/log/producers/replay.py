@@ -77,7 +77,8 @@ def _replay(segment: Segment, producers: ProducerStates, start: int, end_offset:
         _LOG.error(
             "skipping a corrupt part of the log while rebuilding the producer state: %s", fault
         )
-        count += yield from _replay_intact(segment, producers, start, end_offset, last_position)
+        if not segment.is_missing():
+            count += yield from _replay_intact(segment, producers, start, end_offset, last_position)
     return count
 
 

@@ -74,8 +74,10 @@ def recover(loaded: LoadedLog, options: LoadOptions, cut_files: CutFiles) -> Ste
             yield from _cut_segment(cut_files, segment, end, fault, cut)
             break
     loaded.log_end_offset = end
-    if recovery.has_lost_tail:
+    loaded.has_lost_end = loaded.gaps.is_loss(end, options.flushed_end)
+    if recovery.has_lost_tail or loaded.has_lost_end:
         yield from _seal(loaded, segments[-1], end)
+    if recovery.has_lost_tail:
         loaded.continue_at(end, options.wall_ms)
 
 

@@ -39,7 +39,8 @@ class LoadedLog:
     """The segments and derived state that `log_loader.load` has read or rebuilt for a log.
 
     `replayed_count` is the number of batches that it had to read. `written_paths` lists the files
-    that it has changed without flushing them.
+    that it has changed without flushing them. `has_lost_end` is true if recovery has sealed the log
+    before its flushed end, which `Expectations.may_end_early` allows.
     """
 
     def __init__(
@@ -60,6 +61,7 @@ class LoadedLog:
         self.snapshots = snapshots
         self.log_end_offset = log_end_offset
         self.replayed_count = 0
+        self.has_lost_end = False
         self.written_paths: list[str] = []
 
     def continue_at(self, offset: int, wall_ms: int) -> None:

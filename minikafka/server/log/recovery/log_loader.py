@@ -3,13 +3,14 @@
 `load` runs these stages:
 
 1. `segments.discovery` lists the segments. It removes the leftovers of an interrupted deletion or
-   compaction, and completes an interrupted segment swap.
+   compaction, and completes an interrupted segment swap. `stale_segments` sets aside those that a
+   restored backup should not have.
 2. After a clean shutdown, the last index entry and the batch headers after it give the log end
    offset, and `producers.replay` loads the producer state from its snapshot.
 3. After a crash, `crash_recovery` derives both from the batches instead. It skips the flushed ones
    with `resumption`, and saves a damaged tail with `cut_files` before it truncates that tail.
 4. If flushed records are damaged or missing, nothing is truncated. The segment is marked as damaged
-   instead (see `losses`).
+   instead (see `losses`). A partition's only replica skips a lost start or end (see `only_copy`).
 5. `leader_epoch_recovery` checks the leader epoch checkpoint against the remaining batches.
 
 minikafka is stricter than Kafka in two cases where Kafka silently loses data. An invalid log tail
@@ -25,7 +26,7 @@ from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
-from minikafka.server.log.formats.segment_files import INDEX_SUFFIX
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.replay import rebuild_producers
 from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
@@ -43,6 +44,8 @@ from minikafka.server.log.recovery.losses import (
     restore_missing_segments,
     with_known_damage,
 )
+from minikafka.server.log.recovery.only_copy import expect_lost_end, fill_lost_end, skip_lost_start
+from minikafka.server.log.recovery.stale_segments import set_aside_stale_segments
 from minikafka.server.log.segments.discovery import (
     attach_segments,
     list_files,
@@ -70,20 +73,54 @@ def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
     Raises `CorruptLogError` for problems that truncation must not fix: an old message format, an
     unreadable sealed segment, or damage before the offset `options.keep_below`.
     """
-    log_start_offset, wall_ms = options.log_start_offset, options.wall_ms
-    names = list_files(disk, directory)
+    while True:
+        names = list_files(disk, directory)
+        options = yield from _settle_files(disk, directory, names, options)
+        loaded = yield from _load_files(disk, directory, names, options)
+        if not loaded.has_lost_end:
+            return loaded
+        for segment in loaded.segments:
+            segment.close()
+        fill_lost_end(disk, directory, loaded, options.flushed_end, options.wall_ms)
+        options = options._replace(clean=False)
+
+
+def _settle_files(
+    disk: Disk, directory: str, names: dict[str, FileStatus], options: LoadOptions
+) -> Steps[LoadOptions]:
+    """Decide which segments the log has, and update `names` and the options accordingly."""
     yield from remove_leftovers(disk, directory, names)
-    if (expected := options.expected) is not None:
+    expected, listed = options.expected, find_listed(names)
+    are_listed = listed is not None and listed.segment_count >= len(offsets_of(names, LOG_SUFFIX))
+    if options.may_have_gaps and (expected is None or not are_listed):
+        gaps = _gaps(disk, directory, names, options)
+        yield from set_aside_stale_segments(disk, directory, names, gaps, options.wall_ms)
+    if expected is not None:
         expected = with_known_damage(names, expected)
+        if expected.is_only_copy:
+            yield from skip_lost_start(disk, directory, names, expected, options.log_start_offset)
+            expected = yield from expect_lost_end(disk, directory, names, expected)
+        restore_missing_segments(disk, directory, names, expected, options.wall_ms)
         options = options._replace(expected=expected, recovery_point=expected.flushed_end)
-        restore_missing_segments(disk, directory, names, expected, wall_ms)
     yield from remove_orphans(disk, directory, names)
+    return options
+
+
+def _gaps(disk: Disk, directory: str, names: dict[str, FileStatus], options: LoadOptions) -> Gaps:
+    starts = offsets_of(names, GAP_SUFFIX)
+    return Gaps(disk, directory, starts, is_complete=options.expected is not None)
+
+
+def _load_files(
+    disk: Disk, directory: str, names: dict[str, FileStatus], options: LoadOptions
+) -> Steps[LoadedLog]:
+    log_start_offset, wall_ms = options.log_start_offset, options.wall_ms
     segments = attach_segments(disk, directory, names)
     yield from read_checksums(segments, names)
     epochs = read_leader_epochs(disk, directory)
     loaded = LoadedLog(
         segments,
-        Gaps(disk, directory, offsets_of(names, GAP_SUFFIX), is_complete=expected is not None),
+        _gaps(disk, directory, names, options),
         Inventory(disk, directory, find_listed(names)),
         epochs or LeaderEpochs(),
         ProducerStates(options.producer_expiration_ms),
@@ -183,18 +220,22 @@ def _replace_lost_transaction_indexes(
 def _find_end(loaded: LoadedLog, options: LoadOptions) -> Steps[LoadOptions]:
     """Set the log end offset. If the log needs recovery instead, return the options for that."""
     active, expected, flushed_end = loaded.segments[-1], options.expected, options.flushed_end
+    may_end_early = expected is not None and expected.may_end_early
+    recovering = options._replace(clean=False, recovery_point=active.base_offset)
     try:
         with active.unreported():  # Recovery may remove the damage.
             end = loaded.log_end_offset = yield from _end_offset(active, options.may_have_gaps)
     except CorruptLogError as fault:
         with active.unreported():
             is_complete = yield from has_batch_before(active, flushed_end)
-        if expected is None or is_complete or expected.is_torn_write(active, fault.offset):
+        if expected is None or is_complete or may_end_early:
             _LOG.error("%s: the log is damaged despite a clean shutdown; recovering it", fault)
-            return options._replace(clean=False, recovery_point=active.base_offset)
+            return recovering
         active.corrupt(NoBatchError(fault.offset, fault.reason))
     else:
         if loaded.gaps.is_loss(end, flushed_end):
+            if may_end_early:
+                return recovering
             report_loss(active, end, flushed_end)
         elif end <= flushed_end:
             return options

@@ -3,12 +3,13 @@
 A log that merely ended earlier would reuse those offsets, and as a leader it would make the other
 replicas truncate the records that they still have. So the lost range stays in the log as a damaged
 segment, and reads of it fail. Only data beyond the recovery point can be a torn tail.
+`only_copy` has the exceptions for a partition without other replicas.
 """
 
 from math import inf
 from typing import NamedTuple
 
-from minikafka.records.batch import HEADER_BYTES, read_header
+from minikafka.records.batch import HEADER_BYTES, MAGIC, read_header
 from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps
 from minikafka.server.log.errors import CorruptLogError
@@ -24,23 +25,13 @@ class Expectations(NamedTuple):
     """What a log must contain according to a recovery point whose checksum is correct.
 
     All records below `flushed_end` were flushed. `is_only_copy` is true if the partition has no
-    other replica.
+    other replica. If `may_end_early` is true, recovery treats a last file that ends early like a
+    torn tail, and `only_copy` then restores the offsets.
     """
 
     flushed_end: int
     is_only_copy: bool = False
-
-    def is_torn_write(self, segment: Segment, position: int) -> bool:
-        """Return whether to truncate the last segment at `position` although that was flushed.
-
-        A disk that acknowledges a flush too early leaves a file that ends inside its last batch.
-        Without a replica to repair it from, the batch is removed like any torn write.
-        """
-        file = segment.open_file()
-        data = file.pread(HEADER_BYTES, position)
-        header = read_header(data.ljust(HEADER_BYTES, b"\0"))
-        is_cut = 0 < file.size - position < max(header.size_bytes, HEADER_BYTES)
-        return self.is_only_copy and is_cut and header.next_offset == self.flushed_end
+    may_end_early: bool = False
 
 
 def missing_segments(names: dict[str, FileStatus], expected: Expectations) -> list[str]:
@@ -86,6 +77,18 @@ def has_batch_before(segment: Segment, offset: int) -> Steps[bool]:
     except CorruptLogError:
         return False
     return bool(size) and last_offset == offset - 1
+
+
+def is_cut_short(segment: Segment, offsets: range) -> Steps[bool]:
+    """Return whether the file ends at `segment.size`, or inside the next batch of `offsets`."""
+    file = segment.open_file()
+    if (size := file.size - segment.size) < HEADER_BYTES:
+        return True
+    header = read_header(file.pread(HEADER_BYTES, segment.size))
+    if header.magic != MAGIC or header.base_offset not in offsets or header.size_bytes <= size:
+        return False
+    # A damaged length also points past the end of the file.
+    return (yield from next_intact_batch(segment, offsets)) is None
 
 
 def next_intact_batch(segment: Segment, offsets: range) -> Steps[WholeBatch | None]:

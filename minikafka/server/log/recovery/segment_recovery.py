@@ -12,7 +12,7 @@ from minikafka.server.log.formats.transaction_index import AbortedEntries, Trust
 from minikafka.server.log.leader_epochs import NO_EPOCH
 from minikafka.server.log.producers.snapshots import is_resumable
 from minikafka.server.log.recovery.loaded_log import LoadedLog, LoadOptions
-from minikafka.server.log.recovery.losses import next_intact_batch
+from minikafka.server.log.recovery.losses import is_cut_short, next_intact_batch
 from minikafka.server.log.recovery.resumption import restore_indexes, restore_transaction_index
 from minikafka.server.log.segments.empty_markers import note_if_empty_marker
 from minikafka.server.log.segments.gaps import report_loss
@@ -93,7 +93,7 @@ class SegmentRecovery:
         """
         limit = _LAST_OFFSET_LIMIT if next_base is None else next_base
         end, fault = yield from self._run_to_fault(segment, end, limit, following)
-        while self._has_lost_flushed(segment, end, fault, is_last=next_base is None):
+        while (yield from self._is_damage(segment, end, is_last=next_base is None)):
             lost_end = self._flushed_end if next_base is None else next_base
             if fault is None:
                 report_loss(segment, end, lost_end)
@@ -113,12 +113,13 @@ class SegmentRecovery:
             yield from self._keep_flushed_aborts(segment)
         return end, fault
 
-    def _has_lost_flushed(
-        self, segment: Segment, end: int, fault: str | None, *, is_last: bool
-    ) -> bool:
+    def _is_damage(self, segment: Segment, end: int, *, is_last: bool) -> Steps[bool]:
+        """Return whether the segment must be marked because its valid batches stop at `end`."""
         if self._expected is None or not self._loaded.gaps.is_loss(end, self._flushed_end):
             return False
-        return not (fault and is_last and self._expected.is_torn_write(segment, segment.size))
+        if is_last and self._expected.may_end_early and not segment.damage:
+            return not (yield from is_cut_short(segment, range(end, self._flushed_end)))
+        return True
 
     def _skip(self, start: int, end: int) -> int:
         """Pass over the lost offsets [start, end), and return `end`.

@@ -32,6 +32,17 @@ def list_files(disk: Disk, directory: str) -> dict[str, FileStatus]:
     return {status.name: status for status in disk.scan(directory)}
 
 
+def refresh_files(disk: Disk, directory: str, names: dict[str, FileStatus]) -> None:
+    names.clear()
+    names.update(list_files(disk, directory))
+
+
+def remove_file(disk: Disk, directory: str, names: dict[str, FileStatus], name: str) -> None:
+    """Delete the file `name` from the directory and from `names`, if it exists."""
+    if names.pop(name, None) is not None:
+        disk.unlink(f"{directory}/{name}")
+
+
 def remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -> Steps[None]:
     """Delete the files that an interrupted segment deletion or compaction left in a partition
     directory.
@@ -43,14 +54,14 @@ def remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -
         yield from _finish_swap(disk, directory, names, names[name])
     for name in list(names):
         if name.endswith((DELETED_SUFFIX, CLEANED_SUFFIX, SWAP_SUFFIX, ".tmp")):
-            disk.unlink(f"{directory}/{names.pop(name).name}")
+            remove_file(disk, directory, names, name)
             yield
 
 
 def remove_orphans(disk: Disk, directory: str, names: dict[str, FileStatus]) -> Steps[None]:
     """Delete the files that describe segments which no longer exist."""
     for name in conflicting_inventories(names):  # Opening the log creates a new one.
-        disk.unlink(f"{directory}/{names.pop(name).name}")
+        remove_file(disk, directory, names, name)
     logs = set(offsets_of(names, LOG_SUFFIX))
     # Kafka and earlier releases leave these files behind when they delete a segment.
     unknown_to_kafka = {
@@ -60,7 +71,7 @@ def remove_orphans(disk: Disk, directory: str, names: dict[str, FileStatus]) -> 
     }
     for suffix, offsets in unknown_to_kafka.items():
         for offset in sorted(offsets):
-            disk.unlink(f"{directory}/{names.pop(f'{offset:020d}{suffix}').name}")
+            remove_file(disk, directory, names, f"{offset:020d}{suffix}")
             yield
     for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX):
         for base in offsets_of(names, suffix):
@@ -71,8 +82,7 @@ def remove_orphans(disk: Disk, directory: str, names: dict[str, FileStatus]) -> 
                     base,
                     suffix,
                 )
-                disk.unlink(f"{directory}/{base:020d}{suffix}")
-                del names[f"{base:020d}{suffix}"]
+                remove_file(disk, directory, names, f"{base:020d}{suffix}")
 
 
 def _finish_swap(
@@ -93,8 +103,7 @@ def _finish_swap(
     for name in list(names):
         replaced = name[:_OFFSET_DIGITS].isdigit() and base <= int(name[:_OFFSET_DIGITS]) < end
         if replaced and name.endswith((LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX)):
-            disk.unlink(f"{directory}/{name}")
-            del names[name]
+            remove_file(disk, directory, names, name)
     # A `.txnindex` without a suffix stays, because it may be the new one. The old one is replaced
     # here, or else rebuilt because its checksum describes another `.log` file.
     for kind in (CHECKSUM_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX):

@@ -34,6 +34,11 @@ def conflicting_inventories(names: Iterable[str]) -> list[str]:
     return [each[0] for each in found] if len(found) > 1 else []
 
 
+def has_unlisted_segments(names: Iterable[str], segment_count: int) -> bool:
+    """Return whether an inventory among `names` lists fewer than `segment_count` segments."""
+    return any(int(each[2]) < segment_count for each in _inventories(names))
+
+
 def _inventories(names: Iterable[str]) -> list[re.Match[str]]:
     return list(filter(None, map(_NAME.fullmatch, names)))
 

@@ -158,9 +158,26 @@ class Segment:
             self.rebuilds.popitem()[1].cancel()
 
     def warm(self, position: int, size: int) -> Steps[None]:
-        """Wait until a byte range of the `.log` file is in the page cache."""
+        """Wait until a byte range of the `.log` file is in the page cache.
+
+        Raises `CorruptLogError` if somebody has deleted the file.
+        """
         if self._file is None or not self._file.is_cached(position, size):
             yield self.files.prefetch(LOG_SUFFIX, position, size)
+            try:
+                self.open_file().pread(0, position)  # This opens a file that has no descriptor.
+            except FileNotFoundError:
+                self._require_file(position)
+                raise
+
+    def is_missing(self) -> bool:
+        """Return whether the `.log` file is gone. If its directory is too, the disk has failed."""
+        path, disk = self.files.path(LOG_SUFFIX), self.files.disk
+        return not disk.exists(path) and disk.exists(path.rpartition("/")[0])
+
+    def _require_file(self, position: int) -> None:
+        if self.is_missing():
+            raise self.corrupt(NoBatchError(position, "the file is missing"))
 
     def read_block(self, position: int, stop: int = -1) -> Steps[Block]:
         """Read the batch at `position` and some of the next that begin before the position `stop`.
@@ -188,6 +205,9 @@ class Segment:
             yield from walk_headers(self.open_file(), position, self.size if end < 0 else end)
         except NoBatchError as fault:
             raise self.corrupt(fault) from fault
+        except FileNotFoundError:
+            self._require_file(position)
+            raise
 
     def corrupt(self, fault: NoBatchError) -> CorruptLogError:
         """Return a `CorruptLogError` that reports invalid or missing data in this segment.

@@ -1,0 +1,31 @@
+"""Builds the batches that take the place of lost records (ADR 40)."""
+
+from minikafka.records.batch import (
+    MAGIC,
+    NO_PRODUCER_EPOCH,
+    NO_PRODUCER_ID,
+    NO_SEQUENCE,
+    NO_TIMESTAMP,
+    BatchHeader,
+    encode_batch,
+)
+
+
+def placeholder(offsets: range, leader_epoch: int, timestamp: int = NO_TIMESTAMP) -> bytes:
+    """Return an empty batch that spans `offsets`, like those that compaction leaves."""
+    header = BatchHeader(
+        base_offset=offsets.start,
+        batch_length=0,
+        partition_leader_epoch=leader_epoch,
+        magic=MAGIC,
+        crc=0,
+        attributes=0,
+        last_offset_delta=len(offsets) - 1,
+        base_timestamp=NO_TIMESTAMP,
+        max_timestamp=timestamp,
+        producer_id=NO_PRODUCER_ID,
+        producer_epoch=NO_PRODUCER_EPOCH,
+        base_sequence=NO_SEQUENCE,
+        record_count=0,
+    )
+    return encode_batch(header, b"")

@@ -1,0 +1,173 @@
+"""Finds the segments that compaction has replaced, but that a restored backup still has (ADR 79).
+
+A backup that is copied over an older one keeps such segments beside their replacement, which
+reaches past their base offsets. A segment also seems to do that if the base offset of its last
+batch is wrong, which the CRC does not show. So that one offset alone never makes a segment stale.
+"""
+
+import logging
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from minikafka.records.errors import CorruptRecordError, MissingExtraError
+from minikafka.records.record import decode_records
+from minikafka.runtime.disk import Disk, FileStatus
+from minikafka.runtime.slices import Steps
+from minikafka.server.log.formats.batches import NoBatchError, walk_headers
+from minikafka.server.log.formats.indexes import OffsetIndex
+from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, KINDS, LOG_SUFFIX
+from minikafka.server.log.recovery.cut_files import CutFiles
+from minikafka.server.log.segments.damage_scan import Damage, WholeBatch, scan_with_pauses
+from minikafka.server.log.segments.discovery import attach_segments, refresh_files
+from minikafka.server.log.segments.gaps import Gaps
+from minikafka.server.log.segments.inventory import has_unlisted_segments
+from minikafka.server.log.segments.segment import Segment
+from minikafka.server.log.segments.segment_indexes import MAX_RELATIVE_OFFSET
+
+_LOG = logging.getLogger("minikafka.log")
+
+
+class Replacement(NamedTuple):
+    """A compacted segment and the stale ones that it covers. `is_intact` is false if the compacted
+    segment has corrupt batches or has lost its end.
+    """
+
+    segment: Segment
+    stale: Sequence[Segment]
+    is_intact: bool
+
+
+class _Ending(NamedTuple):
+    """The last valid batch of a segment. The segment reaches `certain_end` even if that batch's
+    base offset is wrong.
+    """
+
+    last: WholeBatch | None
+    certain_end: int
+    is_intact: bool
+
+
+def find_replacements(
+    disk: Disk, directory: str, names: dict[str, FileStatus], gaps: Gaps
+) -> Steps[list[Replacement]]:
+    """Return the segments that cover later ones. This reads the end of each sealed segment."""
+    segments, found, at = attach_segments(disk, directory, names), [], 0
+    has_surplus = has_unlisted_segments(names, len(segments))
+    while at + 1 < len(segments):
+        segment, at = segments[at], at + 1
+        try:
+            if (yield from _may_reach_past(segment, segments[at].base_offset)) and (
+                replacement := (yield from _examine(segment, segments[at:], gaps, has_surplus))
+            ):
+                found.append(replacement)
+                at += len(replacement.stale)
+        finally:
+            segment.close()
+    return found
+
+
+def set_aside(replacement: Replacement, cut_files: CutFiles) -> list[str]:
+    """Rename the stale segments to `.cut` files, and return their paths. This needs no space."""
+    paths = []
+    for segment in replacement.stale:
+        # An index without its `.log` file would show a loss.
+        segment.files.remove(tuple(kind for kind in KINDS if kind != LOG_SUFFIX))
+        paths.append(cut_files.keep_file(segment.files.path(LOG_SUFFIX), segment.base_offset))
+    cut_files.flush()
+    return paths
+
+
+def set_aside_stale_segments(
+    disk: Disk, directory: str, names: dict[str, FileStatus], gaps: Gaps, wall_ms: int
+) -> Steps[None]:
+    """Set aside the segments that an intact one covers, and update `names`."""
+    replacements = yield from find_replacements(disk, directory, names, gaps)
+    intact = [each for each in replacements if each.is_intact]
+    for replacement in intact:
+        paths = set_aside(replacement, CutFiles(disk, directory, wall_ms))
+        _LOG.warning(
+            "%s: compaction has merged later segments into this one, but they still existed, as "
+            "after copying a backup over an older one; they are kept in %s",
+            replacement.segment.files.path(LOG_SUFFIX),
+            ", ".join(paths),
+        )
+    if intact:
+        refresh_files(disk, directory, names)
+
+
+def _may_reach_past(segment: Segment, offset: int) -> Steps[bool]:
+    """Return false if the last batch headers show that the segment ends at or before `offset`."""
+    position = 0
+    yield segment.files.prefetch(INDEX_SUFFIX)
+    with suppress(FileNotFoundError):
+        index = OffsetIndex.decode(segment.files.read(INDEX_SUFFIX))
+        position = index.lookup(MAX_RELATIVE_OFFSET)[1]
+    if not 0 <= position < segment.size:
+        position = 0
+    with suppress(NoBatchError):
+        for _, header in walk_headers(segment.open_file(), position, segment.size):
+            if header.last_offset >= offset:
+                break
+            yield
+        else:
+            return False
+    return True
+
+
+def _examine(
+    segment: Segment, later: Sequence[Segment], gaps: Gaps, has_surplus: bool
+) -> Steps[Replacement | None]:
+    last, certain_end, is_intact = yield from _read_ending(segment)
+    if last is None:
+        return None
+    end = last.header.next_offset
+    stale = [each for each in later if each.base_offset < end]
+    if stale and stale[-1].base_offset >= certain_end:
+        is_at_boundary = any(each.base_offset == end for each in later)
+        if not (is_at_boundary and (yield from _confirms(stale[-1], segment, last, has_surplus))):
+            stale = [each for each in stale if each.base_offset < certain_end]
+    if not stale:
+        return None
+    rest = later[len(stale) :]  # Compaction never replaces the active segment.
+    is_complete = bool(rest) and not gaps.is_loss(end, rest[0].base_offset)
+    return Replacement(segment, stale, is_intact and is_complete and end <= rest[0].base_offset)
+
+
+def _read_ending(segment: Segment) -> Steps[_Ending]:
+    last, certain_end, is_intact = None, segment.base_offset, True
+    read, end = segment.open_file().pread, segment.base_offset
+    for part in scan_with_pauses(read, 0, segment.size, segment.base_offset):
+        if isinstance(part, WholeBatch):
+            header = part.header
+            is_intact &= header.base_offset >= end
+            certain_end = min(end, header.base_offset) + header.last_offset_delta + 1
+            last, end = part, header.next_offset
+        elif isinstance(part, Damage):
+            is_intact = False
+        yield
+    return _Ending(last, certain_end, is_intact)
+
+
+def _confirms(stale: Segment, segment: Segment, last: WholeBatch, has_surplus: bool) -> Steps[bool]:
+    """Return whether the `last` batch of `segment` belongs at the end of the segment `stale`.
+
+    It does if `stale` has the batch from which it was compacted, or was copied before that was
+    written. An emptied batch resembles any other, so the inventory must then confirm the surplus.
+    """
+    try:
+        original = (yield from _read_ending(stale)).last
+        if original is None or original.header.next_offset <= last.header.base_offset:
+            return True
+        if not last.header.record_count:
+            return has_surplus and original.header.base_offset == last.header.base_offset
+        with suppress(CorruptRecordError, MissingExtraError):
+            return _records(segment, last) <= _records(stale, original)
+        return False
+    finally:
+        stale.close()
+
+
+def _records(segment: Segment, batch: WholeBatch) -> set[tuple[object, ...]]:
+    records = decode_records(segment.open_file().pread(batch.size, batch.position))
+    return {(each.offset, each.timestamp, each.key, each.value) for each in records}

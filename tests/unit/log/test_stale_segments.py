@@ -1,0 +1,100 @@
+"""Segments that compaction has replaced are set aside if a restored backup has them (ADR 79)."""
+
+from itertools import count
+
+import pytest
+from unit.log.making import NOW_MS, append, batch
+from unit.log.stored_node import SIZE, Node, segment
+
+from minikafka.server.log.formats.placeholders import placeholder
+from minikafka.server.log.repair import LogRepair
+
+
+async def four_segments():
+    node = Node()
+    await node.checkpoint()
+    for offset in range(16):
+        if not offset % 4:
+            node.log.roll(NOW_MS)
+        append(node.log, batch(timestamp=NOW_MS + offset))
+    await node.stop(clean=True)
+    return node
+
+
+async def restored_backup(kept, *, stale_count=4):
+    """Merge the first three segments into one with the offsets `kept`, and leave the old ones.
+    The third was copied when it had `stale_count` batches.
+    """
+    node = await four_segments()
+    data = b"".join(node.disk.read_bytes(segment(base)) for base in (0, 4, 8))
+    node.remove_segment(0)
+    node.disk.replace(segment(0), b"".join(data[at * SIZE : (at + 1) * SIZE] for at in kept))
+    node.rewrite(segment(8), lambda data: data[: stale_count * SIZE])
+    node.disk.open("/d/t-0/.segments-0-2").close()
+    node.disk.sync_paths_now([f"/d/t-0/{name}" for name in node.names("")] + ["/d/t-0"])
+    return node
+
+
+def repair(node):
+    checkpoints = node.directory.checkpoints
+    log = LogRepair(node.disk, "/d/t-0", 16, checkpoints.expectations(("t", 0), is_only_copy=False))
+    losses = log.find_losses()
+    log.set_aside_stale(NOW_MS)
+    log.skip(losses, NOW_MS)
+    log.forget_damage()
+    return [(loss.first_offset, loss.end_offset) for loss in losses]
+
+
+@pytest.mark.parametrize("is_repaired", [False, True])
+@pytest.mark.parametrize("stale_count", [4, 1])
+@pytest.mark.parametrize("kept", [[1, 5, 9, 11], [1, 11], [11]])
+async def test_stale_segments_are_set_aside(kept, stale_count, is_repaired):
+    node = await restored_backup(kept, stale_count=stale_count)
+    stale = [node.disk.read_bytes(segment(base)) for base in (4, 8)]
+    if is_repaired:
+        assert not repair(node)
+    node.start()
+    assert (node.records(), node.log.damage) == ([*kept, 12, 13, 14, 15], "")
+    assert [node.disk.read_bytes(f"/d/t-0/{name}") for name in node.names(".cut")] == stale
+
+
+async def test_replacement_may_consist_of_one_empty_batch():
+    node = await restored_backup([])
+    node.disk.replace(segment(0), placeholder(range(11, 12), node.log.leader_epochs.latest))
+    node.start()
+    assert (node.records(), node.log.damage) == ([12, 13, 14, 15], "")
+
+
+@pytest.mark.parametrize("power", [True, False])
+async def test_two_crashes_during_the_start_do_not_change_the_result(power):
+    for operation in count(1):
+        node = await restored_backup([1, 11])
+        has_crashed = node.start_and_crash(operation, power=power)
+        node.start_and_crash(1 + operation % 5, power=True)
+        node.start()
+        assert (node.records(), node.log.damage) == ([1, 11, 12, 13, 14, 15], "")
+        if not has_crashed:
+            break
+
+
+@pytest.mark.parametrize("wrong_offset", [4, 7, 11, 15, 2**40])
+async def test_one_wrong_offset_makes_no_segment_stale(wrong_offset):
+    node = await four_segments()
+    offset = wrong_offset.to_bytes(8, "big")
+    node.rewrite(segment(0), lambda data: data[: 3 * SIZE] + offset + data[3 * SIZE + 8 :])
+    node.disk.open("/d/t-0/.segments-0-2").close()
+    node.start()
+    assert (node.log.segments.base_offsets, node.can_read(3)) == ([0, 4, 8, 12], False)
+    await node.stop(clean=True)
+    assert repair(node) == [(3, 4)]
+
+
+async def test_damaged_replacement_is_left_to_the_repair_which_keeps_its_intact_batches():
+    node = await restored_backup([1, 5, 9, 11])
+    node.device.flip(segment(0), SIZE - 1)
+    node.start()
+    assert not node.names(".cut")
+    await node.stop(clean=True)
+    assert repair(node) == [(0, 5)]
+    node.start()
+    assert (node.records(), node.log.damage) == ([5, 9, 11, 12, 13, 14, 15], "")
