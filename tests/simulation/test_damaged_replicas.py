@@ -147,6 +147,8 @@ def test_only_replica_serves_the_rest_and_expires_the_damage(kind, number):
         start, end = list(itertools.pairwise(bounds))[number]
         await world.stop(only)
         DAMAGE[kind](world, only, world.segment(only, number))
+        (committed,) = world.cluster.partitions.logs.values()
+        committed.at_risk(start, 0)  # An empty batch takes the place of a lost end.
         await world.start(only)
         await world.write([b"later"])
         assert await world.read(0, start) == VALUES[:start]
