@@ -162,6 +162,7 @@ class Directory(NamedTuple):
     the paths in or above the directory that the node's user cannot access, each with its owner.
     `strays` lists the name and size of each partition directory that the broker has renamed with
     the suffix `-stray`. `damage_files` lists the `.damaged` files of its segments.
+    `lost_offsets` maps the paths of logs to the offsets that they have lost as the only replica.
     """
 
     path: str
@@ -174,6 +175,7 @@ class Directory(NamedTuple):
     strays: Sequence[tuple[str, int]] = ()
     space: DiskSpace | None = None
     damage_files: Sequence[str] = ()
+    lost_offsets: Mapping[str, str] = {}
 
 
 class Process(NamedTuple):

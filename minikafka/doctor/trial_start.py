@@ -62,7 +62,7 @@ def _unusable_metadata(reason: str, directory: str) -> Finding:
         )
         return _refusal(reason, remedy, path)
     return _refusal(
-        reason, 'See "A corrupt metadata log" in docs/operating/durability.md.', directory
+        reason, 'See "A corrupt metadata log" in docs/operating/recovery.md.', directory
     )
 
 

@@ -33,7 +33,7 @@ async def readable_offsets(bootstrap: str) -> list[int]:
     async with Consumer(bootstrap, "orders", start="earliest") as consumer:
         async for record in consumer:
             offsets.append(record.offset)
-            if record.offset == RECORD_COUNT - 1:
+            if record.offset >= RECORD_COUNT - 1:
                 break
     return offsets
 

@@ -370,6 +370,7 @@ def _replica_sizes(
 def _replica_size(found: describe_log_dirs.DescribeLogDirsPartition) -> ReplicaSize:
     replica = ReplicaSize(found.partition_size, found.offset_lag, found.is_future_key)
     replica.repair_state, replica.compaction_error = found.repair_state, found.compaction_error
+    replica.lost_offsets = found.lost_offsets
     return replica
 
 

@@ -167,10 +167,13 @@ class ReplicaSize(_ReplicaSizeFields):
             `waiting`, `copying`, `no_space` or `no_copy`. This is not an element of the tuple.
         compaction_error: Why a minikafka broker has stopped compacting the replica, or empty.
             This is not an element of the tuple.
+        lost_offsets: The offsets that a minikafka broker has lost while it had the only replica,
+            such as `0 to 99, 250 to 259`, or empty. This is not an element of the tuple.
     """
 
     repair_state: str = ""
     compaction_error: str = ""
+    lost_offsets: str = ""
 
 
 class LogDirDescription(NamedTuple):

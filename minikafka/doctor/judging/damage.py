@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from pathlib import PurePath
+from shlex import quote
 from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import command, named, partition_names, some
 from minikafka.doctor.observations import ClusterState, Host
 from minikafka.operations.topics import partition_name
+from minikafka.server.log.formats.loss_notes import LOSS_NOTE_PREFIX
 
 if TYPE_CHECKING:
     from minikafka_client import TopicPartition
@@ -24,7 +27,9 @@ _REMEDIES: Final = {
 
 
 def judge_damage(state: ClusterState) -> Iterator[Finding]:
-    """Yield findings for the replicas that brokers report as damaged or no longer compacted."""
+    """Yield findings for the replicas that brokers report as damaged, incomplete or no longer
+    compacted.
+    """
     faulty = state.health.faulty_replicas
     damaged: dict[TopicPartition, dict[int, str]] = {}
     uncompacted: dict[int, list[TopicPartition]] = {}
@@ -51,6 +56,16 @@ def judge_damage(state: ClusterState) -> Iterator[Finding]:
         names = partition_names(partitions)
         problem = f"The log of {named('partition', names)} is damaged on broker {broker_id}."
         yield Finding("replica-damaged", problem, remedy, names)
+    for broker_id, directories in state.log_dirs.items():
+        yield from _segments_lost(
+            f"Broker {broker_id}",
+            {
+                f"{directory.path}/{partition_name(each)}": replica.lost_offsets
+                for directory in directories
+                for each, replica in sorted(directory.replicas.items())
+                if replica.lost_offsets
+            },
+        )
     for broker_id, partitions in uncompacted.items():
         names = partition_names(partitions)
         yield Finding(
@@ -89,8 +104,30 @@ def _no_intact_copy(state: ClusterState, broker: int, partitions: list[TopicPart
     )
 
 
+def _segments_lost(node: str, lost_offsets: Mapping[str, str]) -> Iterator[Finding]:
+    """Yield a finding for `lost_offsets`, which maps the paths of logs to what they have lost."""
+    if not lost_offsets:
+        return
+    names = tuple(PurePath(path).name for path in lost_offsets)
+    notes = dict.fromkeys(
+        f"{quote(str(PurePath(path).parent))}/*/{LOSS_NOTE_PREFIX}*" for path in lost_offsets
+    )
+    yield Finding(
+        "segments-lost",
+        f"{node} has lost records of {named('partition', names)}, because segment files were "
+        f"missing or ended early, and no other replica existed. {names[0]} lacks offsets "
+        f"{next(iter(lost_offsets.values()))}. Consumers can read the remaining records.",
+        "If you need the lost records, restore a backup. Otherwise, dismiss this finding with "
+        f"`rm {' '.join(notes)}` on that node's machine. To free disk space, lower the retention "
+        "instead of deleting files.",
+        names,
+    )
+
+
 def judge_known_damage(host: Host) -> Iterator[Finding]:
-    """Yield a finding if a stopped node has left `.damaged` files."""
+    """Yield findings for the damage and the losses that a stopped node has recorded."""
+    lost = {path: text for each in host.directories for path, text in each.lost_offsets.items()}
+    yield from _segments_lost("The node", lost)
     if paths := tuple(path for each in host.directories for path in each.damage_files):
         yield Finding(
             "segments-damaged",

@@ -21,6 +21,7 @@ from minikafka.runtime.system import descriptor_limits, disk_space, is_mounted_r
 from minikafka.runtime.users import current_user_id, describe_user, user_id_of
 from minikafka.server.log.directories.partition_directories import STRAY_SUFFIX
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.log.formats.loss_notes import describe_losses, noted_losses
 from minikafka.server.log.formats.segment_files import DAMAGE_SUFFIX, LOG_SUFFIX
 from minikafka.server.raft_core.election_state import FILE_NAME as QUORUM_STATE
 from minikafka.server.raft_runtime.committed import CONFLICT_FILE
@@ -181,7 +182,7 @@ def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Pat
     A running node may delete files and directories during the scan.
     """
     partition_count = segment_count = entry_count = 0
-    strays, marks = [], []
+    strays, marks, lost_offsets = [], [], {}
     for entry in sorted(path.iterdir()):
         with suppress(FileNotFoundError, PermissionError):
             if entry.name.endswith(STRAY_SUFFIX):
@@ -200,10 +201,13 @@ def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Pat
                 forbidden += _forbidden(written, user, os.R_OK | os.W_OK)
                 if entry.name.rpartition("-")[2].isdigit():  # The log is not deleted or a copy.
                     marks += [entry / name for name in names if name.endswith(DAMAGE_SUFFIX)]
+                    if losses := noted_losses(names):
+                        lost_offsets[str(entry)] = describe_losses(losses)
     return found._replace(
         partition_count=partition_count,
         segment_count=segment_count,
         strays=strays,
+        lost_offsets=lost_offsets,
         damage_files=sorted(str(each) for each in marks if each.with_suffix(LOG_SUFFIX).exists()),
     )
 

@@ -55,7 +55,8 @@ class PartitionLog:
 
     `on_flush_due`, if set, is called when the log should be flushed soon, because a segment was
     sealed or a new log is getting its first batch. `may_have_gaps` is true if recovery will accept
-    missing offsets, regardless of the cleanup policy at that time.
+    missing offsets, regardless of the cleanup policy at that time. `lost_offsets` lists what the
+    log has lost while it was the only replica (see `only_copy`).
     """
 
     __slots__ = (
@@ -69,6 +70,7 @@ class PartitionLog:
         "leader_epochs",
         "log_end_offset",
         "log_start_offset",
+        "lost_offsets",
         "may_have_gaps",
         "on_flush_due",
         "partition",
@@ -101,6 +103,7 @@ class PartitionLog:
         self.log_end_offset = self.recovery_point = loaded.log_end_offset
         self.log_start_offset = segments.base_offsets[0]
         self.may_have_gaps = False
+        self.lost_offsets = loaded.lost_offsets
         self.on_flush_due: Callable[[PartitionLog], None] | None = None
         self._unflushed = UnflushedFiles(disk, directory, segments, self._snapshots, self)
         self._unflushed.add(*loaded.written_paths)

@@ -336,5 +336,5 @@ def explain_conflict(evidence: str, image: MetadataImage) -> str:
         "not want, and start the other nodes with only as many empty voters as a majority needs. "
         "Start those empty voters as controllers only, because an empty broker that becomes "
         "leader again makes the other replicas delete their records. The steps are in "
-        "docs/operating/durability.md#recovering-the-metadata."
+        "docs/operating/recovery.md#recovering-the-metadata."
     )

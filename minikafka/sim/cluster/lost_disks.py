@@ -157,7 +157,7 @@ class LostDisksScenario:
                     self._findings.reach(branch)
 
     async def _recover_as_documented(self) -> None:
-        """Recover the cluster with the procedure in docs/operating/durability.md."""
+        """Recover the cluster with the procedure in docs/operating/recovery.md."""
         missing = self._majority - (len(self._voters) - len(self._affected))
         first = [*self._survivors, *self._affected[:missing]]
         # If every voter has lost its disk, only the brokers still have the metadata.

@@ -90,6 +90,25 @@ async def test_only_replica_is_reported_until_the_advised_repair(
     assert "ERROR" not in node.output_file.read_text()
 
 
+async def test_lost_start_and_end_are_reported_until_dismissed(node: RunningBroker) -> None:
+    for path in node.log_dir.glob(f"orders-0/{0:020d}.*"):
+        path.unlink()
+    last = node.log_dir / f"orders-0/{20:020d}.log"
+    last.write_bytes(last.read_bytes()[:550_000])
+    node.start()
+    node.stop()
+    assert codes(await examine_at_home(node)) == ["not-running", "segments-lost"]
+    node.start()
+    async with Producer(node.bootstrap) as producer:
+        assert (await producer.send("orders", b"later")).offset == RECORD_COUNT
+    assert await readable_offsets(node.bootstrap) == [*range(10, 25), RECORD_COUNT]
+    (finding,) = (await examine(node.bootstrap)).findings
+    assert (finding.code, finding.subjects) == ("segments-lost", ("orders-0",))
+    assert "offsets 0 to 9, 25 to 29" in finding.problem
+    follow_advice(finding)
+    assert not (await examine(node.bootstrap)).findings
+
+
 async def test_failed_compaction_is_reported(node: RunningBroker, metrics: str) -> None:
     node.start()
     async with Admin(node.bootstrap) as admin:

@@ -30,6 +30,7 @@ from minikafka.server.disk_reserve import SpaceLevel
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.log.directories.directory import LogDirectory
+from minikafka.server.log.formats.loss_notes import describe_losses, loss_note_name
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
 from minikafka.server.security.authorizer.permissions import Permission
 
@@ -110,6 +111,11 @@ def _describe(
                 offset_lag=_offset_lag(context, topic, index),
                 repair_state=repair_states.get(log, ""),
                 compaction_error=replicas.uncleanable.get(log, ""),
+                lost_offsets=describe_losses(
+                    each
+                    for each in log.lost_offsets  # The operator may have deleted the note.
+                    if directory.disk.exists(f"{log.directory}/{loss_note_name(each)}")
+                ),
             )
         )
         yield

@@ -8,11 +8,16 @@ The file is empty, and stays in the partition's directory until the operator del
 import re
 from collections.abc import Iterable
 
-_NAME = re.compile(r"lost-offsets-(\d+)-(\d+)", re.ASCII)
+LOSS_NOTE_PREFIX = "lost-offsets-"
+_NAME = re.compile(LOSS_NOTE_PREFIX + r"(\d+)-(\d+)", re.ASCII)
 
 
 def loss_note_name(offsets: range) -> str:
-    return f"lost-offsets-{offsets.start}-{offsets.stop - 1}"
+    return f"{LOSS_NOTE_PREFIX}{offsets.start}-{offsets.stop - 1}"
+
+
+def describe_losses(losses: Iterable[range]) -> str:
+    return ", ".join(f"{each.start} to {each.stop - 1}" for each in losses)
 
 
 def noted_losses(names: Iterable[str]) -> list[range]:

@@ -1,5 +1,6 @@
 """What is known about a log before it is loaded, and what loading finds out."""
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from minikafka.server.log.formats.segment_files import LOG_SUFFIX
@@ -40,7 +41,8 @@ class LoadedLog:
 
     `replayed_count` is the number of batches that it had to read. `written_paths` lists the files
     that it has changed without flushing them. `has_lost_end` is true if recovery has sealed the log
-    before its flushed end, which `Expectations.may_end_early` allows.
+    before its flushed end, which `Expectations.may_end_early` allows. `lost_offsets` lists the
+    losses that have a note (see `loss_notes`).
     """
 
     def __init__(
@@ -62,6 +64,7 @@ class LoadedLog:
         self.log_end_offset = log_end_offset
         self.replayed_count = 0
         self.has_lost_end = False
+        self.lost_offsets: Sequence[range] = ()
         self.written_paths: list[str] = []
 
     def continue_at(self, offset: int, wall_ms: int) -> None:

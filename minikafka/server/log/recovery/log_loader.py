@@ -26,6 +26,7 @@ from minikafka.runtime.disk import Disk, FileStatus
 from minikafka.runtime.slices import Steps, run_to_completion
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.formats.batches import NoBatchError, walk_headers
+from minikafka.server.log.formats.loss_notes import noted_losses
 from minikafka.server.log.formats.segment_files import INDEX_SUFFIX, LOG_SUFFIX
 from minikafka.server.log.leader_epochs import LeaderEpochs
 from minikafka.server.log.producers.replay import rebuild_producers
@@ -78,6 +79,7 @@ def load(disk: Disk, directory: str, options: LoadOptions) -> Steps[LoadedLog]:
         options = yield from _settle_files(disk, directory, names, options)
         loaded = yield from _load_files(disk, directory, names, options)
         if not loaded.has_lost_end:
+            loaded.lost_offsets = noted_losses(names)
             return loaded
         for segment in loaded.segments:
             segment.close()
