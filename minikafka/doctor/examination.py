@@ -17,17 +17,20 @@ from minikafka.doctor.judging.connection import (
 )
 from minikafka.doctor.judging.dead_letters import judge_dead_letters
 from minikafka.doctor.judging.groups import judge_activity
+from minikafka.doctor.judging.node_addresses import judge_controller_addresses, visible_to_client
 from minikafka.doctor.judging.replication import judge_replication
 from minikafka.doctor.judging.retention import judge_retention
 from minikafka.doctor.judging.wording import some
-from minikafka.doctor.observations import Activity, Address
+from minikafka.doctor.observations import Activity, Address, Probe
 from minikafka.doctor.observing.activity import observe_activity
 from minikafka.doctor.observing.cluster import observe_cluster
+from minikafka.doctor.observing.controllers import observe_controller_addresses
 from minikafka.doctor.observing.dead_letters import observe_dead_letters
 from minikafka.doctor.observing.probes import CLIENT_ID, as_client, probe_connection_path
 from minikafka.operations import Gap, Survey, list_groups
 from minikafka_client import Admin, AuthorizationError, ClientError
 from minikafka_client.config import ClientConfig
+from minikafka_client.security.settings import Security
 
 TIMEOUT_S: Final = 3.0
 WATCH_S: Final = 8.0
@@ -41,12 +44,14 @@ async def examine_addresses(
     *,
     timeout_s: float = TIMEOUT_S,
     watch_s: float = WATCH_S,
+    checks_controllers: bool = True,
 ) -> Report:
     """Run the checks of `minikafka doctor` on the cluster at the bootstrap addresses, and return a
     report.
 
     The cluster's state is checked only if a client can reach the brokers. `client_options` are
-    keyword arguments for `Admin`. Raises ConfigError if they are invalid.
+    keyword arguments for `Admin`. Raises ConfigError if they are invalid. Without
+    `checks_controllers`, the controllers' addresses are not probed.
     """
     options: dict[str, Any] = {"client_id": CLIENT_ID, **client_options}
     config = ClientConfig.of(bootstrap, options)
@@ -70,9 +75,31 @@ async def examine_addresses(
         async with Admin([str(each.address) for each in reached.values()], **options) as admin:
             survey = Survey(admin, timeout_s)
             survey.silent_brokers.update(connection_path.advertised.keys() - reached.keys())
-            return report + await _examine(survey, watch_s)
+            entries = [*reached.values()][:1] if checks_controllers else []
+            of_controllers, of_cluster = await asyncio.gather(
+                _examine_controllers(entries, config.security, timeout_s),
+                _try_examine(survey, watch_s),
+            )
+            return report + of_controllers + of_cluster
     except ClientError as error:
         return report + _no_answer(error)
+
+
+async def _examine_controllers(
+    brokers: Sequence[Probe], security: Security, timeout_s: float
+) -> Report:
+    """Check the controller addresses that the brokers report, as far as a client can."""
+    if not brokers:
+        return Report()
+    addresses = await observe_controller_addresses(
+        [each.address for each in brokers],
+        as_client(security, timeout_s),
+        only_ports=security.tls is not None or security.sasl is not None,
+    )
+    cluster_id = brokers[0].cluster_id
+    return Report.of(
+        judge_controller_addresses(visible_to_client(addresses, cluster_id), cluster_id)
+    )
 
 
 async def examine_cluster(
@@ -85,8 +112,12 @@ async def examine_cluster(
     are observed for up to `watch_s`. In a very large cluster only a part is checked, and the report
     says so.
     """
+    return await _try_examine(Survey(admin, timeout_s), watch_s)
+
+
+async def _try_examine(survey: Survey, watch_s: float) -> Report:
     try:
-        return await _examine(Survey(admin, timeout_s), watch_s)
+        return await _examine(survey, watch_s)
     except ClientError as error:
         return _no_answer(error)
 

@@ -7,19 +7,36 @@ client sees it.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from typing import Any, Final, NamedTuple
 
 from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, examine_addresses
 from minikafka.doctor.findings import Finding, Report
 from minikafka.doctor.judging.damage import judge_known_damage
-from minikafka.doctor.judging.host import judge_closed_port, judge_host, judge_own_port
+from minikafka.doctor.judging.host import (
+    cluster_id_of,
+    judge_closed_port,
+    judge_host,
+    judge_own_port,
+)
+from minikafka.doctor.judging.node_addresses import (
+    judge_controller_addresses,
+    judge_inter_broker_addresses,
+)
 from minikafka.doctor.judging.quorum import judge_quorum
 from minikafka.doctor.judging.stalls import judge_stalls
 from minikafka.doctor.observations import Address, Host, Probe, Voter
+from minikafka.doctor.observing.controllers import observe_controller_addresses
 from minikafka.doctor.observing.host import User, observe_host
-from minikafka.doctor.observing.probes import CLIENT_ID, Connector, as_client, probe_all, probe_port
+from minikafka.doctor.observing.probes import (
+    CLIENT_ID,
+    Connector,
+    as_client,
+    probe_all,
+    probe_connection_path,
+    probe_port,
+)
 from minikafka.doctor.observing.stalls import observe_stalls
 from minikafka.doctor.trial_start import try_start
 from minikafka.runtime.clock import WallClock
@@ -29,6 +46,7 @@ from minikafka.server.node.configuration import LoadedConfig, load
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.node.dynamic_config import stored_settings
 from minikafka.server.raft_runtime.storage import OwnControllerAddresses
+from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
 from minikafka.server.settings.broker import BrokerSettings, Listener
@@ -101,11 +119,23 @@ async def examine_node(
     bootstrap = bootstrap or _own_address(settings, client_options)
     if bootstrap is None:
         why = "specify a broker with -b, and the client's TLS and SASL settings with -F"
-        return report + Report.of((), [*unseen, f"{UNSEEN_CLUSTER}: {why}."])
-    report += Report.of((), unseen)
-    return report + await examine_addresses(
-        bootstrap, client_options, timeout_s=timeout_s, watch_s=watch_s
-    )
+        of_client = Report(unseen=(f"{UNSEEN_CLUSTER}: {why}.",))
+    else:
+        of_client = await examine_addresses(
+            bootstrap,
+            client_options,
+            timeout_s=timeout_s,
+            watch_s=watch_s,
+            checks_controllers=False,
+        )
+    of_brokers = await _examine_inter_broker_listener(settings, host, bootstrap, timeout_s)
+    return report + Report.of(_not_in(of_client, of_brokers), unseen) + of_client
+
+
+def _not_in(report: Report, findings: Iterable[Finding]) -> list[Finding]:
+    """Return the findings about addresses that a report does not mention yet."""
+    reported = {subject for each in report.findings for subject in each.subjects}
+    return [each for each in findings if reported.isdisjoint(each.subjects)]
 
 
 def _wrong_setting(file: str, error: Exception) -> Finding:
@@ -165,12 +195,7 @@ async def _examine_quorum(
     scope = Scope("doctor", lambda name, error: None)
     try:
         builder = _load_security(settings, host, scope).to_controllers
-        protocol = security_protocols(settings)[settings.controller_listener_names[0]]
-        connector = Connector(
-            lambda at: builder.open(*at, client_id=CLIENT_ID, timeout_s=timeout_s),
-            protocol.endswith("SSL"),
-            timeout_s,
-        )
+        connector = _as_node(settings, builder, settings.controller_listener_names[0], timeout_s)
         voters = _configured_voters(settings)
         probes = await probe_all(
             voters, connector, [id_ for id_ in voters.values() if id_ is not None]
@@ -178,6 +203,7 @@ async def _examine_quorum(
         if not settings.controller_quorum_voters:
             voters |= _named_voters(probes)
             probes |= await probe_all(voters.keys() - probes.keys(), connector)
+        of_addresses = await _examine_controller_addresses(settings, host, probes, connector)
     except SecurityConfigError as error:
         if host.process is None:
             return Report.of([_wrong_setting(file, error)])
@@ -185,7 +211,70 @@ async def _examine_quorum(
     finally:
         await scope.close()
     seen = [Voter(id_, probes[at], _is_own(settings, at, id_)) for at, id_ in voters.items()]
-    return Report.of(judge_quorum(settings, host, seen))
+    report = Report.of(judge_quorum(settings, host, seen))
+    return Report.of(_not_in(report, of_addresses)) + report
+
+
+async def _examine_controller_addresses(
+    settings: BrokerSettings, host: Host, probes: Mapping[Address, Probe], connector: Connector
+) -> list[Finding]:
+    """Check the addresses that the controllers advertise, which may differ from the configured
+    addresses in `probes`.
+    """
+    cluster_id, listener = cluster_id_of(host), settings.controller_listener_names[0]
+    answering = [e for e in probes.values() if e.is_controller and e.cluster_id == cluster_id]
+    running = {each.node_id for each in answering if each.node_id is not None}
+    known = [
+        (node.node_id, Address(node.host, node.port))
+        for probe in answering
+        for node in probe.nodes
+        if node.node_id in running
+    ]
+    # Without a leader, this node cannot have registered the address that it now advertises.
+    own = [each for each in settings.advertised_controller_listeners() if each.name == listener]
+    if settings.node_id in running:
+        known += [(settings.node_id, Address(each.host, each.port)) for each in own if each.host]
+    entries = [each.address for each in answering if each.leader_id >= 0]
+    # Only the leader describes the quorum, and the settings may not name it.
+    entries += [
+        Address(n.host, n.port) for e in answering[:1] for n in e.nodes if n.node_id == e.leader_id
+    ]
+    addresses = await observe_controller_addresses(
+        entries, connector, listener=listener, known=known
+    )
+    return list(judge_controller_addresses(addresses, cluster_id, running))
+
+
+async def _examine_inter_broker_listener(
+    settings: BrokerSettings, host: Host, bootstrap: str | None, timeout_s: float
+) -> list[Finding]:
+    """Check the addresses that the brokers advertise to each other, with a node's credentials.
+
+    There is nothing to do if the cluster was checked through that listener, at `bootstrap`.
+    """
+    name = settings.inter_broker_listener_name
+    own = [_local(each) for each in settings.broker_listeners() if each.name == name and each.port]
+    if not own or str(own[0]) == bootstrap:
+        return []
+    scope = Scope("doctor", lambda name, error: None)
+    try:
+        builder = _load_security(settings, host, scope).to_brokers
+        path = await probe_connection_path(own[:1], _as_node(settings, builder, name, timeout_s))
+    except SecurityConfigError:  # The check of the quorum has reported it.
+        return []
+    finally:
+        await scope.close()
+    return list(judge_inter_broker_addresses(path, name)) if len(path.advertised) > 1 else []
+
+
+def _as_node(
+    settings: BrokerSettings, builder: ChannelBuilder, listener: str, timeout_s: float
+) -> Connector:
+    return Connector(
+        lambda at: builder.open(*at, client_id=CLIENT_ID, timeout_s=timeout_s),
+        security_protocols(settings)[listener].endswith("SSL"),
+        timeout_s,
+    )
 
 
 def _load_security(settings: BrokerSettings, host: Host, scope: Scope) -> NodeSecurity:

@@ -91,6 +91,17 @@ class Voter(NamedTuple):
     is_own: bool
 
 
+class ControllerAddress(NamedTuple):
+    """The result of a test connection to an address that a controller advertises.
+
+    `is_fetching` is true if the controller was seen to lead the quorum or to fetch from its leader.
+    """
+
+    node_id: int
+    probe: Probe
+    is_fetching: bool = False
+
+
 class RecordTimes(NamedTuple):
     """The first record's timestamp and the largest timestamp in a partition, in epoch
     milliseconds.

@@ -10,6 +10,7 @@ from harness.cluster import RunningCluster
 from harness.examinations import codes, examine, examine_at_home, found, until_found
 
 from minikafka.doctor import examine_addresses
+from minikafka.doctor.node_examination import NodeStart, examine_node
 from minikafka_client import Admin, Consumer, NewTopic, Producer
 
 SMALL = {"transaction.state.log.num.partitions": "1"}
@@ -79,6 +80,45 @@ async def test_advertised_addresses_that_are_mixed_up(tmp_path: Path) -> None:
         assert "but broker 0 responds there" in report.summary
         report = await until_found(partial(examine, f"127.0.0.1:{partial_[0]}"), "listener-missing")
         assert codes(report) == ["listener-missing"]
+
+
+@pytest.mark.parametrize("dynamic", [False, True])
+async def test_wrong_addresses_that_only_nodes_use(tmp_path: Path, dynamic: bool) -> None:
+    """One controller advertises an unused port, and one broker the port of another broker."""
+    cluster = RunningCluster(tmp_path, dynamic=dynamic)
+    first, _, third = cluster.nodes
+    inner = [f"127.0.0.1:{free_port()}" for _ in cluster.nodes]
+    nowhere = f"127.0.0.1:{free_port()}"
+    start = NodeStart(str(first.properties_file))
+
+    def configure(node, inner_as: str, controller_as: str) -> None:
+        listeners = f"PLAINTEXT://{node.bootstrap},INNER://{{}},CONTROLLER://{{}}"
+        own = inner[cluster.nodes.index(node)]
+        names = ("PLAINTEXT", "CONTROLLER", "INNER")
+        settings = {
+            "listeners": listeners.format(own, node.controller_address),
+            "advertised.listeners": listeners.format(inner_as, controller_as),
+            "inter.broker.listener.name": "INNER",
+            "listener.security.protocol.map": ",".join(f"{name}:PLAINTEXT" for name in names),
+        }
+        node.configure(cluster.node_settings | settings)
+
+    for node, own in zip(cluster.nodes, inner, strict=True):
+        configure(node, own, node.controller_address)
+    with cluster:
+        for wrong, code in (
+            (nowhere, "controller-address-unreachable"),
+            (first.controller_address, "controller-address-elsewhere"),
+        ):
+            third.stop()
+            configure(third, inner[0], wrong)
+            third.start()
+            report = await until_found(partial(examine, first.bootstrap), code)
+            assert found(report, code).subjects == (wrong,)
+            at_home = partial(examine_node, start, first.bootstrap, {}, watch_s=0)
+            report = await until_found(at_home, code, "advertised-elsewhere")
+            assert f"Controller {third.node_id} advertises {wrong}" in found(report, code).problem
+            assert found(report, "advertised-elsewhere").subjects == (inner[0],)
 
 
 async def test_empty_voters_that_formed_their_own_quorum(tmp_path: Path) -> None:

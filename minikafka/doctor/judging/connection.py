@@ -126,7 +126,7 @@ def reached_brokers(connection_path: ConnectionPath) -> dict[int, Probe]:
     return {
         broker_id: probe
         for broker_id, probe in connection_path.advertised.items()
-        if _is_broker(probe) and _describe_other_node(connection_path, broker_id, probe) is None
+        if _is_broker(probe) and describe_other_node(connection_path, broker_id, probe) is None
     }
 
 
@@ -210,7 +210,7 @@ def _judge_advertised(
         effect = "Clients can list topics, but producing and consuming hang"
         problem = f"{advertisement}, where {obstacle_text(probe)}. {effect}."
         yield Finding("advertised-unreachable", problem, remedy, at)
-    elif (other_node := _describe_other_node(connection_path, broker_id, probe)) is not None:
+    elif (other_node := describe_other_node(connection_path, broker_id, probe)) is not None:
         yield Finding("advertised-elsewhere", f"{advertisement}, but {other_node}.", remedy, at)
     elif _is_local_host(probe.address.host) and not entry_probes[0].is_loopback:
         problem = (
@@ -219,7 +219,7 @@ def _judge_advertised(
         yield Finding("advertised-loopback", problem, remedy, at)
 
 
-def _describe_other_node(
+def describe_other_node(
     connection_path: ConnectionPath, broker_id: int, probe: Probe
 ) -> str | None:
     """Describe the unexpected node that responds at a broker's advertised address. Return None if

@@ -155,8 +155,7 @@ async def probe_port(address: Address, timeout_s: float) -> Probe:
         return Probe(address, Obstacle.UNKNOWN_NAME, _reason(error, timeout_s))
     is_loopback = all(ip_address(ip).is_loopback for ip in ips)
     try:
-        async with asyncio.timeout(timeout_s):
-            transport, _ = await connect_tcp(asyncio.Protocol, *address)
+        transport, _ = await connect_tcp(asyncio.Protocol, *address, timeout_s=timeout_s)
     except OSError as error:
         obstacle = Obstacle.REFUSED if is_refusal(error) else Obstacle.UNREACHABLE
         return Probe(address, obstacle, _reason(error, timeout_s), is_loopback)
@@ -276,10 +275,13 @@ async def _speaks_tls(address: Address, timeout_s: float) -> bool:
     # Nothing is sent over this connection, so the server's identity does not need to be verified.
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     try:
-        async with asyncio.timeout(timeout_s):
-            transport, _ = await connect_tcp(
-                asyncio.Protocol, *address, ssl=context, server_hostname=address.host
-            )
+        transport, _ = await connect_tcp(
+            asyncio.Protocol,
+            *address,
+            timeout_s=timeout_s,
+            ssl=context,
+            server_hostname=address.host,
+        )
     except OSError as error:
         return isinstance(error, ssl.SSLError) and "ALERT" in str(error.reason)
     transport.abort()

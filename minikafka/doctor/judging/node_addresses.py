@@ -1,0 +1,110 @@
+"""Detects the addresses that nodes advertise to each other and that do not lead to them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final
+
+from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.connection import (
+    describe_other_node,
+    obstacle_text,
+    responding_bootstrap_brokers,
+)
+from minikafka.doctor.observations import (
+    ANOTHER_NODE,
+    ConnectionPath,
+    ControllerAddress,
+    Obstacle,
+    Probe,
+)
+
+_OF_SECURITY: Final = (Obstacle.WANTS_TLS, Obstacle.WANTS_LOGIN)
+_REMEDY: Final = (
+    "Check where the host name leads. If the address is wrong, set the {listener} entry in "
+    "advertised.listeners of node {node_id} to the host and port at which the other nodes can "
+    "reach it, and restart that node."
+)
+
+
+def judge_controller_addresses(
+    addresses: Sequence[ControllerAddress], cluster_id: str | None, running: Collection[int] = ()
+) -> Iterator[Finding]:
+    """Yield a diagnosis for each controller address that leads to another node, and for each that
+    leads nowhere although its controller runs.
+
+    `running` holds the ids of further controllers that are known to run.
+    """
+    reached = {each.node_id for each in addresses if _is_confirmed(each, cluster_id)}
+    for node_id, probe, is_fetching in addresses:
+        if probe.obstacle is None:
+            other = _other_node(probe, node_id, cluster_id)
+            code, evidence = "controller-address-elsewhere", other and f"but {other}"
+        elif is_fetching or node_id in reached or node_id in running:
+            code, evidence = "controller-address-unreachable", f"where {obstacle_text(probe)}"
+        else:
+            continue  # The checks of the quorum report a controller that is down.
+        if evidence:
+            yield Finding(
+                code,
+                f"Controller {node_id} advertises {probe.address}, {evidence}. Nodes that use "
+                "this address cannot ask it for its vote, or follow it if it is elected.",
+                _REMEDY.format(listener="controller listener's", node_id=node_id),
+                (str(probe.address),),
+            )
+
+
+def visible_to_client(
+    addresses: Sequence[ControllerAddress], cluster_id: str | None
+) -> list[ControllerAddress]:
+    """Return the results that hold for the nodes too, although a client's machine observed them.
+
+    Controllers are often in a network that clients cannot reach. A failure therefore counts only
+    if the address of some controller works from here. A client has no credentials for them either.
+    """
+    if any(_works(each, cluster_id) for each in addresses):
+        return [each for each in addresses if each.probe.obstacle not in _OF_SECURITY]
+    return [e for e in addresses if e.probe.is_controller and e.probe.cluster_id == cluster_id]
+
+
+def _works(address: ControllerAddress, cluster_id: str | None) -> bool:
+    if address.probe.obstacle is not None:
+        return address.probe.obstacle in _OF_SECURITY
+    return _other_node(address.probe, address.node_id, cluster_id) is None
+
+
+def _is_confirmed(address: ControllerAddress, cluster_id: str | None) -> bool:
+    probe = address.probe
+    return probe.node_id == address.node_id and not _other_node(probe, address.node_id, cluster_id)
+
+
+def _other_node(probe: Probe, node_id: int, cluster_id: str | None) -> str | None:
+    if None not in (probe.cluster_id, cluster_id) and probe.cluster_id != cluster_id:
+        return f"a node of another cluster responds there ({probe.cluster_id})"
+    if probe.cluster_id is not None and not probe.is_controller:
+        return "that address is a broker listener"
+    if probe.node_id == ANOTHER_NODE:
+        return "another controller responds there"
+    return (
+        None if probe.node_id in (None, node_id) else f"controller {probe.node_id} responds there"
+    )
+
+
+def judge_inter_broker_addresses(path: ConnectionPath, listener: str) -> Iterator[Finding]:
+    """Yield a diagnosis for each wrong address that a broker advertises to the other brokers."""
+    if not responding_bootstrap_brokers(path):
+        return
+    for broker_id, probe in path.advertised.items():
+        if probe.obstacle is not None:
+            code, evidence = "advertised-unreachable", f"where {obstacle_text(probe)}"
+        elif other := describe_other_node(path, broker_id, probe):
+            code, evidence = "advertised-elsewhere", f"but {other}"
+        else:
+            continue
+        yield Finding(
+            code,
+            f"Broker {broker_id} advertises {probe.address} to the other brokers, {evidence}. "
+            "They cannot replicate the partitions that it leads.",
+            _REMEDY.format(listener=listener, node_id=broker_id),
+            (str(probe.address),),
+        )
