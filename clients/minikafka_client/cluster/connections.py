@@ -10,8 +10,7 @@ reached that broker (KIP-1242), while a bootstrap address may lead to any node.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from random import Random
 from typing import Final
@@ -21,7 +20,7 @@ from minikafka.channel.identity import ExpectedNode
 from minikafka_client.cluster.client_channel import ClientChannel
 from minikafka_client.cluster.dialer import Dialer
 from minikafka_client.cluster.lifetime import Lifetime
-from minikafka_client.cluster.metadata import Metadata
+from minikafka_client.cluster.metadata import Metadata, Node
 from minikafka_client.cluster.reachability import Address, Reachability
 from minikafka_client.config import ClientConfig
 from minikafka_client.errors import AuthenticationError, ClientError, NotConnected
@@ -40,7 +39,7 @@ _HEAD_START_S: Final = 0.5
 address.
 """
 _SLOW_CONNECT_S: Final = 0.5
-"""How often the client refreshes its metadata while a connection attempt to a broker hangs."""
+"""How often the client looks for another way while a connection attempt or its lookup hangs."""
 
 
 class Connections:
@@ -189,8 +188,7 @@ class Connections:
             node = self._nodes.get(_node_id(key))
             if node is None:
                 raise NotConnected(f"broker {_node_id(key)} is not in the cluster's metadata")
-            with self._looking_for_new_leaders():
-                channel = await self._dial((node.host, node.port), node.node_id)
+            channel = await self._dial_unless_moved(node)
         except ClientError:
             self._backoffs[key] = (backoff, self._loop.time() + backoff.next_delay_s())
             self.on_unreachable()
@@ -198,23 +196,30 @@ class Connections:
         self._backoffs.pop(key, None)
         return self._adopt(key, channel)
 
-    @contextmanager
-    def _looking_for_new_leaders(self) -> Iterator[None]:
-        """Keep refreshing the metadata during a connection attempt, if there are other brokers.
+    async def _dial_unless_moved(self, node: Node) -> ClientChannel:
+        """Connect to a broker, and keep refreshing the metadata if there are other brokers.
 
         The address of a killed container does not answer, and its partitions move long before the
-        attempt times out.
+        attempt times out. A lookup has no timeout, so it is abandoned if the broker has moved.
         """
+        address = node.host, node.port
 
         def check() -> None:
             nonlocal timer
             timer = self._loop.call_later(_SLOW_CONNECT_S, check)
-            if len(self._nodes) > 1:
+            if self.reachability.is_looking_up(address):
+                self.on_unreachable()
+                if self._nodes.get(node.node_id) != node and not limit.expired():
+                    limit.reschedule(self._loop.time())
+            elif len(self._nodes) > 1:
                 self.on_lost()
 
         timer = self._loop.call_later(_SLOW_CONNECT_S, check)
         try:
-            yield
+            async with asyncio.timeout(None) as limit:
+                return await self._dial(address, node.node_id)
+        except TimeoutError:
+            raise NotConnected(f"broker {node.node_id} has left or changed its address") from None
         finally:
             timer.cancel()
 
@@ -243,19 +248,35 @@ class Connections:
         """Return the first connection that opens to any address, with the broker expected there."""
         untried = sorted(node_ids, key=self.reachability.is_down)
         winner: asyncio.Future[ClientChannel] = self._loop.create_future()
-        attempts: list[asyncio.Task[None]] = []
+        attempts: dict[Address, asyncio.Task[None]] = {}
         while not winner.done():
             if untried:
                 address = untried.pop(0)
                 race = self._race(address, node_ids[address], winner)
-                attempts.append(self._lifetime.spawn(race, "connect"))
-            pending = [attempt for attempt in attempts if not attempt.done()]
+                attempts[address] = self._lifetime.spawn(race, "connect")
+            pending = [attempt for attempt in attempts.values() if not attempt.done()]
             if not pending:
-                failures = [error for each in attempts if (error := each.exception()) is not None]
-                raise max(failures, key=lambda error: isinstance(error, AuthenticationError))
-            head_start_s = _HEAD_START_S if untried else None
-            await asyncio.wait(pending, timeout=head_start_s, return_when=asyncio.FIRST_COMPLETED)
+                raise _most_telling(attempts.values())
+            wait_s = _HEAD_START_S if untried else _SLOW_CONNECT_S
+            done, _ = await asyncio.wait(
+                pending, timeout=wait_s, return_when=asyncio.FIRST_COMPLETED
+            )
+            if not (done or untried or winner.done()):
+                untried = self._failed_behind_lookups(attempts)
         return winner.result()
+
+    def _failed_behind_lookups(
+        self, attempts: Mapping[Address, asyncio.Task[None]]
+    ) -> list[Address]:
+        """Return the addresses to try again, because all other attempts only wait for names."""
+        failed = {at: attempt for at, attempt in attempts.items() if attempt.done()}
+        if not failed or not all(
+            map(self.reachability.is_looking_up, attempts.keys() - failed.keys())
+        ):
+            return []
+        if isinstance(error := _most_telling(failed.values()), AuthenticationError):
+            raise error
+        return list(failed)
 
     async def _race(
         self, address: Address, node_id: int | None, winner: asyncio.Future[ClientChannel]
@@ -310,6 +331,12 @@ class Connections:
             self.on_unreachable()
             if channel.awaits_only_lookups:
                 channel.close("no answer")
+
+
+def _most_telling(attempts: Iterable[asyncio.Task[None]]) -> BaseException:
+    """Return the error of a failed attempt, preferably one that a retry would not cure."""
+    failures = [error for each in attempts if (error := each.exception()) is not None]
+    return max(failures, key=lambda error: isinstance(error, AuthenticationError))
 
 
 def _node_id(key: int) -> int:

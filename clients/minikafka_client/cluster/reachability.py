@@ -48,6 +48,7 @@ class Reachability:
         self._loop = asyncio.get_running_loop()
         self._outages: dict[Address, _Outage] = {}
         self._wrong_nodes: dict[str, _WrongNode] = {}
+        self._lookups: list[Address] = []
         self._handshakes_s: dict[Address, float] = {}
 
     @property
@@ -73,10 +74,15 @@ class Reachability:
     def looking_up(self, address: Address) -> Iterator[None]:
         """Blame the lookup of the host name while the block runs, unless a failure is known."""
         self._replace_reason(address, _NO_ANSWER, _SLOW_LOOKUP)
+        self._lookups.append(address)
         try:
             yield
         finally:
+            self._lookups.remove(address)
             self._replace_reason(address, _SLOW_LOOKUP, _NO_ANSWER)
+
+    def is_looking_up(self, address: Address) -> bool:
+        return address in self._lookups
 
     def _replace_reason(self, address: Address, old: str, new: str) -> None:
         if (outage := self._outages.get(address)) is not None and outage.reason == old:

@@ -44,24 +44,31 @@ _VOTERS_NAMESPACE = UUID("6e2f1f0e-6f3b-5d0b-9b5f-6b3a5d8f7c11")
 _CONTROLLERS = 2
 _RESPONSE_TIMEOUT_S = 2.0
 _RETRY_S = 0.5
+_SLOW_LOOKUP_S = 8.0
+"""How long a new voter waits for the other voters once one of them has no cluster id to offer. It
+covers a lookup whose first name server is dead, while a name that hangs cannot prevent the start.
+"""
 
 
 async def find_cluster_id(settings: BrokerSettings, builder: ChannelBuilder) -> str:
-    """Return the id of the cluster that a node with empty directories should join."""
-    voters = settings.controller_quorum_voters
-    addresses = _controllers(settings)
-    is_waiting = False
-    while True:
-        found = await _first_answer(builder, addresses, str(settings.node_id))
-        if found is not None:
-            return found
+    """Return the id of the cluster that a node with empty directories should join.
+
+    All controllers are asked at the same time, so that a slow one does not delay the others.
+    """
+    voters, addresses = settings.controller_quorum_voters, _controllers(settings)
+    client_id = str(settings.node_id)
+    scope = Scope("cluster id", lambda name, error: None)  # `result` raises the errors.
+    try:
         if any(voter.id == settings.node_id for voter in voters):
-            return derived_cluster_id(voters)
-        if not is_waiting:
-            is_waiting = True
-            requested = ", ".join(f"{host}:{port}" for host, port in addresses)
-            _LOG.warning("waiting for a controller to provide the cluster id: %s", requested)
-        await asyncio.sleep(_RETRY_S)
+            tasks = [scope.spawn(_ask(builder, *at, client_id), "ask") for at in addresses]
+            return await _first_answer(tasks, _SLOW_LOOKUP_S) or derived_cluster_id(voters)
+        tasks = [scope.spawn(_keep_asking(builder, *at, client_id), "ask") for at in addresses]
+        scope.spawn(_warn_of_waiting(addresses), "warn")
+        found = await _first_answer(tasks, None)
+        assert found is not None, "a node that is no voter asks until it has an answer"
+        return found
+    finally:
+        await scope.close()
 
 
 async def require_supported_cluster(
@@ -126,22 +133,43 @@ def _controllers(settings: BrokerSettings) -> list[tuple[str, int]]:
 
 
 async def _first_answer(
-    builder: ChannelBuilder, addresses: Sequence[tuple[str, int]], client_id: str
+    tasks: Sequence[asyncio.Task[str | None]], patience_s: float | None
 ) -> str | None:
-    for host, port in addresses:
-        try:
-            found = await _ask(builder, host, port, client_id)
-            if found is not None:
-                return found
-        except ChannelError as error:
-            _LOG.debug("%s", error)
+    """Return the first cluster id that a task finds, at most `patience_s` after one has failed."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(None) as limit:
+            while tasks:
+                await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+                for task in tasks:
+                    if task.done() and task.result():
+                        return task.result()
+                tasks = [task for task in tasks if not task.done()]
+                if patience_s is not None and limit.when() is None:
+                    limit.reschedule(asyncio.get_running_loop().time() + patience_s)
     return None
 
 
+async def _keep_asking(builder: ChannelBuilder, host: str, port: int, client_id: str) -> str | None:
+    while True:
+        if found := await _ask(builder, host, port, client_id):
+            return found
+        await asyncio.sleep(_RETRY_S)
+
+
+async def _warn_of_waiting(addresses: Sequence[tuple[str, int]]) -> None:
+    await asyncio.sleep(_RETRY_S)
+    requested = ", ".join(f"{host}:{port}" for host, port in addresses)
+    _LOG.warning("waiting for a controller to provide the cluster id: %s", requested)
+
+
 async def _ask(builder: ChannelBuilder, host: str, port: int, client_id: str) -> str | None:
-    channel = await builder.open(host, port, client_id=client_id, timeout_s=_RESPONSE_TIMEOUT_S)
-    with closing(channel):
-        return await _cluster_id_of(channel)
+    try:
+        channel = await builder.open(host, port, client_id=client_id, timeout_s=_RESPONSE_TIMEOUT_S)
+        with closing(channel):
+            return await _cluster_id_of(channel)
+    except ChannelError as error:
+        _LOG.debug("%s", error)
+        return None
 
 
 async def _cluster_id_of(channel: Channel) -> str | None:

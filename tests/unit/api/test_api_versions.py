@@ -82,3 +82,15 @@ async def test_version_5_checks_the_expected_cluster_and_node(cluster: Any) -> N
     assert await code(own, -1) == await code(None, node) == ErrorCode.INVALID_REQUEST
     assert await code("other", node, listener="CONTROLLER") == ErrorCode.NONE
     assert await code(own, -1, listener="CONTROLLER") == ErrorCode.INVALID_REQUEST
+
+
+async def test_controller_listener_refuses_only_our_own_misrouted_nodes(cluster: Any) -> None:
+    async def code(software: str, cluster_id: str) -> int:
+        request = named()
+        request.client_software_name = software
+        request.cluster_id, request.node_id = cluster_id, cluster.services.settings.node_id + 1
+        return int((await cluster.ask(request, 5, listener="CONTROLLER")).error_code)
+
+    own = cluster.services.cluster_id
+    assert await code("minikafka", own) == ErrorCode.REBOOTSTRAP_REQUIRED
+    assert await code("apache-kafka-java", own) == await code("minikafka", "other") == 0

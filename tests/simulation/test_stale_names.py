@@ -1,0 +1,213 @@
+"""Host names that resolve slowly, hang, or lead to another node for a while."""
+
+import asyncio
+from math import inf
+
+import pytest
+from simulation.sdk_world import simulated
+from simulation.stopped_cluster import until
+
+from minikafka.channel import connector
+from minikafka.channel.identity import IdentityCheck
+from minikafka.server.api.connection import api_versions
+from minikafka.server.raft_runtime.cluster_id import derived_cluster_id, find_cluster_id
+from minikafka.server.security.channel_builder import ChannelBuilder
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.sim.cluster.topologies import NodePlan, make_nodes
+from minikafka_client import Admin, Consumer, NewTopic, Producer
+
+SHORT_LAG = {"replica.lag.time.max.ms": "4000"}
+
+
+class Names:
+    """Replaces the answers of the name server, by the machine that asks and the name."""
+
+    def __init__(self):
+        self.targets, self.delays_s = {}, {}
+        self._loop = asyncio.get_running_loop()
+        self._loop.getaddrinfo = self._getaddrinfo
+
+    async def _getaddrinfo(self, host, port, **_):
+        key = self._loop.current.machine.name, host
+        if (delay_s := self.delays_s.get(host, 0)) == inf:
+            await self._loop.create_future()
+        await asyncio.sleep(delay_s)
+        return [(0, 0, 0, "", (each, port)) for each in self.targets.get(key, host).split()]
+
+
+@pytest.fixture(params=["compared", "ignored"])
+def ids(request, monkeypatch):
+    """Run a test also with nodes that ignore the ids of KIP-1242, as Kafka 4.3 does."""
+    if request.param == "ignored":
+        monkeypatch.setattr(api_versions, "_is_misrouted", lambda *_: False)
+        monkeypatch.setattr(
+            connector, "IdentityCheck", lambda node, **_: IdentityCheck(node, is_confirmed=False)
+        )
+
+
+async def until_isr(admin, *expected):
+    async with asyncio.timeout(30):
+        while True:
+            if set((await admin.describe_topic("t")).partitions[0].isr) == set(expected):
+                return
+            await asyncio.sleep(0.5)
+
+
+async def restart(world):
+    for node in world.nodes:
+        node.crash(power=False)
+    for node in world.nodes:
+        node.start()
+
+
+async def until_serving(nodes):
+    async with asyncio.timeout(30):
+        await until(lambda: all(node.is_serving for node in nodes))
+
+
+@simulated(3)
+async def test_voters_with_each_others_addresses_elect_a_leader_later(world, ids, caplog):
+    names = Names()
+    for own, one, other in (("b1", "b2", "b3"), ("b2", "b3", "b1"), ("b3", "b1", "b2")):
+        names.targets |= {(own, one): other, (own, other): own}
+    await restart(world)
+    await asyncio.sleep(8)
+    names.targets.clear()
+    await until_serving(world.nodes)
+    assert "connection to b2:9093: expected controller 2 of cluster" in caplog.text
+
+
+@pytest.mark.parametrize("replicas", [(1, 2), (1, 2, 3)], ids=["no replica", "a follower"])
+@simulated(3, SHORT_LAG)
+async def test_follower_at_the_wrong_broker_returns_to_the_isr(world, ids, caplog, replicas):
+    names = Names()
+    names.targets["b2", "b1"] = "b3"
+    await world.create(replicas)
+    async with Admin(world.bootstrap) as admin, Producer(world.bootstrap, acks=1) as producer:
+        await producer.send("t", b"one")
+        await until_isr(admin, *(each for each in replicas if each != 2))
+        names.targets.clear()
+        await until_isr(admin, *replicas)
+    assert "connection to b1:9092: expected broker 1 of cluster" in caplog.text
+
+
+@simulated(3)
+async def test_clients_at_the_wrong_broker_continue_later(world, ids, caplog):
+    await world.create((1,))
+    names = Names()
+    names.targets["app", "b1"] = "b3"
+    asyncio.get_running_loop().call_later(10, names.targets.clear)
+    async with (
+        Producer("b2:9092") as producer,
+        Consumer("b2:9092", "t", start="earliest") as consumer,
+    ):
+        async with asyncio.timeout(20):
+            _, record = await asyncio.gather(producer.send("t", b"one"), anext(aiter(consumer)))
+    assert record.value == b"one"
+    assert "expected broker 1 of cluster" in caplog.text
+
+
+@simulated(3)
+async def test_second_ip_address_is_used_if_the_first_is_stale(world):
+    await world.create((1,))
+    Names().targets["app", "b1"] = "b3 b1"
+    async with Producer("b2:9092") as producer, asyncio.timeout(2):
+        await producer.send("t", b"one")
+
+
+async def start_other_cluster():
+    """Start a cluster with the node id 1 on the machine `other`, with its own topic."""
+    plans = (NodePlan(1, "other", True, True),)
+    (node,) = make_nodes(asyncio.get_running_loop(), plans, {}, dynamic_voters=False)
+    node.start()
+    await until_serving([node])
+    async with Admin("other:9092") as admin:
+        await admin.create_topic(NewTopic("t", 1, 1))
+    return node
+
+
+@simulated(3)
+async def test_stale_name_does_not_move_a_client_to_another_cluster(world, ids):
+    await world.create((1,))
+    await start_other_cluster()
+    names = Names()
+    names.targets["app", "b1"] = "other"
+    asyncio.get_running_loop().call_later(10, names.targets.clear)
+    async with Producer("b2:9092") as producer, asyncio.timeout(20):
+        await producer.send("t", b"one")
+    assert await world.stored() == [b"one"]
+
+
+@pytest.mark.parametrize("bootstrap_follows", [True, False])
+@simulated(1)
+async def test_client_follows_a_replaced_cluster(world, ids, bootstrap_follows):
+    await world.create((1,))
+    names = Names()
+    names.targets["app", "entry"] = "b1"
+    async with Producer("entry:9092") as producer:
+        await producer.send("t", b"old")
+        await start_other_cluster()
+        world.nodes[0].crash(power=False)
+        names.targets["app", "b1"] = "other"
+        if bootstrap_follows:
+            names.targets["app", "entry"] = "other"
+        async with asyncio.timeout(10):
+            assert (await producer.send("t", b"new")).offset == 0
+
+
+@simulated(3)
+async def test_cluster_forms_although_every_lookup_is_slow(world, caplog):
+    Names().delays_s = dict.fromkeys(["b1", "b2", "b3"], 3)
+    await restart(world)
+    await until_serving(world.nodes)
+    assert "the lookup of the host name takes more than 2 s" in caplog.text
+
+
+@simulated(3)
+async def test_client_timeout_starts_after_the_lookup(world, caplog):
+    await world.create((1,))
+    Names().delays_s["b1"] = 5
+    async with Producer("b2:9092", connect_timeout_ms=1000) as producer, asyncio.timeout(6):
+        await producer.send("t", b"one")
+    assert "the lookup of the host name has not finished" in caplog.text
+
+
+@simulated(1)
+async def test_hanging_bootstrap_name_does_not_stop_the_retries_of_another(world):
+    Names().delays_s["gone"] = inf
+    world.nodes[0].crash(power=False)
+    asyncio.get_running_loop().call_later(2, world.nodes[0].start)
+    async with Admin("gone:9092,b1:9092") as admin:
+        assert await admin.list_topics() == []
+
+
+@simulated(3)
+async def test_producer_leaves_a_former_leader_whose_name_hangs(world):
+    await world.create((1, 2, 3))
+    async with Producer("b2:9092") as producer:
+        await producer.send("t", b"one")
+        Names().delays_s["b1"] = inf
+        world.nodes[0].crash(power=False)
+        async with asyncio.timeout(20):
+            await producer.send("t", b"two")
+
+
+@simulated(1)
+async def test_new_voter_learns_the_cluster_id_although_a_name_hangs(world):
+    def settings(voters):
+        values = {
+            "node.id": "3",
+            "process.roles": "controller",
+            "listeners": "CONTROLLER://app:9093",
+            "controller.listener.names": "CONTROLLER",
+            "controller.quorum.voters": f"2@gone:9093,3@app:9093,1@{voters}",
+        }
+        return BrokerSettings.parse(values)
+
+    Names().delays_s = {"gone": inf, "b1": 5}
+    async with asyncio.timeout(30):
+        found = await find_cluster_id(settings("b1:9093"), ChannelBuilder())
+        assert found == world.nodes[0].cluster_id
+        new = settings("b1:1")
+        found = await find_cluster_id(new, ChannelBuilder())
+        assert found == derived_cluster_id(new.controller_quorum_voters)

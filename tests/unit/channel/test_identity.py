@@ -1,0 +1,51 @@
+"""Which responses show that a connection has reached the wrong node."""
+
+from minikafka.channel.identity import ExpectedNode, IdentityCheck
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.fetch import (
+    FetchableTopicResponse,
+    FetchResponse,
+    LeaderIdAndEpoch,
+    PartitionData,
+)
+
+NOT_LEADER = ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+def check_of(node_id=2, *, is_controller=False):
+    return IdentityCheck(ExpectedNode("ours", node_id, is_controller), is_confirmed=False)
+
+
+def fetched(error, partition=0, leader_id=-1):
+    leader = LeaderIdAndEpoch(leader_id=leader_id)
+    data = PartitionData(partition_index=partition, error_code=error, current_leader=leader)
+    return FetchResponse(responses=[FetchableTopicResponse(partitions=[data])])
+
+
+def test_only_a_denial_that_persists_shows_the_wrong_node():
+    check = check_of()
+    assert [check.other_node(fetched(NOT_LEADER), 50 + now) for now in (0, 1, 2)] == [None] * 3
+    assert "NOT_LEADER_OR_FOLLOWER" in check.other_node(fetched(NOT_LEADER), 53)
+
+
+def test_partitions_that_move_one_after_another_show_nothing():
+    check = check_of()
+    assert not any(check.other_node(fetched(NOT_LEADER, now), now) for now in range(60))
+
+
+def test_partition_that_moves_now_and_then_shows_nothing():
+    check = check_of()
+    assert not any(check.other_node(fetched(NOT_LEADER), 30 * now) for now in range(60))
+
+
+def test_leader_that_answers_at_another_voters_address_is_named():
+    answer = fetched(ErrorCode.NONE, leader_id=3)
+    assert check_of(is_controller=True).other_node(answer, 0) == "controller 3 answered"
+    assert check_of(3, is_controller=True).other_node(answer, 0) is None
+
+
+def test_bootstrap_address_may_lead_to_any_node_of_the_cluster():
+    check = check_of(-2, is_controller=True)
+    assert check.other_node(fetched(ErrorCode.NONE, leader_id=3), 0) is None
+    foreign = FetchResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID)
+    assert check.other_node(foreign, 0) == "a node of another cluster answered"
