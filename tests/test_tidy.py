@@ -113,6 +113,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/registry/api/server.py", rules.exceptions, "Exception", _SUPERVISION),
     ("minikafka/registry/api/server.py", rules.supervised, "threads", "the parsers would block"),
     ("minikafka/testing/cluster.py", rules.sizes, "Cluster", _SDK),
+    ("clients/*/client_channel.py", rules.sizes, "ClientChannel", "it inherits those of Channel"),
     ("minikafka/scripts/admin.py", rules.sizes, "ScriptAdmin", "it inherits those of Admin"),
     ("minikafka/operations/schema_codecs/*", rules.imports, "inside", _OPTIONAL),
     ("clients/*/schema_registry/protobuf_files.py", rules.imports, "import_module", _OPTIONAL),

@@ -203,6 +203,7 @@ class Connections:
         attempt times out. A lookup has no timeout, so it is abandoned if the broker has moved.
         """
         address = node.host, node.port
+        timer: asyncio.TimerHandle
 
         def check() -> None:
             nonlocal timer

@@ -20,6 +20,7 @@ from minikafka.doctor.observations import (
 )
 
 _OF_SECURITY: Final = (Obstacle.WANTS_TLS, Obstacle.WANTS_LOGIN)
+_EFFECT: Final = "Nodes and tools that use this address cannot reach that controller."
 _REMEDY: Final = (
     "Check where the host name leads. If the address is wrong, set the {listener} entry in "
     "advertised.listeners of node {node_id} to the host and port at which the other nodes can "
@@ -37,21 +38,17 @@ def judge_controller_addresses(
     """
     reached = {each.node_id for each in addresses if _is_confirmed(each, cluster_id)}
     for node_id, probe, is_fetching in addresses:
+        advertisement = f"Controller {node_id} advertises {probe.address}"
+        remedy = _REMEDY.format(listener="controller listener's", node_id=node_id)
+        at = (str(probe.address),)
         if probe.obstacle is None:
-            other = _other_node(probe, node_id, cluster_id)
-            code, evidence = "controller-address-elsewhere", other and f"but {other}"
+            if other := _other_node(probe, node_id, cluster_id):
+                problem = f"{advertisement}, but {other}. {_EFFECT}"
+                yield Finding("controller-address-elsewhere", problem, remedy, at)
+        # The checks of the quorum report a controller that is down.
         elif is_fetching or node_id in reached or node_id in running:
-            code, evidence = "controller-address-unreachable", f"where {obstacle_text(probe)}"
-        else:
-            continue  # The checks of the quorum report a controller that is down.
-        if evidence:
-            yield Finding(
-                code,
-                f"Controller {node_id} advertises {probe.address}, {evidence}. Nodes that use "
-                "this address cannot ask it for its vote, or follow it if it is elected.",
-                _REMEDY.format(listener="controller listener's", node_id=node_id),
-                (str(probe.address),),
-            )
+            problem = f"{advertisement}, where {obstacle_text(probe)}. {_EFFECT}"
+            yield Finding("controller-address-unreachable", problem, remedy, at)
 
 
 def visible_to_client(
